@@ -79,6 +79,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/console/src/pages/browser.ts': ['fetch', 'Date', 'setTimeout', 'setInterval', 'new Promise'],
   // The simulator's seed search runs outside the simulation: it starts processes, and reads and writes files of the repository.
   'packages/simulator/src/main.ts': ['process', 'node:os'],
+  'packages/simulator/src/explore-takeovers.ts': ['process'],
   'packages/simulator/src/search/fuzz.ts': ['node:fs'],
   'packages/simulator/src/search/model-files.ts': ['node:fs'],
   'packages/simulator/src/search/worker.ts': ['process', 'node:child_process', 'setTimeout'],

@@ -48,14 +48,14 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })
 
-test('a stale leader recovers its records from a merged segment that ends beyond its log and is not listed in a manifest', async () => {
+test('a stale leader continues after a merged segment that ends beyond its log and is not listed in a manifest', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '30000' }
   await using fixture = await tieredFixture({ replicas: [3, 2], configs, settings })
   const { cluster } = fixture
   await fixture.put(2)
   await cluster.stopBroker(2)
-  await fixture.put(2, 'lost')
+  await fixture.put(2, 'merged')
   await cluster.time.run(120_000)
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
   await cluster.stopBroker(3)
@@ -70,7 +70,7 @@ test('a stale leader recovers its records from a merged segment that ends beyond
   await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
   await fixture.put(3, 'new')
   await cluster.time.run(120_000)
-  assert.deepEqual(await fixture.read(), ['0', '1', 'new4', 'new5', 'new6'])
+  assert.deepEqual(await fixture.read(), ['0', '1', 'merged2', 'merged3', 'new4', 'new5', 'new6'])
 })
 
 test('a replica’s backup of truncated records contains the record data, not object references', async () => {

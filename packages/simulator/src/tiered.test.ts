@@ -112,12 +112,16 @@ test('uploaded records that an unclean leader overwrote during an object store o
   assert.deepEqual(await w.read(), expected)
   const error = cluster.logger(2).lines.find(({ message }) => message.includes('They are quarantined'))!
   assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
-  // This follows the procedure in docs/operate/disaster-recovery.md.
+  // The quarantine object is a manifest of the segments that it names.
   await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))
   await time.run(3000)
   const bucket = new Bucket(cluster)
   const [from, to] = [TOPIC, 'recovered'].map((name) => bucket.prefixOf(cluster.image.topicsByName.get(name)!.id))
-  const objects = [...(await bucket.copy(from))].filter(([key]) => !key.endsWith(MANIFEST_NAME))
+  const all = await bucket.copy(from)
+  const quarantine = all.get(`${error.fields['key']}`)!
+  const objects = [...all].filter(
+    ([key, content]) => content === quarantine || quarantine.includes(key.slice(from!.length)),
+  )
   const keyOf = (key: string) => (key === error.fields['key'] ? to + MANIFEST_NAME : key.replace(from!, to!))
   await bucket.write(new Map(objects.map(([key, content]) => [keyOf(key), content])))
   await cluster.stopBroker(1)

@@ -63,6 +63,8 @@ export interface BrokerFixtureOptions {
   /** The broker's host name on the in-memory network. */
   readonly host?: string
   readonly services?: HttpServices
+  /** Brokers with the same seed generate the same IDs. */
+  readonly seed?: number
 }
 
 export interface ConnectOptions {
@@ -106,7 +108,7 @@ export class BrokerFixture implements AsyncDisposable {
     const ports = {
       clock: time,
       timers: time,
-      random: seededRandom(2),
+      random: seededRandom(options.seed ?? 2),
       logger,
       disk,
       network: network.join(fixture.#host),

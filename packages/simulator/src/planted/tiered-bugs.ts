@@ -38,6 +38,14 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length === 0 ||` }],
   },
   {
+    name: 'restore-ignores-unlisted-segments',
+    focus: 'packages/simulator/src/tiered/takeover-model.test.ts',
+    what: 'A leader compares its log with a stale manifest, and reuses the offsets of the unlisted segments',
+    edits: [
+      { file: 'storage/src/remote/uploaded-history.ts', from: 'if (candidates.length === 0) return', to: 'return' },
+    ],
+  },
+  {
     name: 'compacted-epoch-truncates-bucket',
     focus: 'tiered',
     what: 'A new leader truncates the manifest at the first epoch that compaction has hidden from it',
@@ -50,7 +58,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   if (hidden !== undefined && hidden.startOffset < logEndOffset) return hidden.startOffset
   for (let at = segments.length - 1;`,
       },
-      { file: REMOTE_LOG, from: 'segments = this.#repair.withCompacted(segments, listed)', to: '{}' },
+      { file: REMOTE_LOG, from: 'segments = this.#repair.withCompacted(segments, uploaded)', to: '{}' },
       NO_RECOVERY,
     ],
   },
@@ -62,8 +70,8 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
       { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
       {
         file: REMOTE_LOG,
-        from: 'if (manifest.leaderEpoch < leaderEpoch ||',
-        to: 'if (manifest.leaderEpoch <= leaderEpoch ||',
+        from: 'if (latest >= leaderEpoch) {',
+        to: 'if (latest > leaderEpoch) {',
       },
       {
         file: 'broker/src/partition/remote-storage.ts',

@@ -26,3 +26,4 @@ export {
   readDescriptor,
   type TopicDescriptor,
 } from './topic-descriptor.ts'
+export { latestWriter, rejectedFrom, uploadedHistory, writerOf } from './uploaded-history.ts'

@@ -108,11 +108,20 @@ export class LogComparison implements LogVerification {
   }
 
   /**
-   * Returns the offset below which a new leader's log has the same leader epochs as the segments. Returns 0 once the leader has taken
-   * ownership of the manifest.
+   * Called when the object store has records up to `endOffset`. Returns whether a new leader's log ends before that offset. Appends then
+   * wait for the comparison without a timeout.
    */
+  expect(endOffset: number): boolean {
+    const isBehind = this.#elected !== null && this.#partition.log.logEndOffset < endOffset
+    if (isBehind) this.#state = 'behind'
+    return isBehind
+  }
+
+  /** Returns the offset below which the leader's log has the same leader epochs as the segments. */
   sameEpochsEndOffset(segments: readonly RemoteSegment[]): number {
-    return this.#elected === null ? 0 : this.sharedEndOffset(segments, this.#elected.logEndOffset)
+    // The records that this leader has appended cannot be in the manifest, even if restored metadata has given the leader an epoch that the
+    // manifest contains.
+    return this.sharedEndOffset(segments, (this.#elected ?? this.#partition.log).logEndOffset)
   }
 
   /**
@@ -133,9 +142,7 @@ export class LogComparison implements LogVerification {
   #compareEpochs(segments: readonly RemoteSegment[]): Comparison {
     const { log } = this.#partition
     const elected = this.#elected
-    // The records that this leader has appended cannot be in the manifest, even if the leader reuses one of the manifest's epochs after a
-    // metadata restore.
-    const offset = this.sharedEndOffset(segments, (elected ?? log).logEndOffset)
+    const offset = this.sameEpochsEndOffset(segments)
     const differing = segmentFrom(segments, offset)
     if (differing === undefined) return { kind: 'contained' }
     // This broker has been the leader ever since the log and the manifest last agreed, so the difference did not originate in this cluster.

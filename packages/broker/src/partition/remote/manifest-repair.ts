@@ -11,16 +11,12 @@ import {
   segmentsBelow,
 } from '@ottla/storage/remote'
 import type { NamedObject } from './quarantine.ts'
+import { type ComparisonHost, firstDifferentOffset } from './record-comparison.ts'
 import { placeOf } from './remote-errors.ts'
-import type { RemoteParts } from './remote-parts.ts'
-import type { TieredPartition } from './remote-records.ts'
 
 /** See `RemoteLog`. */
-export interface RepairHost {
-  readonly partition: TieredPartition
-  readonly parts: RemoteParts
+export interface RepairHost extends ComparisonHost {
   readonly knownSegments: readonly RemoteSegment[] | null
-  keyOf(name: string): string
   list(): AsyncIterable<readonly NamedObject[]>
 }
 
@@ -100,12 +96,12 @@ export class ManifestRepair {
   }
 
   /**
-   * If the list ends too early, extends it with objects that the manifest does not list. `others` are segments that are known from another
-   * source.
+   * If the list ends before the records that the log can supply, extends it with objects that the manifest does not list. The segments in
+   * `compared` are known to match the log, and come first. Other objects are needed if the log belongs to a quarantined history.
    */
   async withRecovered(
     segments: readonly RemoteSegment[],
-    { startOffset, others }: { readonly startOffset: number; readonly others: readonly RemoteSegment[] },
+    { startOffset, compared }: { readonly startOffset: number; readonly compared: readonly RemoteSegment[] },
   ): Promise<readonly RemoteSegment[]> {
     const { log, knownStartOffset, rules } = this.#host.partition
     const known = this.#host.knownSegments ?? []
@@ -113,9 +109,11 @@ export class ManifestRepair {
     const offset = Math.max(endOffset, startOffset, knownStartOffset ?? 0)
     const neededEndOffset = Math.max(log.logStartOffset, known.at(-1)?.endOffset ?? 0, this.neededEndOffset)
     if (offset >= neededEndOffset || rules.remote === null) return segments
-    const entries = new Map([...others, ...known].map((one) => [one.name, one]))
+    const entries = new Map([...compared, ...known].map((one) => [one.name, one]))
     const candidates: RemoteSegment[] = []
+    const existing = new Set<string>()
     for await (const page of this.#host.list()) {
+      for (const { key } of page) existing.add(key)
       const described = page.flatMap(({ key }) => entries.get(key) ?? segmentInName(key) ?? [])
       const usable = described.map((one) => this.#neededPart(one))
       candidates.push(...usable.filter((one) => one.endOffset > offset && one.endOffset <= log.logEndOffset))
@@ -123,19 +121,33 @@ export class ManifestRepair {
     // If the partition's start offset is unknown, the oldest object determines it, provided that the objects extend to the local log.
     const isGuessed = endOffset === 0 && knownStartOffset === null
     const from = isGuessed ? Math.max(offset, candidates[0]?.startOffset ?? 0) : offset
-    const chain = chainFrom(candidates, { offset: from, epochs: log.leaderEpochs.entries })
+    const { entries: epochs } = log.leaderEpochs
+    const present = compared.filter(({ name }) => existing.has(name))
+    const chain = [...chainFrom(present, { offset: from, epochs })]
+    const reached = chain.at(-1)?.endOffset ?? from
+    if (reached < neededEndOffset) {
+      const others = chainFrom(candidates, { offset: reached, epochs })
+      const differentOffset = await firstDifferentOffset(this.#host, { segments: others, endOffset: log.logEndOffset })
+      for (const segment of segmentsBelow(others, differentOffset ?? Infinity)) chain.push(segment)
+    }
     if (chain.length === 0 || (isGuessed && chain.at(-1)!.endOffset < log.logStartOffset)) return segments
+    this.reportRecovered(chain)
+    return offset === endOffset ? [...segments, ...chain] : chain
+  }
+
+  /** Logs that these segments are added to the manifest. */
+  reportRecovered(segments: readonly RemoteSegment[]): void {
+    if (segments.length === 0) return
     this.#host.parts.probes?.reach('manifest.recovered')
     this.#host.parts.logger.warn(
       'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Check whether the bucket was modified externally',
       {
         event: 'manifest.rebuilt',
         ...placeOf(this.#host.partition),
-        firstOffset: chain[0]!.startOffset,
-        endOffset: chain.at(-1)!.endOffset,
+        firstOffset: segments[0]!.startOffset,
+        endOffset: segments.at(-1)!.endOffset,
       },
     )
-    return offset === endOffset ? [...segments, ...chain] : chain
   }
 
   /**

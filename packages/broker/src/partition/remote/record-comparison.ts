@@ -22,8 +22,11 @@ export interface ComparisonHost {
 /** `unknown` means that one of the two batches was deleted, was rewritten by compaction, was lost, or is corrupt. */
 type Verdict = 'same' | 'different' | 'unknown'
 
+const ONE_BATCH = { maxBytes: 1, minOneBatch: true }
+
 /**
  * Returns the start offset of the first segment whose records below `endOffset` differ from the log's, or null if no difference is found.
+ * For a diskless partition, returns the offset of the first batch that differs.
  * Rejects with ObjectStoreError, DiskError and RemoteLogError.
  */
 export async function firstDifferentOffset(
@@ -31,35 +34,56 @@ export async function firstDifferentOffset(
   { segments, endOffset }: { readonly segments: readonly RemoteSegment[]; readonly endOffset: number },
 ): Promise<number | null> {
   const overlap = segmentsFrom(segmentsBelow(segments, endOffset), host.partition.log.logStartOffset)
-  let [low, high] = [0, overlap.length]
   // The last segment that can be compared shows whether the histories have diverged.
+  let last = overlap.length
   let verdict: Verdict = 'unknown'
-  while (verdict === 'unknown' && high > 0) verdict = await compareLastBatch(host, overlap[--high]!)
+  while (verdict === 'unknown' && last > 0) verdict = await compareLastBatch(host, overlap[--last]!)
   if (verdict !== 'different') return null
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((await compareLastBatch(host, overlap[middle]!)) === 'same') low = middle + 1
-    else high = middle
+  const differs = async (segment: RemoteSegment): Promise<boolean> => (await compareLastBatch(host, segment)) !== 'same'
+  const first = overlap[await bisect((at) => differs(overlap[at]!), { from: 0, to: last })]!
+  if (!host.partition.rules.isDiskless) return first.startOffset
+  // A diskless log cannot upload the common records again, because a merged segment may be their only copy.
+  const range = { from: first.startOffset, to: first.endOffset - 1 }
+  return await bisect((offset) => differs({ ...first, endOffset: offset + 1 }), range)
+}
+
+/** Returns the first number in the range for which a monotonic condition holds, or `to`. */
+export async function bisect(
+  holds: (at: number) => Promise<boolean>,
+  { from, to }: { from: number; to: number },
+): Promise<number> {
+  while (from < to) {
+    const middle = from + Math.floor((to - from) / 2)
+    if (await holds(middle)) to = middle
+    else from = middle + 1
   }
-  return overlap[high]!.startOffset
+  return to
+}
+
+/** The header of the first batch that ends at or after the offset, or null. Rejects with ObjectStoreError and CorruptLogError. */
+export async function uploadedHeader(
+  host: ComparisonHost,
+  { segment, offset }: { readonly segment: RemoteSegment; readonly offset: number },
+): Promise<BatchHeader | null> {
+  const opened = await host.parts.opened.open(host.keyOf(segment.name), segment)
+  return headerOf(await readSegment(opened, { ...ONE_BATCH, offset, maxOffset: Infinity }, host.parts.openSegments))
 }
 
 async function compareLastBatch(host: ComparisonHost, segment: RemoteSegment): Promise<Verdict> {
-  const { partition, parts } = host
+  const { partition } = host
   const { log } = partition
-  const request = { offset: segment.endOffset - 1, maxOffset: Infinity, maxBytes: 1, minOneBatch: true }
-  if (request.offset < log.logStartOffset || request.offset >= log.logEndOffset) return 'unknown'
+  const offset = segment.endOffset - 1
+  if (offset < log.logStartOffset || offset >= log.logEndOffset) return 'unknown'
   if (!log.isUsable && !log.changes.canShrink)
     throw new RemoteLogError(`The log of "${nameOf(partition)}" is unavailable`)
   try {
-    const local = originalHeader(await log.readRetained({ ...request, maxOffset: log.logEndOffset }), request.offset)
-    if (local === null) return 'unknown'
+    const local = headerOf(await log.readRetained({ ...ONE_BATCH, offset, maxOffset: log.logEndOffset }))
+    if (!isOriginal(local, offset)) return 'unknown'
     // The last batch usually has the largest timestamp of its segment. Comparing the timestamps first means that most elections download no
     // records.
     if (local.maxTimestampMs > 0 && local.maxTimestampMs === segment.maxTimestamp) return 'same'
-    const opened = await parts.opened.open(host.keyOf(segment.name), segment)
-    const uploaded = originalHeader(await readSegment(opened, request, parts.openSegments), request.offset)
-    if (uploaded === null) return 'unknown'
+    const uploaded = await uploadedHeader(host, { segment, offset })
+    if (!isOriginal(uploaded, offset)) return 'unknown'
     return IDENTITY.every((field) => local[field] === uploaded[field]) ? 'same' : 'different'
   } catch (error) {
     if (hasFailed(error, 'absent') || error instanceof CorruptLogError) return 'unknown'
@@ -79,16 +103,20 @@ const IDENTITY = [
   'baseSequence',
 ] as const
 
-/**
- * Returns the header of the first batch in the lease, and releases the lease. Returns null unless that batch contains the offset and has
- * not been rewritten by compaction. It also returns null for a marker without a timestamp, which `ottla bucket` has put in place of a lost
- * batch.
- */
-function originalHeader(lease: ReadLease | null, offset: number): BatchHeader | null {
+/** Returns the header of the first batch in the lease, and releases the lease. */
+function headerOf(lease: ReadLease | null): BatchHeader | null {
   const header = lease === null || lease.bytes === 0 ? null : readBatchHeader(Buffer.concat(lease.parts), 0)
   lease?.release()
-  if (header === null || header.baseOffset > offset) return null
+  return header
+}
+
+/**
+ * Whether the batch contains the offset, and is neither rewritten by compaction nor a marker without a timestamp, which `ottla bucket` has
+ * put in place of a lost batch.
+ */
+function isOriginal(header: BatchHeader | null, offset: number): header is BatchHeader {
+  if (header === null || header.baseOffset > offset) return false
   const isRewritten = header.recordCount <= header.lastOffsetDelta || (header.attributes & DELETE_HORIZON_FLAG) !== 0
   const isReplacement = isControl(header.attributes) && header.maxTimestampMs < 0
-  return isRewritten || isReplacement ? null : header
+  return !isRewritten && !isReplacement
 }

@@ -25,6 +25,9 @@ const MISSING =
 const LAST_MISSING =
   'A partition is unavailable: its log is behind the object store, and the last remote segment is missing. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost"'
 
+const NEEDS_REBUILD =
+  'A partition is unavailable: its log is behind the object store, its manifest is lost or stale, and the leader cannot identify the objects from firstOffset on. Run "ottla bucket verify" and "ottla bucket rebuild"'
+
 const UNSAVED =
   'A partition is unavailable: its leader cannot save the records that differ from the object store before it discards them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
 
@@ -63,6 +66,14 @@ export class RemoteErrors {
     this.#report('error', LAST_MISSING, { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key })
     return new RemoteLogError(
       `"${nameOf(this.#partition)}" is unavailable because the remote segment for offsets ${firstOffset} to ${endOffset - 1} is missing: restore it, or run "ottla bucket rebuild --skip-lost"`,
+    )
+  }
+
+  /** Logs that the leader cannot determine which records its log lacks, and returns the error for the caller. */
+  needsRebuild({ firstOffset }: { readonly firstOffset: number }): RemoteLogError {
+    this.#report('error', NEEDS_REBUILD, { event: 'tiering.log-restart-blocked', firstOffset })
+    return new RemoteLogError(
+      `"${nameOf(this.#partition)}" is unavailable because its manifest does not list the objects from offset ${firstOffset} on: run "ottla bucket rebuild"`,
     )
   }
 

@@ -25,7 +25,7 @@ import {
   segmentsBelow,
   segmentsFrom,
 } from '@ottla/storage/remote'
-import { LogComparison } from './log-comparison.ts'
+import { type Comparison, LogComparison } from './log-comparison.ts'
 import { ManifestRepair } from './manifest-repair.ts'
 import { type NamedObject, Quarantine } from './quarantine.ts'
 import { firstDifferentOffset } from './record-comparison.ts'
@@ -34,6 +34,7 @@ import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
 import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
+import { findUploaded } from './unlisted-segments.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
 
@@ -69,6 +70,8 @@ export class RemoteLog implements RemoteRecords {
   readonly #repair: ManifestRepair
   /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string
+  /** The last leader epoch that was higher than that of all objects when it began. Objects with this epoch are this instance's own. */
+  #ownEpoch = -1
   #isClosed = false
   #missingOffsets = 0
   /**
@@ -224,38 +227,29 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /** Reconciles the log with the segment list, from the partition's start offset on. The caller writes the list. */
-  async #reconcile({ stored, isWhole: hasChapters }: Found, leaderEpoch: number): Promise<View> {
+  async #reconcile(found: Found, leaderEpoch: number): Promise<View> {
     const { partition } = this
     const { log } = partition
-    let listed = stored?.manifest.segments ?? []
-    // If the log is older than the manifest, its start offset is stale too.
-    const knowsStart = partition.knownStartOffset !== null && log.logEndOffset >= (listed.at(-1)?.endOffset ?? 0)
-    if (!knowsStart) listed = await this.#repair.withoutExpired(listed)
-    const endOffset = this.comparison.sameEpochsEndOffset(listed)
-    const differentOffset = await firstDifferentOffset(this, { segments: listed, endOffset })
-    this.assertLeads(leaderEpoch)
-    const comparison = this.comparison.compare(listed, differentOffset)
-    if (stored !== null) this.#assertLatest(stored, leaderEpoch)
-    if (comparison.kind === 'manifest ahead' && partition.rules.remote !== null) {
-      // The leader epochs in a missing manifest page are not recorded anywhere else.
-      if (!hasChapters)
-        throw new ManifestError(
-          `Cannot read "${this.keyOf(MANIFEST_NAME)}": a manifest page is missing; run "ottla bucket rebuild"`,
-        )
-      await this.#restartAfter(listed, leaderEpoch)
+    const { stored } = found
+    const { uploaded, unlistedOffset, comparison } = await this.#compare(found, leaderEpoch)
+    const shared = comparison.kind === 'conflict' ? segmentsBelow(uploaded, comparison.offset) : uploaded
+    const isBehind = comparison.kind === 'manifest ahead' && partition.rules.remote !== null
+    if (isBehind) {
+      this.#assertComplete(found, { uploaded, unlistedOffset })
+      await this.#restartAfter(uploaded, leaderEpoch)
+      this.#repair.reportRecovered(segmentsFrom(uploaded, unlistedOffset))
     }
-    const isWhole = hasChapters && !(comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed)))
+    // An earlier leader may be deleting an unlisted object. So the leader uploads the records again if its log has them.
+    const listed = isBehind ? shared : segmentsBelow(shared, unlistedOffset)
+    const isDeleted = found.isWhole && comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed))
+    const isWhole = isBehind || (found.isWhole && !isDeleted)
     this.assertLeads(leaderEpoch)
     // This replica's start offset may lag behind retention.
-    if (hasChapters && !isWhole) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
-    const shared = comparison.kind === 'conflict' ? segmentsBelow(listed, comparison.offset) : listed
+    if (isDeleted) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
     const startOffset = stored?.manifest.startOffset ?? 0
-    let segments = await this.#repair.withRecovered(isWhole ? shared : [], {
-      startOffset,
-      others: isWhole ? [] : shared,
-    })
+    let segments = await this.#repair.withRecovered(isWhole ? listed : [], { startOffset, compared: shared })
     this.assertLeads(leaderEpoch)
-    if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, listed)
+    if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, uploaded)
     const view = this.#viewOf(stored, { segments, leaderEpoch })
     // Apply the start offset even if the store currently rejects writes; retention continues from that offset. An earlier leader may have
     // deleted records that the local log still has. The partition then includes those records only until local retention removes them.
@@ -264,7 +258,7 @@ export class RemoteLog implements RemoteRecords {
     this.inheritedStartOffset = segments[0]?.startOffset ?? partition.logStartOffset
     try {
       this.#assertNoGap(segments)
-      const removed = comparison.kind === 'conflict' ? segmentsFrom(listed, comparison.offset) : []
+      const removed = comparison.kind === 'conflict' ? segmentsFrom(uploaded, comparison.offset) : []
       await this.#repair.quarantineRemoved(removed, { kept: segments, leaderEpoch })
     } catch (error) {
       this.#suspend(view, error)
@@ -276,15 +270,59 @@ export class RemoteLog implements RemoteRecords {
     return view
   }
 
+  /** Brings the manifest's segment list up to date, and compares the result with the log. See `Uploaded` for `unlistedOffset`. */
+  async #compare(
+    { stored }: Found,
+    leaderEpoch: number,
+  ): Promise<{ uploaded: readonly RemoteSegment[]; unlistedOffset: number; comparison: Comparison }> {
+    const { partition } = this
+    const { segments, unlistedOffset, writerEpoch } = await findUploaded(this, stored?.manifest ?? null)
+    // If the log is older than the uploaded segments, its start offset is stale too.
+    const isCurrent = partition.log.logEndOffset >= (segments.at(-1)?.endOffset ?? 0)
+    const knowsStart = partition.knownStartOffset !== null && isCurrent
+    const uploaded = knowsStart ? segments : await this.#repair.withoutExpired(segments)
+    const endOffset = this.comparison.sameEpochsEndOffset(uploaded)
+    const differentOffset = await firstDifferentOffset(this, { segments: uploaded, endOffset })
+    this.assertLeads(leaderEpoch)
+    const comparison = this.comparison.compare(uploaded, differentOffset)
+    this.#assertLatest(stored, { leaderEpoch, writerEpoch })
+    return { uploaded, unlistedOffset, comparison }
+  }
+
   /**
-   * Throws if another writer has written the manifest with this leader epoch or a higher one. That writer is either a later leader, or
-   * predates a metadata restore that reset the epochs. The controller determines which case applies, and bumps the epoch if this broker is
-   * still the leader.
+   * Throws if another writer has written the manifest or an object with this leader epoch or a higher one. That writer is either a later
+   * leader, or predates a metadata restore that reset the epochs. The controller determines which case applies, and bumps the epoch if this
+   * broker is still the leader.
    */
-  #assertLatest({ manifest }: StoredManifest, leaderEpoch: number): void {
-    if (manifest.leaderEpoch < leaderEpoch || manifest.write.startsWith(this.#writerId)) return
-    this.partition.needsEpochAbove(manifest.leaderEpoch)
-    throw new RemoteLogError(`Another broker leads "${nameOf(this.partition)}"`)
+  #assertLatest(
+    stored: StoredManifest | null,
+    { leaderEpoch, writerEpoch }: { readonly leaderEpoch: number; readonly writerEpoch: number },
+  ): void {
+    const ofManifest =
+      stored === null || stored.manifest.write.startsWith(this.#writerId) ? -1 : stored.manifest.leaderEpoch
+    const latest = Math.max(ofManifest, writerEpoch === this.#ownEpoch ? -1 : writerEpoch)
+    if (latest >= leaderEpoch) {
+      this.partition.needsEpochAbove(latest)
+      throw new RemoteLogError(`Another broker leads "${nameOf(this.partition)}"`)
+    }
+    this.#ownEpoch = leaderEpoch
+  }
+
+  /** Throws unless the log can continue after these segments without hiding lost records. */
+  #assertComplete(
+    { stored, isWhole }: Found,
+    { uploaded, unlistedOffset }: { readonly uploaded: readonly RemoteSegment[]; readonly unlistedOffset: number },
+  ): void {
+    // The leader epochs in a missing manifest page are not recorded anywhere else.
+    if (stored !== null && !isWhole) {
+      const key = this.keyOf(MANIFEST_NAME)
+      throw new ManifestError(`Cannot read "${key}": a manifest page is missing; run "ottla bucket rebuild"`)
+    }
+    const beforeGap = uploaded.find(({ endOffset }, at) => {
+      const next = uploaded[at + 1]
+      return next !== undefined && next.startOffset >= unlistedOffset && next.startOffset > endOffset
+    })
+    if (beforeGap !== undefined) throw this.errors.needsRebuild({ firstOffset: beforeGap.endOffset })
   }
 
   /**
@@ -298,10 +336,10 @@ export class RemoteLog implements RemoteRecords {
     if (this.#missingOffsets > 0) throw this.errors.gap({ firstOffset, endOffset: log.logStartOffset })
   }
 
-  /** Lists the partition's objects, one page at a time. */
-  async *list(): AsyncGenerator<readonly NamedObject[]> {
+  /** Lists the partition's objects whose names come after `afterName`, one page at a time. */
+  async *list(afterName = ''): AsyncGenerator<readonly NamedObject[]> {
     const { prefix } = this
-    for (let after = prefix; ; ) {
+    for (let after = prefix + afterName; ; ) {
       const page = await this.parts.store.list(prefix, { after })
       if (page.length === 0) return
       yield page.map(({ key, size }) => ({ key: key.slice(prefix.length), size }))

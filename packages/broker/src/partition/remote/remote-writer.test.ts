@@ -114,9 +114,10 @@ test('orphaned objects of earlier leaders are quarantined for three days, and ob
   const [early, later] = [3, 9].map((leaderEpoch) =>
     objectName({ firstOffset: 7, leaderEpoch, random: 'x', kind: 'segment' }),
   )
-  for (const name of [early!, later!]) await objects.put(`${PREFIX}${name}`, bytesSource(Buffer.from('x')))
   const current = await leader(objects, { leaderEpoch: 5, segments: 2 })
   const { fixture, remote } = current
+  await fixture.finished(remote.segments())
+  for (const name of [early!, later!]) await objects.put(`${PREFIX}${name}`, bytesSource(Buffer.from('x')))
   for (const hours of [0, 71]) {
     await fixture.time.run(hours * 3_600_000)
     await current.run()
@@ -594,4 +595,49 @@ test('a leader with an unknown start offset retains an intact segment that lies 
   const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 4 })
   Object.assign(remote.partition, { knownStartOffset: null })
   assert.equal((await fixture.finished(remote.segments()))[0]!.startOffset, 1)
+})
+
+test('a leader needs a higher epoch than all objects, even if the manifest is lost', async () => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 3, segments: 2 })).run()
+  await objects.delete([PREFIX + MANIFEST_NAME])
+  const names = await namesIn(objects)
+  const { remote, run } = await leader(objects, { leaderEpoch: 3, segments: 2 })
+  const needed: number[] = []
+  Object.assign(remote.partition, { needsEpochAbove: (epoch: number) => needed.push(epoch) })
+  await assert.rejects(run(), RemoteLogError)
+  assert.deepEqual([needed, await namesIn(objects)], [[3], names])
+})
+
+for (const fault of ['an object is missing', 'an earlier release has named the objects'] as const) {
+  test(`a leader whose log is behind a lost manifest stays unavailable if ${fault}`, async () => {
+    const objects = new MemoryObjectStore()
+    await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
+    const names = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))
+    await objects.delete([PREFIX + MANIFEST_NAME, PREFIX + names[2]])
+    if (fault !== 'an object is missing') {
+      const name = objectName({ firstOffset: 2, leaderEpoch: 1, random: 'x', kind: 'segment' })
+      await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
+      await objects.delete([PREFIX + names[3]])
+    }
+    const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 0 })
+    remote.comparison.markUnverified()
+    remote.comparison.elected()
+    await assert.rejects(run(), /from offset 2 on: run "ottla bucket rebuild"/)
+    await fixture.time.run(60_000)
+    assert.ok(remote.comparison.blocksAppends())
+    assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 2))
+  })
+}
+
+test('a takeover lists only the newest objects of a long partition', async (t) => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 520 })
+  while ((await run()) !== null);
+  const { segments } = await manifestIn(objects)
+  const list = t.mock.method(objects, 'list')
+  Object.assign(remote.partition, { leaderEpoch: 2 })
+  await fixture.finished(remote.segments())
+  const starts = list.mock.calls.map(({ arguments: [, options] }) => options?.after)
+  assert.deepEqual(starts, [PREFIX + segments[20]!.name, PREFIX + MANIFEST_NAME])
 })

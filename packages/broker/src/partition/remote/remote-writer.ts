@@ -542,8 +542,11 @@ async function assertWhole(segment: Segment): Promise<void> {
   )
 }
 
+/** An object is listed twice if a leader has truncated its entry, and a later leader has recovered the rest. */
 function namesBelow(segments: readonly RemoteSegment[], offset: number): readonly string[] {
-  return segments.filter(({ endOffset }) => endOffset <= offset).map(({ name }) => name)
+  const names = new Set(segments.filter(({ endOffset }) => endOffset <= offset).map(({ name }) => name))
+  for (const { name } of segmentsFrom(segments, offset)) names.delete(name)
+  return [...names]
 }
 
 /**

@@ -1,0 +1,119 @@
+/**
+ * Brings the segment list of a stale or lost manifest up to date from the partition's objects, before a leader compares it with its log.
+ * packages/storage/src/remote/uploaded-history.ts selects the objects.
+ */
+import { CorruptLogError } from '@ottla/storage'
+import {
+  epochsBetween,
+  latestWriter,
+  type Manifest,
+  parseObjectName,
+  type RemoteSegment,
+  rejectedFrom,
+  segmentInName,
+  uploadedHistory,
+  writerOf,
+} from '@ottla/storage/remote'
+import type { LogComparison } from './log-comparison.ts'
+import type { NamedObject } from './quarantine.ts'
+import { bisect, type ComparisonHost, uploadedHeader } from './record-comparison.ts'
+import type { RemoteErrors } from './remote-errors.ts'
+
+/** The search starts this many segments before the end of the manifest, so that its cost does not grow with the partition. */
+const LISTED_SEGMENTS_MAX = 500
+
+/** See `RemoteLog`. */
+export interface SearchHost extends ComparisonHost {
+  readonly comparison: LogComparison
+  readonly errors: RemoteErrors
+  readonly knownSegments: readonly RemoteSegment[] | null
+  list(after?: string): AsyncIterable<readonly NamedObject[]>
+}
+
+export interface Uploaded {
+  readonly segments: readonly RemoteSegment[]
+  /** The offset from which the segments are not the manifest's, or Infinity. */
+  readonly unlistedOffset: number
+  /** The highest leader epoch in which an unlisted object was written, or −1. */
+  readonly writerEpoch: number
+}
+
+/** Rejects with ObjectStoreError, and with RemoteLogError if the log lacks records that only `ottla bucket rebuild` can identify. */
+export async function findUploaded(host: SearchHost, manifest: Manifest | null): Promise<Uploaded> {
+  const { partition, comparison } = host
+  const names = partition.rules.remote === null ? [] : await unlistedNames(host, manifest?.segments ?? [])
+  const known = new Map((names.length === 0 ? [] : (host.knownSegments ?? [])).map((one) => [one.name, one]))
+  const describe = (name: string): RemoteSegment | null => known.get(name) ?? segmentInName(name)
+  const quarantines = names.filter((name) => parseObjectName(name)!.kind === 'quarantine')
+  const startOffset = Math.max(manifest?.startOffset ?? 0, partition.knownStartOffset ?? 0)
+  const unlisted = { segments: names.flatMap((name) => describe(name) ?? []), quarantines, startOffset }
+  const { listed, added } = uploadedHistory(manifest?.segments ?? [], unlisted)
+  const segments = [...listed, ...added]
+  const endOffset = segments.at(-1)?.endOffset ?? startOffset
+  const isBehind = added.length > 0 && comparison.expect(endOffset)
+  // The names that earlier releases wrote contain only the first offset.
+  const latest = latestWriter(names.length === 0 ? [] : segments)
+  for (const name of names.filter((one) => describe(one) === null && !quarantines.includes(one))) {
+    const { firstOffset } = parseObjectName(name)!
+    if (firstOffset < startOffset || firstOffset >= rejectedFrom(name, quarantines)) continue
+    const precedes = isBehind && manifest === null && firstOffset < segments[0]!.startOffset
+    const follows = firstOffset >= endOffset && writerOf(name) >= latest
+    if (precedes || (follows && comparison.expect(firstOffset + 1))) throw host.errors.needsRebuild({ firstOffset })
+  }
+  for (let at = listed.length; at < segments.length; at++) {
+    const segment = segments[at]!
+    if (!known.has(segment.name)) segments[at] = { ...segment, epochs: await epochsOf(host, segment, segments[at - 1]) }
+  }
+  const writerEpoch = latestWriter(names.map((name) => ({ name })))
+  return { segments, unlistedOffset: added[0]?.startOffset ?? Infinity, writerEpoch }
+}
+
+async function unlistedNames(host: SearchHost, listed: readonly RemoteSegment[]): Promise<string[]> {
+  const search = async (segments: readonly RemoteSegment[], after?: string): Promise<string[]> => {
+    const listedNames = new Set(segments.map(({ name }) => name))
+    const isUnlisted = (name: string): boolean =>
+      !listedNames.has(name) && (parseObjectName(name)?.kind ?? 'chapter') !== 'chapter'
+    const names: string[] = []
+    for await (const page of host.list(after)) names.push(...page.map(({ key }) => key).filter(isUnlisted))
+    return names
+  }
+  const newest = listed.slice(-LISTED_SEGMENTS_MAX)
+  if (newest.length < listed.length && (await search(newest, newest[0]!.name)).length === 0) return []
+  return await search(listed)
+}
+
+/**
+ * A name contains only the epoch of the last record. The other epochs follow from the previous segment or from the log, if either has that
+ * epoch. Otherwise a binary search in the object finds where each epoch starts.
+ */
+async function epochsOf(
+  host: SearchHost,
+  segment: RemoteSegment,
+  previous: RemoteSegment | undefined,
+): Promise<RemoteSegment['epochs']> {
+  const { startOffset, endOffset } = segment
+  const { leaderEpochs, logEndOffset } = host.partition.log
+  const named = segmentInName(segment.name)
+  if (named === null) return segment.epochs
+  const lastEpoch = named.epochs[0]?.epoch
+  if (lastEpoch === undefined) return []
+  const single = [{ epoch: lastEpoch, startOffset }]
+  if (lastEpoch === previous?.epochs.at(-1)?.epoch) return single
+  const isInLog = named.endOffset <= logEndOffset && leaderEpochs.epochAt(named.endOffset - 1) === lastEpoch
+  if (isInLog) return epochsBetween(leaderEpochs.entries, segment)
+  const epochAt = async (offset: number): Promise<number> =>
+    (await uploadedHeader(host, { segment, offset }))?.leaderEpoch ?? lastEpoch
+  try {
+    const epochs: { epoch: number; startOffset: number }[] = []
+    for (let from = startOffset; from < endOffset; ) {
+      const epoch = await epochAt(from)
+      if (epoch >= 0) epochs.push({ epoch, startOffset: from })
+      if (epoch >= lastEpoch) break
+      from = await bisect(async (offset) => (await epochAt(offset)) > epoch, { from: from + 1, to: endOffset })
+    }
+    return epochs
+  } catch (error) {
+    if (error instanceof CorruptLogError) return single
+    throw error
+  }
+}

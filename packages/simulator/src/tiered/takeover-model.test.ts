@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { explore, type ModelEvent, stateAfter, type TopicKind } from './takeover-model.ts'
+
+/** Returns the number of records that the last leader serves, and the errors in the log. */
+async function outcome(kind: TopicKind, events: readonly ModelEvent[]): Promise<[number, string[]]> {
+  const { violation, served, errors } = await stateAfter(kind, events)
+  assert.equal(violation, null)
+  return [served.length, [...new Set(errors)]]
+}
+
+for (const fault of ['stale-manifest', 'lose-manifest'] as const) {
+  for (const loss of ['restore', 'restore-disk', 'lose-disk'] as const) {
+    test(`a log continues after the uploaded records (${loss}, ${fault})`, async () => {
+      // The newest record of a tiered topic is in the active segment, and is lost with the disk.
+      const events = ['backup', 'produce', 'produce', loss, fault, 'produce'] as const
+      assert.deepEqual(await outcome('tiered', events), [7, []])
+      assert.deepEqual(await outcome('diskless', events), [8, []])
+    })
+  }
+
+  test(`unlisted segments of another history with the same leader epoch are quarantined (${fault})`, async () => {
+    const events = ['local-retention', 'backup', 'produce', 'restore', 'outage', fault, 'local-retention'] as const
+    assert.deepEqual(await outcome('tiered', events), [4, ['manifest.diverged']])
+  })
+
+  test(`a diskless log that ends within a merged segment of several leader epochs loses nothing (${fault})`, async () => {
+    const events = ['outage', 'backup', 'outage', 'local-retention', 'restore', fault, 'leader-change'] as const
+    assert.deepEqual(await outcome('diskless', events), [6, []])
+  })
+
+  test(`a diskless log that diverges within a merged segment keeps the common records (${fault})`, async () => {
+    const first = ['outage', 'backup', 'outage', 'local-retention'] as const
+    const [count, errors] = await outcome('diskless', [...first, 'restore', 'outage', fault, 'leader-change'])
+    assert.deepEqual([count, errors.includes('diskless.records-lost')], [6, false])
+  })
+}
+
+for (const kind of ['tiered', 'diskless'] as const) {
+  test(`no two events after a restore or the loss of a disk lose or mix the records of a ${kind} topic`, async () => {
+    const violations: string[] = []
+    for (const loss of ['restore', 'restore-disk', 'lose-disk'] as const) {
+      for await (const { events, violation } of explore(await stateAfter(kind, ['backup', 'produce', loss]), 2)) {
+        if (violation !== null) violations.push(`${events.join(' ')}: ${violation}`)
+      }
+    }
+    assert.deepEqual(violations, [])
+  })
+}
