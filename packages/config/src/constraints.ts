@@ -4,7 +4,7 @@ import type { BrokerConfig } from './broker-config.ts'
 import { lockoutReason } from './connection-limits.ts'
 import { problemBetweenBrokers } from './inter-broker-credentials.ts'
 import { MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
-import { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
+import { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 import { items } from './values.ts'
 
 const RACK_AWARE_SELECTOR = 'org.apache.kafka.common.replica.RackAwareReplicaSelector'

@@ -23,7 +23,7 @@ export type { ConfigKey, ConfigType } from './key.ts'
 export { isEveryAddress, isLoopback, type Listener, misleadingAddresses } from './listeners.ts'
 export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './load.ts'
 export { type EtcdLocation, type MetadataStoreLocation, parseMetadataStore } from './metadata-store.ts'
-export { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
+export { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 export { patternSize } from './pattern-size.ts'
 export {
   clientMetricsConfigProblem,

@@ -5,7 +5,7 @@ import { DiskError, NodeDisk } from '@ottla/base/disk'
 import type { ObjectStore } from '@ottla/base/objects'
 import { secureContextProblem } from '@ottla/base/tls'
 import { ConfigError } from './load.ts'
-import { parseObjectStore } from './object-store-place.ts'
+import { parseObjectStore } from './object-store-location.ts'
 
 /** Opens the object store at the given URL. Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {

@@ -5,7 +5,7 @@
  * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three cases a batch has to
  * wait, and the connection's next requests wait with it to preserve batch order:
  *
- * - its partition is still being opened on this broker, or compared with the object store (produce/coming-partitions.ts);
+ * - its partition is still being opened on this broker, or compared with the object store (produce/pending-partitions.ts);
  * - it takes long to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
  */
@@ -21,7 +21,7 @@ import { sequenceOf } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import { missingTopic, resolveTopic } from './partitions/topics.ts'
-import { PendingPartitions, type RequestedPartition } from './produce/coming-partitions.ts'
+import { PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
 import {
   closedOnError,
   failedRow,

@@ -12,7 +12,7 @@ import type { LeaderRole } from './leader/leader-role.ts'
 import { type BatchWaiter, PromiseWaiter } from './leader/offset-waiters.ts'
 import type { AppendResult, TransactionMarker } from './leader/partition-requests.ts'
 import type { TransactionGuard } from './leader/transaction-guards.ts'
-import { nullOnStorageFailure } from './storage/unless-failing.ts'
+import { nullOnStorageFailure } from './storage/storage-failures.ts'
 
 /** How long a transaction coordinator waits for a marker to be replicated. Equal to Kafka's `request.timeout.ms`. */
 export const MARKER_TIMEOUT_MS = 30_000

@@ -25,8 +25,8 @@ import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { RemovedTombstones } from './storage/removed-tombstones.ts'
+import { nullOnStorageFailure } from './storage/storage-failures.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
-import { nullOnStorageFailure } from './storage/unless-failing.ts'
 import type { PartitionRules } from './topic-rules.ts'
 
 export interface PartitionOptions {

@@ -6,7 +6,7 @@
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'
-import { SearchTerm } from './sought-text.ts'
+import { SearchTerm } from './search-term.ts'
 
 /** The JSON escape character. JSON that does not contain it can be searched without unescaping. */
 const ESCAPED = '\\'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fieldEquals } from './record-filter.ts'
 import { contentOf } from './record-reader.ts'
-import { SearchTerm } from './sought-text.ts'
+import { SearchTerm } from './search-term.ts'
 
 const shown = (value: string | Buffer | null, bytesMax?: number) => {
   const { as, text } = contentOf(typeof value === 'string' ? Buffer.from(value) : value, bytesMax)

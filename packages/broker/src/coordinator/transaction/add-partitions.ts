@@ -6,7 +6,7 @@
 
 import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
-import type { AddPartitionsToTxnRequest, AddPartitionsToTxnResponse } from './enlistments.ts'
+import type { AddPartitionsToTxnRequest, AddPartitionsToTxnResponse } from './add-partitions-manager.ts'
 import type { TransactionCoordinator } from './transaction-coordinator.ts'
 
 type RequestedTransaction = NonNullable<AddPartitionsToTxnRequest['transactions']>[number]

@@ -7,7 +7,7 @@ import type { Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
-import type { AddPartitionsManager, PartitionCheck } from './enlistments.ts'
+import type { AddPartitionsManager, PartitionCheck } from './add-partitions-manager.ts'
 
 /**
  * The client's transaction protocol, as derived from its request:

@@ -9,7 +9,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { ACL_OPERATIONS, ACL_PERMISSIONS } from '@ottla/protocol'
 import type { ClientIdentity } from '../request/client-identity.ts'
-import { RateLimitedLog } from './limited-lines.ts'
+import { RateLimitedLog } from './rate-limited-log.ts'
 import { fieldsOf } from './rejection-log.ts'
 
 /** The maximum number of resource names in a log line. One request may change thousands of resources. */

@@ -26,7 +26,7 @@ import { ClientIdentity } from '../request/client-identity.ts'
 import type { Handled } from '../request/context.ts'
 import { lazy, type ServedApi } from '../request/served-api.ts'
 import { type EncodedReply, RequestDispatcher } from './dispatcher.ts'
-import { LINES_MAX } from './limited-lines.ts'
+import { LINES_MAX } from './rate-limited-log.ts'
 
 const APIS = await loadedApis()
 

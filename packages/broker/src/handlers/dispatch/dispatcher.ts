@@ -29,11 +29,11 @@ import { ConnectionCloseError } from '../request/connection-close.ts'
 import type { Handled } from '../request/context.ts'
 import type { LazyApi, ServedApi } from '../request/served-api.ts'
 import { ChangeLog, isChange } from './change-log.ts'
-import { RequestSplitter, requestElementsMax, WHOLE_MAX } from './divided-requests.ts'
-import { RateLimitedLog } from './limited-lines.ts'
 import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
+import { RateLimitedLog } from './rate-limited-log.ts'
 import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
+import { RequestSplitter, requestElementsMax, WHOLE_MAX } from './request-splitter.ts'
 
 const API_VERSIONS_KEY = 18
 

@@ -4,7 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { allowAll } from '../../security/authorizer.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
-import { LINES_MAX } from './limited-lines.ts'
+import { LINES_MAX } from './rate-limited-log.ts'
 import { RejectionLog, rejectionsIn } from './rejection-log.ts'
 
 const client = new ClientIdentity({

@@ -5,7 +5,7 @@ import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { errorName } from '@ottla/protocol'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
-import { RateLimitedLog } from './limited-lines.ts'
+import { RateLimitedLog } from './rate-limited-log.ts'
 
 /**
  * Limits on the errors collected and on the objects visited when a response is scanned, because a request may list thousands of

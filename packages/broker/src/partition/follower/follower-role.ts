@@ -22,7 +22,7 @@ import {
 import { RemoteLogError } from '@ottla/storage'
 import type { History } from '../remote/remote-records.ts'
 import type { RemovedTombstones } from '../storage/removed-tombstones.ts'
-import { nullOnStorageFailure } from '../storage/unless-failing.ts'
+import { nullOnStorageFailure } from '../storage/storage-failures.ts'
 import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
 import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'
 

@@ -18,7 +18,7 @@ import {
 } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
-import { isStorageFailure, nullOnStorageFailure } from '../storage/unless-failing.ts'
+import { isStorageFailure, nullOnStorageFailure } from '../storage/storage-failures.ts'
 import {
   type AppendRules,
   type BatchRejection,

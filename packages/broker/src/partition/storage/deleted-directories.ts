@@ -12,7 +12,7 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { DelayedRemovals, Log } from '@ottla/storage'
 import type { LogDirectory } from './log-directories.ts'
-import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
+import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 
 export interface DeletedDirectory {
   readonly directory: LogDirectory

@@ -34,8 +34,8 @@ import {
 } from '@ottla/storage'
 import type { Journal, JournalLimits, JournalOptions } from '@ottla/storage/journal'
 import { type MetaProperties, RESERVATION, readMetaProperties, reservedProperties } from './meta-properties.ts'
+import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 import { TruncatedRecords } from './truncated-records.ts'
-import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
 
 const LOCK = '.lock'
 const CLEAN_SHUTDOWN = '.kafka_cleanshutdown'

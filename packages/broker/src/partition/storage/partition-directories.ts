@@ -32,7 +32,7 @@ import {
 } from '@ottla/storage'
 import { DeletedDirectories, type DeletedDirectory } from './deleted-directories.ts'
 import type { LogDirectory } from './log-directories.ts'
-import { nullOnStorageFailure, unlessRejected } from './unless-failing.ts'
+import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 
 /** The reasons for renaming a directory to `-stray`. Its records are always preserved. */
 const STRAY_REASONS = {

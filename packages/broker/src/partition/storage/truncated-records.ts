@@ -13,7 +13,7 @@ import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base
 import { endOffsetOf } from '@ottla/protocol/records'
 import { fileName, LOG_SUFFIX, type Log } from '@ottla/storage'
 import type { DisklessRecords } from './diskless-records.ts'
-import { nullOnStorageFailure } from './unless-failing.ts'
+import { nullOnStorageFailure } from './storage-failures.ts'
 
 export const TRUNCATED_NAME = '.ottla_truncated'
 export const LOSS_REASONS = ['committed', 'possibly-committed', 'unclean-election'] as const

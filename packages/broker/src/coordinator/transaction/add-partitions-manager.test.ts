@@ -3,7 +3,11 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { errorCode } from '@ottla/protocol'
-import { AddPartitionsManager, type AddPartitionsToTxnRequest, type AddPartitionsToTxnResponse } from './enlistments.ts'
+import {
+  AddPartitionsManager,
+  type AddPartitionsToTxnRequest,
+  type AddPartitionsToTxnResponse,
+} from './add-partitions-manager.ts'
 
 const CHECK = { transactionalId: 'a', producerId: 9, epoch: 1, topic: 't', index: 0, verifyOnly: false }
 /** Used only to run pending promise callbacks. */

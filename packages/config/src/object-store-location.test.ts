@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ObjectStoreProblem, parseObjectStore } from './object-store-place.ts'
+import { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 
 const plain = {
   type: 's3',

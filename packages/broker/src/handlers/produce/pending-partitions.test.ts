@@ -7,7 +7,7 @@ import { call, errorsOf } from '../../testing/admin-fixture.ts'
 import { broker, FetchFixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { produce } from '../00-produce.ts'
-import { PendingPartitions } from './coming-partitions.ts'
+import { PendingPartitions } from './pending-partitions.ts'
 
 /** Produces a record to the topic. The returned object holds the error once the response has arrived. */
 function producing(parts: FetchFixture['parts'], name = 't') {
