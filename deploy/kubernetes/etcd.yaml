@@ -1,4 +1,4 @@
-# An etcd with three members, for the metadata of Ottla alone. If you have an etcd already, use it, and leave this file out.
+# A three-member etcd cluster, dedicated to Ottla's metadata. If you already run etcd, use that cluster and omit this file.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +6,7 @@ metadata:
   labels: { app: ottla-etcd }
 spec:
   clusterIP: None
-  # The members have to find each other before one of them is ready.
+  # The members must be able to resolve each other's names before they are ready.
   publishNotReadyAddresses: true
   selector: { app: ottla-etcd }
   ports:
@@ -93,7 +93,7 @@ spec:
   selector:
     matchLabels: { app: ottla-etcd }
 ---
-# A program that reaches this etcd can act as a broker. The network of the cluster must enforce this policy.
+# Any process that can connect to this etcd can act as a broker, so the cluster's network plugin must enforce this policy.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

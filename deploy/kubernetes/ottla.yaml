@@ -1,4 +1,4 @@
-# Three brokers, each on a node of its own. deploy/README.md tells how to make the secret "ottla" with settings, certificate and users.
+# Three brokers, each on its own node. deploy/README.md shows how to create the secret "ottla" with the settings, certificate and users.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +6,7 @@ metadata:
   labels: { app: ottla }
 spec:
   clusterIP: None
-  # The brokers have to find each other before one of them is ready.
+  # The brokers must be able to resolve each other's names before they are ready.
   publishNotReadyAddresses: true
   selector: { app: ottla }
   ports:
@@ -22,7 +22,7 @@ spec:
   serviceName: ottla
   replicas: 3
   podManagementPolicy: Parallel
-  # In an update the replicas of one broker are in sync again before the next broker stops.
+  # During a rolling update, this gives a broker's replicas time to rejoin the ISR before the next broker stops.
   minReadySeconds: 30
   selector:
     matchLabels: { app: ottla }
@@ -56,7 +56,7 @@ spec:
             - name: POD_NAMESPACE
               valueFrom:
                 fieldRef: { fieldPath: metadata.namespace }
-            # The broker takes a free id at its first start, and keeps it in its volume.
+            # The broker claims an unused id at its first start, and stores the id in its volume.
             - name: KAFKA_ADVERTISED_LISTENERS
               value: SASL_SSL://$(POD_NAME).ottla.$(POD_NAMESPACE).svc:9093
             - name: KAFKA_LOG_DIRS
@@ -69,7 +69,7 @@ spec:
           ports:
             - { name: clients, containerPort: 9093 }
             - { name: metrics, containerPort: 9644 }
-          # After a crash a broker checks its logs before it serves.
+          # After a crash, a broker recovers its logs before it serves clients.
           startupProbe:
             httpGet: { path: /ready, port: metrics }
             periodSeconds: 5

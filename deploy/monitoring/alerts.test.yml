@@ -31,14 +31,14 @@ tests:
           - exp_labels: { severity: page, job: ottla, instance: a }
             exp_annotations:
               summary: Broker a is unreachable
-              action: Look into its log, and start it again. Its partitions are served by other replicas meanwhile.
+              action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
       - eval_time: 3m
         alertname: OttlaLeaderless
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "5 partitions are offline: they have no leader"
-              action: Start the brokers that have their replicas. The console names the partitions.
+              action: Start the brokers that host their replicas. The console lists the partitions.
   - name: a group that stands still is stuck, and one that works is not
     interval: 15s
     input_series:
@@ -57,7 +57,7 @@ tests:
           - exp_labels: { severity: ticket, consumergroup: still, topic: t, partition: '0' }
             exp_annotations:
               summary: Group still makes no progress in t, partition 0
-              action: Look into the log of its members. One record may fail again and again.
+              action: Check the consumers' logs. A record may be failing repeatedly.
   - name: a background task that keeps failing fires an alert, and a brief failure does not
     interval: 15s
     input_series:
@@ -91,7 +91,7 @@ tests:
           - exp_labels: { severity: ticket, link: old, topic: bills }
             exp_annotations:
               summary: The mirror topic bills lags by 10m 0s
-              action: Look at the network to the source, and whether a broker here is near its limit.
+              action: Check the network connection to the source cluster, and whether a broker in this cluster is overloaded.
   - name: a program that cannot log in is told, and a few wrong passwords are not
     interval: 15s
     input_series:
@@ -105,7 +105,7 @@ tests:
           - exp_labels: { severity: ticket, instance: a, outcome: refused }
             exp_annotations:
               summary: "a had 100 failed authentications in 5 minutes"
-              action: Its log names the users and addresses. A program has a wrong password or certificate, or somebody tries passwords.
+              action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
   - name: truncated records alert until their copy is removed, unless the topic allows unclean elections
     interval: 15s
     input_series:
@@ -118,6 +118,6 @@ tests:
           - exp_labels: { severity: page, instance: a, path: /data, reason: committed }
             exp_annotations:
               summary: a has truncated committed records that their leader lacks, and has saved a copy
-              action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
+              action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
       - eval_time: 5m
         alertname: OttlaCommittedRecordsTruncated

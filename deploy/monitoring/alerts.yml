@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. They expect a job with the name "ottla" that reads /metrics of every broker.
-# severity "page": somebody has to act now. "ticket": within a day.
+# Alert rules for Prometheus. They expect a job named "ottla" that scrapes /metrics on every broker.
+# Severity "page" requires immediate action, and "ticket" requires action within a day.
 groups:
   - name: ottla
     rules:
@@ -9,41 +9,41 @@ groups:
         labels: { severity: page }
         annotations:
           summary: Broker {{ $labels.instance }} is unreachable
-          action: Look into its log, and start it again. Its partitions are served by other replicas meanwhile.
+          action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
       - alert: OttlaLeaderless
         expr: max(ottla_leaderless_partitions) > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions are offline: they have no leader"
-          action: Start the brokers that have their replicas. The console names the partitions.
+          action: Start the brokers that host their replicas. The console lists the partitions.
       - alert: OttlaUnderMinIsr
         expr: ottla_under_min_isr_partitions > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions are under min ISR, and reject writes with acks=all"
-          action: Start the brokers that are missing.
+          action: Start the brokers that are down.
       - alert: OttlaLogFailed
         expr: ottla_offline_partitions > 0
         for: 10s
         labels: { severity: page }
         annotations:
           summary: The logs of {{ $value }} partitions have failed on {{ $labels.instance }}
-          action: Repair the disk or free space. The broker opens the logs again by itself within 30 seconds.
+          action: Repair the disk or free space. The broker reopens the logs automatically within 30 seconds.
       - alert: OttlaSyncFailed
         expr: increase(ottla_log_sync_failures_total[5m]) > 0
         labels: { severity: page }
         annotations:
-          summary: The disk of {{ $labels.instance }} has failed a write
-          action: Look at the disk. The broker has taken the log offline.
+          summary: A disk write has failed on {{ $labels.instance }}
+          action: Check the disk. The broker has taken the log offline.
       - alert: OttlaControllers
         expr: sum(ottla_active_controller) != 1
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: There are {{ $value }} controllers, not one
-          action: Look at the metadata store, and whether all brokers reach it. Topics cannot be changed meanwhile.
+          summary: There are {{ $value }} active controllers instead of one
+          action: Check that the metadata store is healthy, and that all brokers can reach it. Topics cannot be changed meanwhile.
       - alert: OttlaUncleanElection
         expr: increase(ottla_unclean_elections_total[5m]) > 0
         labels: { severity: page }
@@ -55,14 +55,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} has truncated {{ $labels.reason }} records that their leader lacks, and has saved a copy"
-          action: Its log names the files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
+          action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $value }} partitions that {{ $labels.instance }} leads are under-replicated"
-          action: Look at the brokers that are missing or slow.
+          action: Check for brokers that are down or slow.
       - alert: OttlaJournalFull
         expr: rate(ottla_journal_full_seconds_total[5m]) > 0.05
         for: 5m
@@ -75,14 +75,14 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The journal of {{ $labels.path }} on {{ $labels.instance }} cannot be written, so acks=all takes longer
-          action: Check the disk and the limit of open files. The broker retries by itself.
+          action: Check the disk and the open file limit. The broker retries automatically.
       - alert: OttlaDiskLow
         expr: ottla_disk_free_bytes / ottla_disk_total_bytes < 0.15
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          action: Keep records for a shorter time (retention.ms), which frees space within 6 minutes, or add space.
+          action: Lower retention.ms, which frees space within 6 minutes, or add disk capacity.
       - alert: OttlaDiskFull
         expr: ottla_disk_free_bytes / ottla_disk_total_bytes < 0.05
         for: 5m
@@ -97,35 +97,35 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "Group {{ $labels.consumergroup }} makes no progress in {{ $labels.topic }}, partition {{ $labels.partition }}"
-          action: Look into the log of its members. One record may fail again and again.
+          action: Check the consumers' logs. A record may be failing repeatedly.
       - alert: OttlaGroupLate
         expr: ottla_group_lag_seconds{consumergroup!~".*[.]retry-dead"} > 300
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
-          action: Start more members, or find out why they are slow.
+          action: Add consumers to the group, or find out why its consumers are slow.
       - alert: OttlaGroupVeryLate
         expr: ottla_group_lag_seconds > 900
         for: 5m
         labels: { severity: page }
         annotations:
           summary: "Group {{ $labels.consumergroup }} lags by {{ $value | humanizeDuration }}"
-          action: Start more members, or find out why they are slow.
+          action: Add consumers to the group, or find out why its consumers are slow.
       - alert: OttlaLoginsRefused
         expr: increase(ottla_authentications_total{outcome="refused"}[5m]) > 20
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} had {{ $value | humanize }} failed authentications in 5 minutes"
-          action: Its log names the users and addresses. A program has a wrong password or certificate, or somebody tries passwords.
+          action: The broker's log lists the users and addresses. A client has a wrong password or certificate, or an attacker is guessing passwords.
       - alert: OttlaBrokerBusy
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(ottla_event_loop_delay_milliseconds_bucket[5m]))) > 100
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
-          action: Move leaders to other brokers (ottla cluster balance), or add one.
+          action: Move leaders to other brokers (ottla cluster balance), or add a broker.
       - alert: OttlaBackgroundTaskFailing
         expr: ottla_background_task_failures > 0
         for: 5m
@@ -146,4 +146,4 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: The mirror topic {{ $labels.topic }} lags by {{ $value | humanizeDuration }}
-          action: Look at the network to the source, and whether a broker here is near its limit.
+          action: Check the network connection to the source cluster, and whether a broker in this cluster is overloaded.

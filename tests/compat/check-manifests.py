@@ -1,4 +1,4 @@
-"""Checks the documents of YAML files against the schemas of their kinds: check-manifests.py SCHEMAS FILE …"""
+"""Validates each YAML document against the schema for its Kubernetes kind: check-manifests.py SCHEMAS FILE …"""
 
 import json
 import sys

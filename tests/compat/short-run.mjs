@@ -1,6 +1,6 @@
 /**
- * A short run of the installed package, for each runtime that it supports: a broker on a disk with TLS, logins and access
- * control; records with each compression; groups of both protocols; a transaction; a second start; and the command with its console.
+ * A smoke test of the installed package, for each supported runtime. It covers a broker with disk storage, TLS, SASL and ACLs;
+ * each compression codec; both group protocols; a transaction; a restart; and the ottla command with its console.
  * package.test.ts runs it where the package is installed, with the paths of a certificate authority, a certificate and its key.
  */
 import assert from 'node:assert/strict'
@@ -71,7 +71,7 @@ await served(async (kafka) => {
     )
   }
   const transactional = await kafka.producer({ transactionalId: 'billing' })
-  // The second transaction begins when the first has its markers.
+  // The second transaction begins after the markers of the first are written.
   const aborted = transactional.transaction(async (transaction) => {
     await orders.send(transaction, { value: { id: 'aborted' } })
     throw new Error('no')
@@ -83,7 +83,7 @@ await served(async (kafka) => {
 
 await served(async (kafka) => await readAll(kafka, { group: 'next', protocol: 'consumer' }))
 
-// The command is for Node only.
+// The ottla command runs only on Node.
 if (!('Deno' in globalThis || 'Bun' in globalThis)) {
   const command = new URL('./node_modules/ottla/dist/ottla.cjs', import.meta.url).pathname
   const args = [command, 'start', '--data', `${directory}-2`, '--listen', '127.0.0.1:0', '--end-with-stdin']

@@ -14,7 +14,7 @@ type kafkaStream struct {
 	topic  string
 }
 
-// The topic exists. Without compression, as the other clients have none.
+// The topic must exist. Compression is disabled, because the other clients do not compress.
 func openKafka(address, name string) (stream, error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(name),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(inFlightMax), kgo.ProducerLinger(0))

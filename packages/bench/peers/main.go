@@ -1,9 +1,9 @@
 // Benchmarks one log of Ottla, NATS JetStream, Redis or RabbitMQ through its best Go client, and prints the result as a line
 // of JSON. src/peers/ starts the servers and runs this program.
 //
-//	peers SYSTEM HOST:PORT write STREAM BYTES SECONDS    records as fast as it goes
-//	peers SYSTEM HOST:PORT read STREAM RECORDS 0         from the beginning
-//	peers SYSTEM HOST:PORT latency STREAM BYTES SECONDS  a record each millisecond, until it is acknowledged
+//	peers SYSTEM HOST:PORT write STREAM BYTES SECONDS    writes records as fast as possible
+//	peers SYSTEM HOST:PORT read STREAM RECORDS 0         reads from the beginning
+//	peers SYSTEM HOST:PORT latency STREAM BYTES SECONDS  writes a record each millisecond, and measures the acknowledgement latency
 package main
 
 import (

@@ -37,7 +37,7 @@ func (s natsStream) write(value []byte, until time.Time) (int, error) {
 	<-s.jetStream.PublishAsyncComplete()
 	select {
 	case acknowledged := <-last.Ok():
-		// The stream holds nothing else, so the sequence counts the records.
+		// The stream holds nothing else, so its sequence number is the record count.
 		return int(acknowledged.Sequence), nil
 	case err := <-last.Err():
 		return count, err

@@ -11,15 +11,15 @@ import (
 	rabbit "github.com/rabbitmq/rabbitmq-stream-go-client/pkg/stream"
 )
 
-// Records in an entry of the log: RabbitMQ's batches.
+// The number of records per log entry, which is RabbitMQ's equivalent of a batch.
 const entryRecords = 100
 
 type rabbitStream struct {
 	environment *rabbit.Environment
 	name        string
-	// For single records.
+	// The producer for unbatched records.
 	producer *rabbit.Producer
-	// For each record that is not acknowledged yet, the channel of its sender.
+	// Maps each unacknowledged record to its sender's channel.
 	senders *sync.Map
 }
 

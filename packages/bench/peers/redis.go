@@ -9,7 +9,7 @@ import (
 	"github.com/redis/rueidis"
 )
 
-// The number of commands that one goroutine pipelines. All goroutines together have inFlightMax in flight.
+// The number of commands that one goroutine pipelines. All goroutines together have inFlightMax commands in flight.
 const pipelined = 500
 const pageRecords = 1000
 

@@ -19,7 +19,7 @@ function main() {
   // The compile cache is in node_modules/.cache, like those of other tools. If it is not writable, Node uses none.
   const cache = process.env.NODE_COMPILE_CACHE || require('node:path').join(__dirname, '../../.cache/ottla')
   require('node:module').enableCompileCache(cache)
-  // For the processes that this one starts: brokers of `ottla start --brokers`.
+  // Child processes, such as the brokers of `ottla start --brokers`, inherit this variable.
   process.env.NODE_COMPILE_CACHE = cache
   if (process.argv[2] === 'help' && process.argv[3] === 'start') process.argv.splice(2, 2, 'start', '--help')
   const isStart = process.argv[2] === 'start'

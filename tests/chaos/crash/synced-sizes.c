@@ -16,7 +16,7 @@
 #define FILES_MAX 65536
 #define GROUP_MAGIC "OJG1"
 
-/* By file descriptor: where the last group of a journal ends, and the inode of that journal. */
+/* For each file descriptor of a journal: the end position of the last group, and the journal's inode. */
 static struct {
   _Atomic long end;
   _Atomic ino_t inode;

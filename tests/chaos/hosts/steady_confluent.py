@@ -1,5 +1,5 @@
-"""Produces to and reads all partitions of a topic by librdkafka through confluent-kafka: idempotently, and with its
-defaults otherwise. Arguments, and what is printed: tests/chaos/hosts/steady-commands.ts."""
+"""Produces to and consumes all partitions of a topic with confluent-kafka (librdkafka), with idempotence and otherwise default
+settings. tests/chaos/hosts/steady-commands.ts describes the arguments and the output."""
 
 import json
 import sys
@@ -24,28 +24,28 @@ next_numbers = [0] * count
 under_way = [0] * count
 
 
-def tell(line):
+def report(line):
     with OUTPUT:
         sys.stdout.write(json.dumps(line) + "\n")
         sys.stdout.flush()
 
 
-def tell_record(what, message):
+def report_record(what, message):
     record = [message.partition(), message.offset(), int(message.value())]
-    tell({what: record, "atMs": time.time() * 1000})
+    report({what: record, "atMs": time.time() * 1000})
 
 
 def delivered(error, message):
     under_way[message.partition()] -= 1
     if error is None:
-        tell_record("acked", message)
+        report_record("acked", message)
     else:
-        tell({"failed": str(error)})
+        report({"failed": str(error)})
 
 
 def failed(error):
     if error.fatal():
-        tell({"failed": f"fatal: {error}"})
+        report({"failed": f"fatal: {error}"})
 
 
 def read():
@@ -54,7 +54,7 @@ def read():
     while True:
         message = consumer.poll(0.1)
         if message is not None and message.error() is None:
-            tell_record("read", message)
+            report_record("read", message)
 
 
 def end_of_input():
@@ -76,5 +76,5 @@ while not over.is_set():
     time.sleep(ROUND_SECONDS)
 while producer.flush(1) > 0:
     pass
-tell({"finished": True})
+report({"finished": True})
 threading.Event().wait()

@@ -35,10 +35,10 @@ public class Answers {
     }
 
     public static void main(String[] args) throws Exception {
-        var sensor = new Metrics().sensor("answers");
+        var sensor = new Metrics().sensor("decisions");
         var metrics = (PluginMetrics) Proxy.newProxyInstance(Answers.class.getClassLoader(), new Class[] {PluginMetrics.class},
             (proxy, method, values) -> switch (method.getName()) {
-                case "metricName" -> new MetricName("answers", "", "", Map.of());
+                case "metricName" -> new MetricName("decisions", "", "", Map.of());
                 case "addSensor" -> sensor;
                 default -> null;
             });
@@ -53,21 +53,21 @@ public class Answers {
                     AclOperation.fromString(text(acl, "operation")), AclPermissionType.fromString(text(acl, "permission"))));
             }
             authorizer.completeInitialLoad();
-            var answers = new StringBuilder();
-            for (JsonNode asked : round.get("questions")) answers.append(isAllowed(authorizer, asked) ? '1' : '0');
-            System.out.println(answers);
+            var decisions = new StringBuilder();
+            for (JsonNode request : round.get("questions")) decisions.append(isAllowed(authorizer, request) ? '1' : '0');
+            System.out.println(decisions);
         }
     }
 
-    private static boolean isAllowed(StandardAuthorizer authorizer, JsonNode asked) throws Exception {
-        String[] principal = text(asked, "principal").split(":", 2);
-        var client = new Client(new KafkaPrincipal(principal[0], principal[1]), InetAddress.getByName(text(asked, "address")));
-        var type = ResourceType.fromString(text(asked, "type"));
-        var operation = AclOperation.fromString(text(asked, "operation"));
-        if (asked.get("name").isNull()) {
+    private static boolean isAllowed(StandardAuthorizer authorizer, JsonNode request) throws Exception {
+        String[] principal = text(request, "principal").split(":", 2);
+        var client = new Client(new KafkaPrincipal(principal[0], principal[1]), InetAddress.getByName(text(request, "address")));
+        var type = ResourceType.fromString(text(request, "type"));
+        var operation = AclOperation.fromString(text(request, "operation"));
+        if (request.get("name").isNull()) {
             return authorizer.authorizeByResourceType(client, operation, type) == AuthorizationResult.ALLOWED;
         }
-        var resource = new ResourcePattern(type, text(asked, "name"), PatternType.LITERAL);
+        var resource = new ResourcePattern(type, text(request, "name"), PatternType.LITERAL);
         return authorizer.authorize(client, List.of(new Action(operation, resource, 1, false, false))).get(0) == AuthorizationResult.ALLOWED;
     }
 

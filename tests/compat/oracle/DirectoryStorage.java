@@ -13,7 +13,7 @@ import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundExceptio
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 
-/** Tiered storage of Apache Kafka in the directory of the setting `directory`: a file for each segment and each index. */
+/** A tiered storage plugin for Apache Kafka that stores each segment and index as a file in the configured `directory`. */
 public class DirectoryStorage implements RemoteStorageManager {
   private static final String SEGMENT = "SEGMENT";
   private Path directory;

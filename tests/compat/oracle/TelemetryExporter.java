@@ -5,7 +5,7 @@ import org.apache.kafka.common.metrics.MetricsReporter;
 import org.apache.kafka.server.telemetry.ClientTelemetryExporter;
 import org.apache.kafka.server.telemetry.ClientTelemetryExporterProvider;
 
-/** Takes the metrics that clients push, and does nothing with them. Without such a class Kafka does not serve the APIs of KIP-714. */
+/** Accepts and discards the metrics that clients push. Without such a plugin, Kafka does not serve the KIP-714 APIs. */
 public class TelemetryExporter implements MetricsReporter, ClientTelemetryExporterProvider {
   @Override
   public ClientTelemetryExporter clientTelemetryExporter() {

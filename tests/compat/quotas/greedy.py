@@ -1,4 +1,4 @@
-"""Produces 50 MB a second with librdkafka, or as much of it as the broker takes, until it is killed."""
+"""Produces 50 MB/s with librdkafka, or as much as the broker accepts, until it is killed."""
 
 import sys
 import time

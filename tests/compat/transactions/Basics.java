@@ -1,4 +1,4 @@
-// Arguments: bootstrap, prefix of names, replicas. tests/README.md describes this program.
+// Arguments: bootstrap, name prefix, replicas. tests/README.md describes this program.
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -78,14 +78,14 @@ public class Basics {
         List<String> wanted = new ArrayList<>(values);
         wanted.addAll(values);
         expect("committed values", read("read_committed", wanted.size()), sorted(wanted));
-        expect("aborted records for who reads all", read("read_uncommitted", wanted.size() + 1).size() > wanted.size(), true);
+        expect("aborted records with read_uncommitted", read("read_uncommitted", wanted.size() + 1).size() > wanted.size(), true);
         Map<String, Late> calls = late();
         for (var call : calls.entrySet()) fence(call.getKey(), call.getValue());
         calls.keySet().forEach(name -> wanted.add("newer"));
         expect("committed values after fencing", read("read_committed", wanted.size()), sorted(wanted));
     }
 
-    /** Every third transaction is aborted, and what it read is read again. */
+    /** Every third transaction is aborted, and its input records are consumed again. */
     void copy(String protocol) {
         Map<String, Object> settings = Map.of("group.id", prefix + "-" + protocol, "group.protocol", protocol,
                 "isolation.level", "read_committed", "auto.offset.reset", "earliest", "max.poll.records", BATCH);

@@ -20,7 +20,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 public class Copy {
     static final int BATCH_MAX = 20;
-    // Shorter than an outage of random-kills.ts.
+    // This timeout is shorter than an outage in random-kills.ts.
     static final int DELIVERY_MS = 5_000;
 
     public static void main(String[] args) {
@@ -32,17 +32,17 @@ public class Copy {
                 "group.protocol", protocol, "enable.auto.commit", false,
                 "auto.offset.reset", "earliest", "isolation.level", "read_committed", "max.poll.records", BATCH_MAX));
         consuming.putAll(Map.of("fetch.max.wait.ms", 50, "reconnect.backoff.max.ms", 200));
-        // A static member of the newer protocol that was killed cannot be replaced before its session ends.
+        // With the KIP-848 protocol, a killed static member cannot be replaced until its session expires.
         if (protocol.equals("classic"))
             consuming.putAll(Map.of("group.instance.id", name, "session.timeout.ms", 6_000, "heartbeat.interval.ms", 500));
         try (var producer = new KafkaProducer<>(producing, new ByteArraySerializer(), new ByteArraySerializer());
                 var consumer = new KafkaConsumer<>(consuming, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             producer.initTransactions();
             consumer.subscribe(Set.of(source));
-            tell("ready");
+            report("ready");
             while (true) copy(consumer, producer, target);
         } catch (KafkaException error) {
-            tell("ended: " + error);
+            report("ended: " + error);
             Runtime.getRuntime().halt(1);
         }
     }
@@ -56,10 +56,10 @@ public class Copy {
             producer.sendOffsetsToTransaction(records.nextOffsets(), consumer.groupMetadata());
             producer.commitTransaction();
         } catch (ApplicationRecoverableException | TimeoutException error) {
-            // After a timeout, the transaction may have committed. The next process finds out.
+            // After a timeout, the transaction may have committed. The next process learns the outcome.
             throw error;
         } catch (KafkaException error) {
-            tell("aborted: " + error + ", " + error.getCause());
+            report("aborted: " + error + ", " + error.getCause());
             producer.abortTransaction();
             rewind(consumer);
         }
@@ -74,7 +74,7 @@ public class Copy {
         }
     }
 
-    static void tell(String what) {
+    static void report(String what) {
         System.out.println(what.replace('\n', ' '));
     }
 }

@@ -1,6 +1,6 @@
 """
-Arguments: bootstrap, prefix of names, replicas, and the calls at which producers are fenced; all when left out. What this
-program does is said in tests/README.md.
+Arguments: bootstrap, name prefix, replicas, and the calls at which producers are fenced (default: all).
+tests/README.md describes this program.
 """
 
 import json
@@ -35,7 +35,7 @@ def main():
     copy()
     expect("committed values", read("read_committed", RECORDS), values)
     uncommitted = read("read_uncommitted", RECORDS + 1)
-    expect("aborted records for who reads all", len(uncommitted) > RECORDS, True)
+    expect("aborted records with read_uncommitted", len(uncommitted) > RECORDS, True)
     calls = sys.argv[4:] or list(LATE)
     for name in calls:
         fence(name, LATE[name])
@@ -44,7 +44,7 @@ def main():
 
 
 def copy():
-    """Every third transaction is aborted, and what it read is read again."""
+    """Every third transaction is aborted, and its input records are consumed again."""
     group = {"group.id": f"{prefix}-group", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
     consumer = Consumer(known | group | {"isolation.level": "read_committed", "fetch.wait.max.ms": 10})
     consumer.subscribe([source])
@@ -83,7 +83,7 @@ def first_offsets(messages):
 
 
 def read(isolation, count):
-    """Sorted. Waits for `count` records, and then for the ends of the partitions."""
+    """Waits for `count` records, reads to the end of each partition, and returns the sorted values."""
     settings = {"group.id": "none", "enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
     consumer = Consumer(known | settings | {"isolation.level": isolation})
     consumer.assign([TopicPartition(target, partition, 0) for partition in range(PARTITIONS)])
@@ -153,10 +153,10 @@ def expect(what, found, wanted):
         raise AssertionError(f"{what}: {found}, not {wanted}")
 
 
-said = {"client": "confluent-kafka", "version": confluent_kafka.libversion()[0], "ok": True, "error": ""}
+summary = {"client": "confluent-kafka", "version": confluent_kafka.libversion()[0], "ok": True, "error": ""}
 start = time.monotonic()
 try:
     main()
 except Exception as error:
-    said |= {"ok": False, "error": repr(error)}
-print(json.dumps(said | {"seconds": round(time.monotonic() - start, 1)}), flush=True)
+    summary |= {"ok": False, "error": repr(error)}
+print(json.dumps(summary | {"seconds": round(time.monotonic() - start, 1)}), flush=True)

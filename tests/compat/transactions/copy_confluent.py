@@ -1,12 +1,12 @@
 """
-Copies a topic into another in transactions, until it is killed. Arguments: bootstrap, source, target, name of the group and
-of the producer. Prints a line for each thing that went wrong. Ends where its producer cannot be used any more.
+Copies one topic to another in transactions until it is killed. Arguments: bootstrap, source, target, and the name used as
+group id and transactional id. Prints a line for each error, and exits if its producer fails fatally.
 
-send_offsets_to_transaction of librdkafka 2.16 may never return after the group's coordinator has gone (its issues 5511 and
-5456): after CALL_SECONDS_MAX the process ends by SIGALRM.
+In librdkafka 2.16, send_offsets_to_transaction may hang after the group coordinator fails (librdkafka issues 5511 and
+5456), so SIGALRM terminates the process after CALL_SECONDS_MAX.
 
-If the group had no coordinator for session.timeout.ms, a static consumer forgets its member id and is then fenced by itself (issue
-3437): the process ends, as the consumer cannot be used any more.
+If the group had no coordinator for session.timeout.ms, a static consumer resets its member id and then fences itself (issue
+3437). The process then exits, because the consumer is no longer usable.
 """
 
 import signal
@@ -15,7 +15,7 @@ import sys
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 BATCH_MAX = 20
-# Shorter than an outage of random-kills.ts.
+# This timeout is shorter than an outage in random-kills.ts.
 CALL_SECONDS = 5
 CALL_SECONDS_MAX = 15
 
@@ -24,7 +24,7 @@ known = {"bootstrap.servers": bootstrap, "log_level": 0, "reconnect.backoff.max.
 taken = []
 
 
-def tell(what):
+def report(what):
     print(what, flush=True)
 
 
@@ -36,7 +36,7 @@ def repeated(call):
         except KafkaException as error:
             if not error.args[0].retriable():
                 raise
-            tell(f"again: {error.args[0].str()}")
+            report(f"again: {error.args[0].str()}")
 
 
 def on_revoke(_consumer, partitions):
@@ -54,7 +54,7 @@ def take():
         if message.error() is None:
             taken.append(message)
         elif message.error().code() == KafkaError._FATAL:
-            tell(f"ended: {message.error().str()}")
+            report(f"ended: {message.error().str()}")
             sys.exit(1)
 
 
@@ -87,7 +87,7 @@ consumer = Consumer(
     | {"fetch.wait.max.ms": 50}
 )
 consumer.subscribe([source], on_revoke=on_revoke)
-tell("ready")
+report("ready")
 while True:
     take()
     if not taken:
@@ -97,7 +97,7 @@ while True:
         copy()
     except KafkaException as error:
         reason = error.args[0]
-        tell(f"{'aborted' if reason.txn_requires_abort() else 'ended'}: {reason.str()}")
+        report(f"{'aborted' if reason.txn_requires_abort() else 'ended'}: {reason.str()}")
         if not reason.txn_requires_abort():
             sys.exit(1)
         repeated(lambda: producer.abort_transaction(CALL_SECONDS))

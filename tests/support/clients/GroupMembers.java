@@ -42,9 +42,9 @@ public class GroupMembers {
         }
     }
 
-    static synchronized void tell(Map<String, ?> told) {
+    static synchronized void report(Map<String, ?> event) {
         try {
-            System.out.println(JSON.writeValueAsString(told));
+            System.out.println(JSON.writeValueAsString(event));
         } catch (Exception failure) {
             throw new IllegalStateException(failure);
         }
@@ -70,13 +70,13 @@ public class GroupMembers {
                     for (ConsumerRecord<String, String> record : consumer.poll(POLL)) {
                         List<Object> place =
                                 List.of(record.topic(), record.partition(), record.offset(), record.value());
-                        tell(Map.of("member", name, "record", place));
+                        report(Map.of("member", name, "record", place));
                     }
                 }
             } catch (Exception failure) {
-                tell(Map.of("member", name, "failed", failure.toString()));
+                report(Map.of("member", name, "failed", failure.toString()));
             }
-            tell(Map.of("member", name, "left", true));
+            report(Map.of("member", name, "left", true));
         }
 
         /** Returns whether the member keeps running. */

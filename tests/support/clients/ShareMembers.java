@@ -1,8 +1,9 @@
-// Consumers of a share group by Apache Kafka's Java client, each in a thread of its own. Arguments: bootstrap, group, topic, number of
+// Runs share consumers with Apache Kafka's Java client, each in its own thread. Arguments: bootstrap, group, topic, number of
 // consumers, number of records, and optionally settings of the consumers as name=value. The records have the values 0, 1, 2 …
 //
 // What a consumer does with a record depends on its value and on how often it was delivered: see `typeOf`. Each acknowledgement is
-// printed as a line: consumer, value, delivery, type, and the time of the delivery in ms since 1970. The program ends when every record is accepted or archived.
+// printed as a line: consumer, value, delivery, type, and the time of the delivery in ms since 1970.
+// The program exits when every record is accepted or archived.
 
 import java.time.Duration;
 import java.util.ArrayList;
@@ -74,7 +75,7 @@ public class ShareMembers {
         FINISHED.addAll(finished);
     }
 
-    /** Every 10th record is rejected, every 7th released once, and every 50th always, until its deliveries are used up. */
+    /** Every 10th record is rejected, every 7th is released once, and every 50th is released until it reaches the delivery limit. */
     static AcknowledgeType typeOf(int value, int delivery) {
         if (value % 50 == 1) return AcknowledgeType.RELEASE;
         if (value % 10 == 0) return AcknowledgeType.REJECT;

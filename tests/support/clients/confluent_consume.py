@@ -1,5 +1,5 @@
-"""Arguments: bootstrap, topic, partitions, directory. Reads assigned partitions from their beginning to their end by
-librdkafka through confluent-kafka, and writes each partition's values, a line each, to a file named by its number."""
+"""Arguments: bootstrap, topic, partitions, directory. Reads the assigned partitions from beginning to end with
+confluent-kafka (librdkafka), and writes each partition's values, one per line, to a file named after the partition number."""
 
 import os
 import sys

@@ -1,5 +1,5 @@
-"""Arguments: bootstrap, topic, partitions. Fills each partition with records numbered from 0 on, idempotently, by librdkafka
-through confluent-kafka, until standard input ends; then waits until all are acknowledged. Writes a line for each
+"""Arguments: bootstrap, topic, partitions. Produces records numbered from 0 to each partition with an idempotent
+confluent-kafka producer until standard input ends, and then waits for all acknowledgements. Writes a line for each
 acknowledged record: partition, offset, number."""
 
 import sys

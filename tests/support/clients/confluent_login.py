@@ -1,6 +1,6 @@
 """
-Arguments: topic, text, and the login as JSON (tests/compat/logins/sasl-fixture.ts). Writes the text by librdkafka, and prints what the topic
-has. If the broker refuses the login, prints the error and ends.
+Arguments: topic, text, and the credentials as JSON (tests/compat/logins/sasl-fixture.ts). Produces the text with librdkafka, and prints
+the topic's contents. If authentication fails, prints the error and exits.
 """
 
 import json
@@ -13,7 +13,7 @@ topic, text = sys.argv[1:3]
 login = json.loads(sys.argv[3])
 
 
-def told(error):
+def on_error(error):
     if error.code() == KafkaError._AUTHENTICATION:
         print(error, flush=True)
         sys.exit(1)
@@ -23,7 +23,7 @@ settings = {
     "bootstrap.servers": login["bootstrap"],
     "security.protocol": "SASL_PLAINTEXT" if login["ca"] is None else "SASL_SSL",
     "sasl.mechanism": login["mechanism"],
-    "error_cb": told,
+    "error_cb": on_error,
 }
 if login["ca"] is not None:
     settings["ssl.ca.location"] = login["ca"]

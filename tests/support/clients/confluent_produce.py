@@ -1,4 +1,4 @@
-"""Arguments: bootstrap, topic, codec, file. Sends the file's lines by librdkafka through confluent-kafka, acks all."""
+"""Arguments: bootstrap, topic, codec, file. Produces the file's lines with confluent-kafka (librdkafka) and acks=all."""
 
 import sys
 

@@ -1,6 +1,6 @@
-"""Members of groups by librdkafka through confluent-kafka: one process, any number of members. Arguments:
-bootstrap, protocol (classic or consumer, which is KIP-848 and needs librdkafka 2.12). Commands and what is printed:
-tests/compat/groups/member-process.ts. Each member polls in a thread of its own."""
+"""Runs any number of group members with confluent-kafka (librdkafka) in one process, each polling in its own thread.
+Arguments: bootstrap, protocol (classic, or consumer for KIP-848, which needs librdkafka 2.12).
+tests/compat/groups/member-process.ts describes the commands and the output."""
 
 import json
 import queue
@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, KafkaException
 OUTPUT = threading.Lock()
 
 
-def tell(line):
+def report(line):
     with OUTPUT:
         sys.stdout.write(json.dumps(line) + "\n")
         sys.stdout.flush()
@@ -58,16 +58,16 @@ class Member(threading.Thread):
             if message is None or message.error() is not None:
                 continue
             place = [message.topic(), message.partition(), message.offset()]
-            tell({"member": self.name, "record": place + [message.value().decode()]})
+            report({"member": self.name, "record": place + [message.value().decode()]})
             self.store(message)
         self.consumer.close()
-        tell({"member": self.name, "left": True})
+        report({"member": self.name, "left": True})
 
     def store(self, message):
         try:
             self.consumer.store_offsets(message)
         except KafkaException:
-            pass  # The partition was taken away meanwhile: its next owner gets the record too.
+            pass  # The partition has been revoked, so its next owner receives the record again.
 
     def obey(self):
         """Returns whether the member keeps running."""

@@ -1,4 +1,4 @@
-"""Types into a shell on a terminal, as a user does, and prints what the terminal got.
+"""Types into a shell on a terminal, as a user does, and prints the terminal's output.
 
 The arguments are pairs: a text to wait for, and the keys to press then.
 """
@@ -25,7 +25,7 @@ while time.monotonic() < end:
     try:
         piece = os.read(terminal, 65536)
     except OSError:
-        # The shell has ended.
+        # The shell has exited.
         break
     output += piece
     if pairs and pairs[0][0].encode() in output[start:]:

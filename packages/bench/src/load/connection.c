@@ -10,9 +10,9 @@
 
 static void raise_file_limit(void) {
   struct rlimit limit;
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) fail("Cannot ask for the limit of open files: %s", strerror(errno));
+  if (getrlimit(RLIMIT_NOFILE, &limit) != 0) fail("Cannot read the open file limit: %s", strerror(errno));
   limit.rlim_cur = limit.rlim_max;
-  if (setrlimit(RLIMIT_NOFILE, &limit) != 0) fail("Cannot raise the limit of open files: %s", strerror(errno));
+  if (setrlimit(RLIMIT_NOFILE, &limit) != 0) fail("Cannot raise the open file limit: %s", strerror(errno));
 }
 
 static void open_connection(struct connection *connection, const char *address, const struct frame *frame, size_t depth) {
@@ -40,8 +40,8 @@ struct connection *open_connections(int epoll, const char *address, const char *
   return connections;
 }
 
-int has_room(const struct connection *connection) {
-  return connection->queued - connection->answered < connection->depth;
+int has_capacity(const struct connection *connection) {
+  return connection->queued - connection->completed < connection->depth;
 }
 
 void queue_request(struct connection *connection) {
@@ -63,39 +63,39 @@ void send_queued(struct connection *connection) {
   }
 }
 
-static void check_answer(const struct connection *connection, const uint8_t *answer, size_t size, size_t error_at) {
-  if (size < error_at + 2) fail("An answer of %zu bytes is too short", size);
-  uint32_t correlation = read_uint32(answer + RESPONSE_CORRELATION_AT);
-  if (correlation != (uint32_t)connection->answered) {
-    fail("Request %u was answered where %llu was due", correlation, (unsigned long long)connection->answered);
+static void check_response(const struct connection *connection, const uint8_t *response, size_t size, size_t error_at) {
+  if (size < error_at + 2) fail("A response of %zu bytes is too short", size);
+  uint32_t correlation = read_uint32(response + RESPONSE_CORRELATION_AT);
+  if (correlation != (uint32_t)connection->completed) {
+    fail("Received correlation id %u, expected %llu", correlation, (unsigned long long)connection->completed);
   }
-  if (connection->answered == connection->queued) fail("An answer came to no request");
-  int error = (int16_t)read_uint16(answer + error_at);
-  if (error != 0) fail("The broker answered with error %d", error);
+  if (connection->completed == connection->queued) fail("Received a response with no request in flight");
+  int error = (int16_t)read_uint16(response + error_at);
+  if (error != 0) fail("The broker responded with error %d", error);
 }
 
 /* Discards the received part of a response that does not fit into the input buffer. Returns the number of bytes. */
 static size_t skip_rest(struct connection *connection) {
   size_t there = connection->input_bytes < connection->rest_bytes ? connection->input_bytes : connection->rest_bytes;
   connection->rest_bytes -= there;
-  if (there > 0 && connection->rest_bytes == 0) connection->answered++;
+  if (there > 0 && connection->rest_bytes == 0) connection->completed++;
   return there;
 }
 
 /* Consumes complete responses from the input buffer, and keeps the start of the next one. */
-static void take_answers(struct connection *connection, size_t error_at) {
+static void consume_responses(struct connection *connection, size_t error_at) {
   size_t at = skip_rest(connection);
   while (connection->input_bytes - at >= PREFIX_BYTES) {
     size_t size = PREFIX_BYTES + (size_t)read_uint32(connection->input + at);
     size_t there = connection->input_bytes - at;
     if (there < size && there < CONNECTION_INPUT_BYTES) break;
-    check_answer(connection, connection->input + at, size, error_at);
+    check_response(connection, connection->input + at, size, error_at);
     if (there < size) {
       connection->rest_bytes = size - there;
       at += there;
       break;
     }
-    connection->answered++;
+    connection->completed++;
     at += size;
   }
   connection->input_bytes -= at;
@@ -103,7 +103,7 @@ static void take_answers(struct connection *connection, size_t error_at) {
 }
 
 /* Reads until the socket is drained, as edge-triggered epoll requires. A short read means that it is drained. */
-void receive_answers(struct connection *connection, size_t error_at) {
+void receive_responses(struct connection *connection, size_t error_at) {
   for (;;) {
     size_t room = CONNECTION_INPUT_BYTES - connection->input_bytes;
     ssize_t got = recv(connection->fd, connection->input + connection->input_bytes, room, 0);
@@ -111,15 +111,15 @@ void receive_answers(struct connection *connection, size_t error_at) {
     if (got < 0) fail("Cannot receive: %s", strerror(errno));
     if (got == 0) fail("The broker closed a connection");
     connection->input_bytes += (size_t)got;
-    take_answers(connection, error_at);
+    consume_responses(connection, error_at);
     if ((size_t)got < room) return;
   }
 }
 
-uint64_t count_answered(const struct connection *connections, size_t count) {
-  uint64_t answered = 0;
-  for (size_t i = 0; i < count; i++) answered += connections[i].answered;
-  return answered;
+uint64_t count_completed(const struct connection *connections, size_t count) {
+  uint64_t completed = 0;
+  for (size_t i = 0; i < count; i++) completed += connections[i].completed;
+  return completed;
 }
 
 uint64_t count_queued(const struct connection *connections, size_t count) {

@@ -22,7 +22,7 @@ struct connection {
   size_t frame_bytes;
   uint64_t queued;
   uint64_t sent_bytes;
-  uint64_t answered;
+  uint64_t completed;
   uint8_t input[CONNECTION_INPUT_BYTES];
   size_t input_bytes;
   /* The remaining bytes of a response that is longer than the input buffer. */
@@ -37,7 +37,7 @@ struct connection {
 struct connection *open_connections(int epoll, const char *address, const char *frames_path, size_t count, size_t depth);
 
 /* Whether another request may be queued. */
-int has_room(const struct connection *connection);
+int has_capacity(const struct connection *connection);
 
 /* The caller must have checked that there is capacity. */
 void queue_request(struct connection *connection);
@@ -46,9 +46,9 @@ void queue_request(struct connection *connection);
 void send_queued(struct connection *connection);
 
 /* Reads all available responses. `error_at` is the position of their int16 error code. An error exits the process. */
-void receive_answers(struct connection *connection, size_t error_at);
+void receive_responses(struct connection *connection, size_t error_at);
 
-uint64_t count_answered(const struct connection *connections, size_t count);
+uint64_t count_completed(const struct connection *connections, size_t count);
 uint64_t count_queued(const struct connection *connections, size_t count);
 
 #endif

@@ -57,7 +57,7 @@ int main(int argc, char **argv) {
     else if (option == 'c') load.connections = (size_t)number_argument('c', optarg, 1);
     else if (option == 'd') load.depth = (size_t)number_argument('d', optarg, 1);
     else if (option == 's') uses_tls = 1;
-    else fail("See the head of counted-produce.c for the options");
+    else fail("See the header comment of counted-produce.c for the options");
   }
   if (address == NULL || load.frames == NULL || load.error_at == 0) fail("-b, -f and -e are needed");
   if (load.connections > CONNECTIONS_MAX) fail("At most %d connections", CONNECTIONS_MAX);

@@ -6,7 +6,7 @@
  *
  * The topic's files are those in the directories under DIRECTORY whose names start with TOPIC and a hyphen.
  *
- * Prints one line: {"files":…,"bytes":…,"residentBytes":…}; residentBytes is what stayed in memory nevertheless, such as
+ * Prints one line: {"files":…,"bytes":…,"residentBytes":…}; residentBytes is the size of the pages that were not evicted, such as
  * pages that a process has mapped.
  */
 #define _XOPEN_SOURCE 700
@@ -39,7 +39,7 @@ static size_t count_resident(const char *path, int fd, size_t size) {
   unsigned char *present = malloc(pages);
   void *mapped = mmap(NULL, size, PROT_READ, MAP_SHARED, fd, 0);
   if (present == NULL || mapped == MAP_FAILED) fail("Cannot map \"%s\": %s", path, strerror(errno));
-  if (mincore(mapped, size, present) != 0) fail("Cannot see what is in memory of \"%s\": %s", path, strerror(errno));
+  if (mincore(mapped, size, present) != 0) fail("Cannot determine the resident pages of \"%s\": %s", path, strerror(errno));
   size_t resident = 0;
   for (size_t i = 0; i < pages; i++) resident += present[i] & 1;
   munmap(mapped, size);
@@ -57,7 +57,7 @@ static int drop(const char *path, const struct stat *stat, int type, struct FTW 
   /* Only clean pages can be evicted. */
   if (fsync(fd) != 0) fail("Cannot sync \"%s\": %s", path, strerror(errno));
   int error = posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-  if (error != 0) fail("Cannot advise on \"%s\": %s", path, strerror(error));
+  if (error != 0) fail("Cannot evict \"%s\" from the page cache: %s", path, strerror(error));
   found.files++;
   found.bytes += (size_t)stat->st_size;
   found.resident_bytes += count_resident(path, fd, (size_t)stat->st_size);
@@ -66,7 +66,7 @@ static int drop(const char *path, const struct stat *stat, int type, struct FTW 
 }
 
 int main(int argc, char **argv) {
-  if (argc != 3) fail("See the head of drop-cache.c for the arguments");
+  if (argc != 3) fail("See the header comment of drop-cache.c for the arguments");
   snprintf(partition_prefix, sizeof partition_prefix, "/%s-", argv[2]);
   if (nftw(argv[1], drop, DESCRIPTORS_MAX, FTW_PHYS) != 0) fail("Cannot walk \"%s\": %s", argv[1], strerror(errno));
   printf("{\"files\":%zu,\"bytes\":%zu,\"residentBytes\":%zu}\n", found.files, found.bytes, found.resident_bytes);

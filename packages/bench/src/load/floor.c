@@ -69,7 +69,7 @@ static void write_log(struct log *log, const uint8_t *bytes, size_t size) {
 }
 
 static void check_batch(const uint8_t *batch, size_t size) {
-  if (crc32c(batch + BATCH_ATTRIBUTES_AT, size - BATCH_ATTRIBUTES_AT) != read_uint32(batch + BATCH_CRC_AT)) fail("A CRC is wrong");
+  if (crc32c(batch + BATCH_ATTRIBUTES_AT, size - BATCH_ATTRIBUTES_AT) != read_uint32(batch + BATCH_CRC_AT)) fail("Invalid batch CRC");
   if ((read_uint16(batch + BATCH_ATTRIBUTES_AT) & CODEC_MASK) != CODEC_LZ4) return;
   size_t output_bytes = sizeof scratch, input_bytes = size - BATCH_HEADER_BYTES;
   if (LZ4F_decompress(lz4, scratch, &output_bytes, batch + BATCH_HEADER_BYTES, &input_bytes, NULL) != 0) fail("Cannot decompress");
@@ -77,7 +77,7 @@ static void check_batch(const uint8_t *batch, size_t size) {
 
 static void buffer_batch(struct log *log, const uint8_t *batch, size_t size) {
   if (log->buffer == NULL) log->buffer = malloc(MEBIBYTE);
-  if (log->buffer == NULL || log->buffered_bytes + size > MEBIBYTE) fail("A partition has received too much in one turn");
+  if (log->buffer == NULL || log->buffered_bytes + size > MEBIBYTE) fail("A partition buffer overflowed within one turn");
   if (log->buffered_bytes == 0) dirty[dirty_count++] = log;
   memcpy(log->buffer + log->buffered_bytes, batch, size);
   log->buffered_bytes += size;
@@ -214,7 +214,7 @@ int main(int argc, char **argv) {
     if (option == 'd') directory = optarg;
     else if (option == 'k') tls = open_tls(optarg);
     else if (option == 'j') has_journal = 1;
-    else fail("See the head of floor.c for the options");
+    else fail("See the header comment of floor.c for the options");
   }
   if (directory == NULL) fail("-d is needed");
   for (int i = 0; i < PARTITIONS_MAX; i++) logs[i].fd = create_file(directory, i);

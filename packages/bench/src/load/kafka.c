@@ -15,7 +15,7 @@ void set_property(rd_kafka_conf_t *conf, const char *name, const char *value) {
 
 void set_pair(rd_kafka_conf_t *conf, char *pair) {
   char *equals = strchr(pair, '=');
-  if (equals == NULL) fail("-X \"%s\" is no name=value", pair);
+  if (equals == NULL) fail("-X \"%s\" does not have the form name=value", pair);
   *equals = '\0';
   set_property(conf, pair, equals + 1);
 }
@@ -63,7 +63,7 @@ void consume_batch(rd_kafka_queue_t *queue, struct consumed *consumed) {
   for (int waited_ms = 0; count == 0 && waited_ms < STALL_MS_MAX; waited_ms += BATCH_MS_MAX) {
     count = rd_kafka_consume_batch_queue(queue, BATCH_MS_MAX, messages, CONSUME_BATCH);
   }
-  if (count <= 0) fail("No message in %d ms after %llu", STALL_MS_MAX, (unsigned long long)consumed->messages);
+  if (count <= 0) fail("No message arrived within %d ms, after %llu messages", STALL_MS_MAX, (unsigned long long)consumed->messages);
   for (ssize_t i = 0; i < count; i++) {
     if (messages[i]->err != RD_KAFKA_RESP_ERR_NO_ERROR) fail("%s", rd_kafka_message_errstr(messages[i]));
     consumed->bytes += messages[i]->len;

@@ -1,4 +1,4 @@
-/* What the generators that use librdkafka share: properties from the command line, messages, queues of consumers. */
+/* Shared code of the librdkafka load generators: command-line properties, messages and consumer queues. */
 #ifndef OTTLA_BENCH_KAFKA_H
 #define OTTLA_BENCH_KAFKA_H
 
@@ -6,13 +6,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The timeout without progress, in ms. */
+/* The maximum time without progress, in ms. */
 #define STALL_MS_MAX 30000
 
 /* Sets one of librdkafka's properties. */
 void set_property(rd_kafka_conf_t *conf, const char *name, const char *value);
 
-/* As `set_property`, from "name=value". */
+/* Like `set_property`, but parses "name=value". */
 void set_pair(rd_kafka_conf_t *conf, char *pair);
 
 /* The caller keeps ownership of the configuration. `opaque` is passed to delivery reports. */
@@ -35,7 +35,7 @@ void produce(rd_kafka_t *kafka, rd_kafka_topic_t *topic, const struct message *m
 /* Waits for the delivery reports of all enqueued messages, as long as reports keep arriving. */
 void wait_for_delivery(rd_kafka_t *kafka, const uint64_t *reported);
 
-/* A queue of all partitions of the topic from their beginning. */
+/* Returns a queue that consumes all partitions of the topic from the beginning. */
 rd_kafka_queue_t *consume_from_beginning(rd_kafka_t *kafka, rd_kafka_topic_t *topic, int32_t partitions);
 
 struct consumed {

@@ -15,9 +15,9 @@
  * SAMPLES is an output file with the latency of every record after the warm-up, one integer of nanoseconds per line.
  * Between records, the process sleeps in ppoll; with -s it spins instead, which takes a core from the broker.
  *
- * Prints one line, times in ms, of the records after the warm-up:
+ * Prints one line for the records after the warm-up, with times in ms:
  * {"records":…,"fetched":{"p50":…,"p99":…,"p999":…,"max":…},"acknowledged":{…},"late":{…},"cpuSeconds":…}
- * `late` is how late the records were sent: where it is as large as the others, the generator is what was measured.
+ * `late` is the delay between due time and send time. If it is as large as the latencies, the generator is the bottleneck.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -38,7 +38,7 @@
 /* The timeout for the last record, in seconds. */
 #define DRAIN_SECONDS_MAX 10
 
-/* Of a record batch: int64 base offset, int32 length of what follows, …, int32 last offset delta, … */
+/* The layout of a record batch: int64 base offset, int32 remaining length, …, int32 last offset delta, … */
 #define BATCH_LENGTH_AT 8
 #define BATCH_PREFIX_BYTES 12
 #define BATCH_LAST_OFFSET_DELTA_AT 23
@@ -97,7 +97,7 @@ static void parse(int argc, char **argv, struct bench *bench) {
     else if (option == 't') bench->seconds = number_argument('t', optarg, 0);
     else if (option == 'O') bench->samples_path = optarg;
     else if (option == 's') bench->spins = 1;
-    else fail("See the head of latency.c for the options");
+    else fail("See the header comment of latency.c for the options");
   }
   int has_places = bench->produce.error_at > 0 && bench->offset_at > 0 && bench->fetch.error_at > 0 && bench->records_at > 0;
   if (bench->address == NULL || bench->produce.request.bytes == NULL || bench->fetch.request.bytes == NULL || !has_places) {
@@ -134,16 +134,16 @@ static void send_fetch(struct bench *bench) {
 }
 
 /* All records up to the end of the last batch have arrived. A truncated batch is fetched again. */
-static void take_records(struct bench *bench, const uint8_t *answer, size_t size, double now) {
+static void take_records(struct bench *bench, const uint8_t *response, size_t size, double now) {
   size_t at = bench->records_at + 4;
-  if (size < at) fail("A fetch's answer of %zu bytes is too short", size);
+  if (size < at) fail("A fetch response of %zu bytes is too short", size);
   while (size - at >= BATCH_HEADER_BYTES) {
-    size_t batch_bytes = BATCH_PREFIX_BYTES + (size_t)read_uint32(answer + at + BATCH_LENGTH_AT);
+    size_t batch_bytes = BATCH_PREFIX_BYTES + (size_t)read_uint32(response + at + BATCH_LENGTH_AT);
     if (size - at < batch_bytes) return;
-    uint64_t base = read_uint64(answer + at);
-    if (base != bench->fetched) fail("Offset %llu came where %zu was due", (unsigned long long)base, bench->fetched);
-    size_t end = (size_t)base + read_uint32(answer + at + BATCH_LAST_OFFSET_DELTA_AT) + 1;
-    if (end > bench->sent) fail("Offset %zu came before it was sent", end - 1);
+    uint64_t base = read_uint64(response + at);
+    if (base != bench->fetched) fail("Received offset %llu, expected %zu", (unsigned long long)base, bench->fetched);
+    size_t end = (size_t)base + read_uint32(response + at + BATCH_LAST_OFFSET_DELTA_AT) + 1;
+    if (end > bench->sent) fail("Received offset %zu before its record was sent", end - 1);
     for (; bench->fetched < end; bench->fetched++) note(bench, &bench->fetched_ms, bench->fetched, now);
     at += batch_bytes;
   }
@@ -153,22 +153,22 @@ static void take_records(struct bench *bench, const uint8_t *answer, size_t size
 static void receive(struct stream *stream) {
   ssize_t got = recv(stream->fd, stream->input + stream->input_bytes, INPUT_BYTES - stream->input_bytes, MSG_DONTWAIT);
   if (got < 0 && errno != EAGAIN && errno != EINTR) fail("Cannot receive: %s", strerror(errno));
-  if (got == 0) fail("The broker closed a connection, or an answer is larger than %d bytes", INPUT_BYTES);
+  if (got == 0) fail("The broker closed a connection, or a response is larger than %d bytes", INPUT_BYTES);
   if (got > 0) stream->input_bytes += (size_t)got;
 }
 
 /* Returns the size of the response that starts here, or 0 while it is incomplete. */
-static size_t whole_answer(const struct stream *stream, size_t at) {
+static size_t complete_response_size(const struct stream *stream, size_t at) {
   size_t left = stream->input_bytes - at;
   if (left < PREFIX_BYTES) return 0;
   size_t size = PREFIX_BYTES + (size_t)read_uint32(stream->input + at);
   return left < size ? 0 : size;
 }
 
-static void check_error(const struct stream *stream, const uint8_t *answer, size_t size) {
-  if (size < stream->error_at + 2) fail("An answer of %zu bytes is too short", size);
-  int error = (int16_t)read_uint16(answer + stream->error_at);
-  if (error != 0) fail("The broker answered a %s with error %d", stream->name, error);
+static void check_error(const struct stream *stream, const uint8_t *response, size_t size) {
+  if (size < stream->error_at + 2) fail("A response of %zu bytes is too short", size);
+  int error = (int16_t)read_uint16(response + stream->error_at);
+  if (error != 0) fail("The broker responded to a %s with error %d", stream->name, error);
 }
 
 /* Only one fetch is in flight, so there is at most one response. */
@@ -176,7 +176,7 @@ static void receive_fetch(struct bench *bench) {
   struct stream *stream = &bench->fetch;
   receive(stream);
   double now = monotonic_seconds();
-  size_t size = whole_answer(stream, 0);
+  size_t size = complete_response_size(stream, 0);
   if (size == 0) return;
   check_error(stream, stream->input, size);
   take_records(bench, stream->input, size, now);
@@ -189,7 +189,7 @@ static void receive_acknowledgements(struct bench *bench) {
   receive(stream);
   double now = monotonic_seconds();
   size_t at = 0;
-  for (size_t size = whole_answer(stream, at); size > 0; size = whole_answer(stream, at)) {
+  for (size_t size = complete_response_size(stream, at); size > 0; size = complete_response_size(stream, at)) {
     check_error(stream, stream->input + at, size);
     note(bench, &bench->acknowledged_ms, bench->acknowledged++, now);
     at += size;
@@ -210,7 +210,7 @@ static void run(struct bench *bench) {
   struct pollfd polled[2] = {{.fd = bench->fetch.fd, .events = POLLIN}, {.fd = bench->produce.fd, .events = POLLIN}};
   double end = due_at(bench, bench->total) + DRAIN_SECONDS_MAX;
   while (bench->fetched < bench->total || bench->acknowledged < bench->total) {
-    if (monotonic_seconds() > end) fail("%zu of %zu records did not come", bench->total - bench->fetched, bench->total);
+    if (monotonic_seconds() > end) fail("%zu of %zu records did not arrive", bench->total - bench->fetched, bench->total);
     send_due(bench);
     wait_for_next(bench, polled);
     if (polled[0].revents != 0) receive_fetch(bench);

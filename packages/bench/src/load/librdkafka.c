@@ -11,7 +11,7 @@
  * from the beginning of the partitions, and starts the clock after the first batch. -X sets any librdkafka property (acks,
  * linger.ms, compression.codec, batch.num.messages …).
  *
- * Prints one line: {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}; bytes are those of the values.
+ * Prints one line: {"messages":…,"bytes":…,"seconds":…,"cpuSeconds":…}; `bytes` counts only the message values.
  */
 #include <pthread.h>
 #include <stdio.h>
@@ -70,7 +70,7 @@ static struct settings parse(int argc, char **argv, rd_kafka_conf_t *conf) {
     else if (option == 'X') set_pair(conf, optarg);
     else if (option == 'C') settings.consumes = 1;
     else if (option == 'r') settings.sticky = 1;
-    else fail("See the head of librdkafka.c for the options");
+    else fail("See the header comment of librdkafka.c for the options");
   }
   if (settings.topic == NULL || settings.partitions == 0 || settings.messages == 0) fail("-t, -p and -n are needed");
   if (settings.producers > PRODUCERS_MAX) fail("At most %d producers", PRODUCERS_MAX);
@@ -111,7 +111,7 @@ static void *run_producer(void *opaque) {
   }
   wait_for_delivery(producer->kafka, &producer->reported);
   if (producer->reported != producer->produced) {
-    fail("%llu of %llu messages were reported", (unsigned long long)producer->reported, (unsigned long long)producer->produced);
+    fail("Received only %llu of %llu delivery reports", (unsigned long long)producer->reported, (unsigned long long)producer->produced);
   }
   return NULL;
 }

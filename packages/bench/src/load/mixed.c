@@ -13,9 +13,9 @@
  * requires -m. SAMPLES is an output file with the acknowledgement latencies, one integer of nanoseconds per line.
  *
  * Prints one line, times in ms: {"produced":…,"seconds":…,"consumed":…,"consumedBytes":…,"consumeSeconds":…,
- * "acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}. `produced` are all that were
- * acknowledged, in `seconds` from the first that was due to the last report; `consumed` is of all consumers together,
- * behind each one's first batch, and `consumeSeconds` what the slowest of them took for it.
+ * "acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}. `produced` counts the acknowledged
+ * messages, and `seconds` is the time from the first due time to the last delivery report. `consumed` is the total of all
+ * consumers, excluding each consumer's first batch, and `consumeSeconds` is the duration of the slowest consumer.
  */
 #include <pthread.h>
 #include <stdatomic.h>
@@ -83,7 +83,7 @@ static struct settings parse(int argc, char **argv, rd_kafka_conf_t *conf) {
     else if (option == 'T') settings.seconds = number_argument('T', optarg, 1);
     else if (option == 'O') settings.samples_path = optarg;
     else if (option == 'X') set_pair(conf, optarg);
-    else fail("See the head of mixed.c for the options");
+    else fail("See the header comment of mixed.c for the options");
   }
   if (settings.address == NULL || settings.topic == NULL || settings.partitions == 0) fail("-b, -t and -p are needed");
   if (settings.consumers > 0 && settings.consumed == 0) fail("-n is needed");
@@ -168,7 +168,7 @@ static void run_producer(struct producer *producer, const atomic_size_t *running
   }
   wait_for_delivery(producer->kafka, &producer->reported);
   if (producer->reported != producer->sent) {
-    fail("%llu of %llu messages were reported", (unsigned long long)producer->reported, (unsigned long long)producer->sent);
+    fail("Received only %llu of %llu delivery reports", (unsigned long long)producer->reported, (unsigned long long)producer->sent);
   }
 }
 

@@ -11,9 +11,9 @@
  * sleeps between requests. SAMPLES is an output file with the acknowledgement latencies after the warm-up, one integer of
  * nanoseconds per line.
  *
- * Prints one line, times in ms, of the requests after the warm-up (allRequests: with it):
+ * Prints one line for the requests after the warm-up, with times in ms (allRequests includes the warm-up):
  * {"requests":…,"allRequests":…,"acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}
- * `late` is how late the requests were sent: where it is as large as the others, the generator is what was measured.
+ * `late` is the delay between due time and send time. If it is as large as the latencies, the generator is the bottleneck.
  */
 #define _GNU_SOURCE
 #include <errno.h>
@@ -52,7 +52,7 @@ struct bench {
   size_t warm_up;
   double start;
   size_t sent;
-  size_t answered;
+  size_t completed;
   struct times late_ms;
   struct times acknowledged_ms;
 };
@@ -68,7 +68,7 @@ static void parse(int argc, char **argv, struct bench *bench) {
     else if (option == 'r') bench->rate = number_argument('r', optarg, 0.01);
     else if (option == 'w') bench->warm_up_seconds = number_argument('w', optarg, 0);
     else if (option == 't') bench->seconds = number_argument('t', optarg, 0);
-    else fail("See the head of paced-produce.c for the options");
+    else fail("See the header comment of paced-produce.c for the options");
   }
   if (bench->address == NULL || bench->frames == NULL || bench->error_at == 0) fail("-b, -f and -e are needed");
   if (bench->connection_count > CONNECTIONS_MAX) fail("At most %d connections", CONNECTIONS_MAX);
@@ -82,27 +82,27 @@ static void note(const struct bench *bench, struct times *times, size_t request,
   if (request >= bench->warm_up) add_time(times, (now - due_at(bench, request)) * 1000);
 }
 
-/* Request n goes over connection n % count, so that a connection's i-th is request i × count + its own number. */
+/* Request n is sent on connection n % count, so the i-th request of connection c is request i × count + c. */
 static void send_due(struct bench *bench) {
   while (bench->sent < bench->total) {
     double now = monotonic_seconds();
     if (now < due_at(bench, bench->sent)) return;
     struct connection *connection = &bench->connections[bench->sent % bench->connection_count];
-    if (!has_room(connection)) fail("A connection has %d requests unanswered", DEPTH);
+    if (!has_capacity(connection)) fail("A connection has %d requests in flight", DEPTH);
     note(bench, &bench->late_ms, bench->sent++, now);
     queue_request(connection);
     send_queued(connection);
   }
 }
 
-static void take_answers(struct bench *bench, struct connection *connection) {
+static void consume_responses(struct bench *bench, struct connection *connection) {
   size_t own = (size_t)(connection - bench->connections);
-  size_t next = connection->answered;
-  receive_answers(connection, bench->error_at);
+  size_t next = connection->completed;
+  receive_responses(connection, bench->error_at);
   double now = monotonic_seconds();
-  for (; next < connection->answered; next++) {
+  for (; next < connection->completed; next++) {
     note(bench, &bench->acknowledged_ms, next * bench->connection_count + own, now);
-    bench->answered++;
+    bench->completed++;
   }
 }
 
@@ -118,13 +118,13 @@ static void wait_for_next(const struct bench *bench) {
 static void run(struct bench *bench) {
   struct epoll_event events[EVENTS_MAX];
   double end = due_at(bench, bench->total) + DRAIN_SECONDS_MAX;
-  while (bench->answered < bench->total) {
-    if (monotonic_seconds() > end) fail("%zu of %zu answers did not come", bench->total - bench->answered, bench->total);
+  while (bench->completed < bench->total) {
+    if (monotonic_seconds() > end) fail("%zu of %zu responses did not arrive", bench->total - bench->completed, bench->total);
     send_due(bench);
     wait_for_next(bench);
     int ready = epoll_wait(bench->epoll, events, EVENTS_MAX, 0);
     for (int i = 0; i < ready; i++) {
-      take_answers(bench, events[i].data.ptr);
+      consume_responses(bench, events[i].data.ptr);
       send_queued(events[i].data.ptr);
     }
   }
@@ -141,13 +141,13 @@ int main(int argc, char **argv) {
   bench.late_ms = make_times(bench.total);
   bench.acknowledged_ms = make_times(bench.total);
   bench.epoll = epoll_create1(EPOLL_CLOEXEC);
-  if (bench.epoll < 0) fail("Cannot make an epoll: %s", strerror(errno));
+  if (bench.epoll < 0) fail("Cannot create an epoll instance: %s", strerror(errno));
   bench.connections = open_connections(bench.epoll, bench.address, bench.frames, bench.connection_count, DEPTH);
   double cpu = cpu_seconds();
   bench.start = monotonic_seconds();
   run(&bench);
   if (bench.samples_path != NULL) write_times(bench.samples_path, &bench.acknowledged_ms);
-  printf("{\"requests\":%zu,\"allRequests\":%zu,", bench.acknowledged_ms.count, bench.answered);
+  printf("{\"requests\":%zu,\"allRequests\":%zu,", bench.acknowledged_ms.count, bench.completed);
   print_times("acknowledged", &bench.acknowledged_ms);
   printf(",");
   print_times("late", &bench.late_ms);

@@ -14,7 +14,7 @@
  * The program is a session (generator-session.ts): it prints {} when all groups have their partitions. For each line
  * "RECORDS_PER_SECOND WARM_UP_SECONDS SECONDS" on standard input it runs one step, waits until every group has every record, and prints
  * {"latency":{"p50":…,"p99":…,"p999":…,"max":…},"records":…,"isOverloaded":0 or 1,"cpuSeconds":…}
- * A step is overloaded, and ends early, if a request is due on a connection that has the maximum in flight.
+ * A step is overloaded, and ends early, if a request is due on a connection that has reached its in-flight limit.
  */
 #include <math.h>
 #include <pthread.h>
@@ -74,7 +74,7 @@ static size_t read_shared(const size_t *counter) {
   return value;
 }
 
-/* Every partition starts at offset 1, after the record by which the bench has checked its leader. */
+/* Every partition starts at offset 1, because the bench has written one record to check the partition's leader. */
 static void on_rebalance(rd_kafka_t *kafka, rd_kafka_resp_err_t event, rd_kafka_topic_partition_list_t *assigned, void *opaque) {
   (void)opaque;
   if (event != RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS) fail("A group lost its partitions: %s", rd_kafka_err2str(event));
@@ -117,7 +117,7 @@ static void start_groups(rd_kafka_conf_t *conf) {
   }
 }
 
-/* Waits for responses, at most for the timeout, and returns their number. */
+/* Waits for responses until the timeout expires, and returns their number. */
 static size_t poll_responses(int timeout_ms) {
   struct epoll_event events[EVENTS_MAX];
   size_t responses = 0;
@@ -126,7 +126,7 @@ static size_t poll_responses(int timeout_ms) {
   return responses;
 }
 
-/* Returns 0 if the request's connection has the maximum in flight. */
+/* Returns 0 if the request's connection has reached its in-flight limit. */
 static int send_request(size_t number, double due_ms) {
   size_t connections = settings.producers * settings.broker_count;
   struct channel *channel = &channels[number % connections];
@@ -189,7 +189,7 @@ static void parse(int argc, char **argv, rd_kafka_conf_t *conf) {
     else if (option == 'P') settings.producers = (size_t)number_argument('P', optarg, 1);
     else if (option == 'G') settings.groups = (size_t)number_argument('G', optarg, 1);
     else if (option == 'X') set_pair(conf, optarg);
-    else fail("See the head of production.c for the options");
+    else fail("See the header comment of production.c for the options");
   }
   size_t counts = settings.partitions * settings.frame_count * settings.batches * settings.records * settings.producers * settings.groups;
   if (brokers == NULL || settings.topic == NULL || settings.error_at == 0 || settings.batch_bytes == 0 || counts == 0) {

@@ -41,7 +41,7 @@ static struct settings parse(int argc, char **argv) {
     else if (option == 'd') settings.depth = (size_t)number_argument('d', optarg, 1);
     else if (option == 'w') settings.warm_up_seconds = number_argument('w', optarg, 0);
     else if (option == 't') settings.seconds = number_argument('t', optarg, 0);
-    else fail("See the head of raw-produce.c for the options");
+    else fail("See the header comment of raw-produce.c for the options");
   }
   if (settings.address == NULL || settings.frames == NULL || settings.error_at == 0) fail("-b, -f and -e are needed");
   if (settings.connections > CONNECTIONS_MAX) fail("At most %d connections", CONNECTIONS_MAX);
@@ -53,34 +53,34 @@ static void run_until(int epoll, struct connection *connections, const struct se
   struct epoll_event events[CONNECTIONS_MAX];
   double now;
   while ((now = monotonic_seconds()) < end) {
-    if (!queueing && count_answered(connections, settings->connections) == count_queued(connections, settings->connections)) return;
+    if (!queueing && count_completed(connections, settings->connections) == count_queued(connections, settings->connections)) return;
     int ready = epoll_wait(epoll, events, CONNECTIONS_MAX, (int)((end - now) * 1000) + 1);
     for (int i = 0; i < ready; i++) {
       struct connection *connection = events[i].data.ptr;
-      receive_answers(connection, settings->error_at);
-      while (queueing && has_room(connection)) queue_request(connection);
+      receive_responses(connection, settings->error_at);
+      while (queueing && has_capacity(connection)) queue_request(connection);
       send_queued(connection);
     }
   }
-  if (!queueing) fail("The last answers did not come in %d s", DRAIN_SECONDS_MAX);
+  if (!queueing) fail("The last responses did not arrive within %d s", DRAIN_SECONDS_MAX);
 }
 
 int main(int argc, char **argv) {
   struct settings settings = parse(argc, argv);
   int epoll = epoll_create1(EPOLL_CLOEXEC);
-  if (epoll < 0) fail("Cannot make an epoll");
+  if (epoll < 0) fail("Cannot create an epoll instance");
   struct connection *connections =
       open_connections(epoll, settings.address, settings.frames, settings.connections, settings.depth);
   run_until(epoll, connections, &settings, monotonic_seconds() + settings.warm_up_seconds, 1);
-  uint64_t before = count_answered(connections, settings.connections);
+  uint64_t before = count_completed(connections, settings.connections);
   double cpu = cpu_seconds();
   double start = monotonic_seconds();
   run_until(epoll, connections, &settings, start + settings.seconds, 1);
   double seconds = monotonic_seconds() - start;
-  uint64_t requests = count_answered(connections, settings.connections) - before;
+  uint64_t requests = count_completed(connections, settings.connections) - before;
   double cpu_used = cpu_seconds() - cpu;
   run_until(epoll, connections, &settings, monotonic_seconds() + DRAIN_SECONDS_MAX, 0);
-  uint64_t all = count_answered(connections, settings.connections);
+  uint64_t all = count_completed(connections, settings.connections);
   printf("{\"requests\":%llu,\"seconds\":%.6f,\"cpuSeconds\":%.6f,\"allRequests\":%llu}\n", (unsigned long long)requests,
          seconds, cpu_used, (unsigned long long)all);
   return 0;

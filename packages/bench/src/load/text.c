@@ -20,7 +20,7 @@ static uint32_t next_random(uint32_t *state) {
   return *state;
 }
 
-/* Frequent words are short ones. */
+/* More frequent words are shorter. */
 static void make_word(char *word, size_t rank, uint32_t *state) {
   static const char consonants[] = "bdfgklmnprstvz", vowels[] = "aeiou";
   size_t syllables = 1 + (size_t)(log2((double)rank + 1) / 4) + next_random(state) % 2;
@@ -58,7 +58,7 @@ char *make_text(void) {
 }
 
 struct values make_values(char *text, size_t bytes, size_t begin) {
-  if (bytes > TEXT_BYTES / 2) fail("Values have at most %d bytes", TEXT_BYTES / 2);
+  if (bytes > TEXT_BYTES / 2) fail("The value size must be at most %d bytes", TEXT_BYTES / 2);
   return (struct values){.text = text, .bytes = bytes, .at = begin % (TEXT_BYTES - bytes)};
 }
 

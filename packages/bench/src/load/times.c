@@ -9,12 +9,12 @@
 
 struct times make_times(size_t count_max) {
   struct times times = {.ms = malloc((count_max + 1) * sizeof(double)), .count = 0, .count_max = count_max};
-  if (times.ms == NULL) fail("Out of memory for %zu times", count_max);
+  if (times.ms == NULL) fail("Out of memory for %zu samples", count_max);
   return times;
 }
 
 void add_time(struct times *times, double ms) {
-  if (times->count == times->count_max) fail("More than %zu times came", times->count_max);
+  if (times->count == times->count_max) fail("More than %zu samples were recorded", times->count_max);
   times->ms[times->count++] = ms;
 }
 
@@ -23,7 +23,7 @@ static int ascending(const void *left, const void *right) {
   return (a > b) - (a < b);
 }
 
-/* The smallest of the sorted times that at least this share of all do not exceed. */
+/* Returns the given quantile of the sorted samples. */
 static double quantile(const struct times *times, double share) {
   if (times->count == 0) return 0;
   size_t rank = (size_t)(share * (double)times->count);

@@ -1,4 +1,4 @@
-/* Times that a generator gathers and prints as quantiles. */
+/* Latency samples that a generator collects and prints as quantiles. */
 #ifndef OTTLA_BENCH_TIMES_H
 #define OTTLA_BENCH_TIMES_H
 
@@ -15,10 +15,10 @@ struct times make_times(size_t count_max);
 /* Exits the process if the capacity is exceeded. */
 void add_time(struct times *times, double ms);
 
-/* Writes the times to a file, each as a line of whole nanoseconds. */
+/* Writes the samples to a file, one integer of nanoseconds per line. */
 void write_times(const char *path, const struct times *times);
 
-/* Prints "NAME":{"p50":…,"p99":…,"p999":…,"max":…} without a comma; sorts the times. */
+/* Prints "NAME":{"p50":…,"p99":…,"p999":…,"max":…} without a trailing comma. Sorts the samples in place. */
 void print_times(const char *name, struct times *times);
 
 #endif

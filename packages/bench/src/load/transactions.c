@@ -59,7 +59,7 @@ static struct settings parse(int argc, char **argv, rd_kafka_conf_t *conf) {
     else if (option == 'O') settings.samples = optarg;
     else if (option == 'F') settings.flushes = 1;
     else if (option == 'X') set_pair(conf, optarg);
-    else fail("See the head of transactions.c for the options");
+    else fail("See the header comment of transactions.c for the options");
   }
   if (settings.topic == NULL || settings.partitions == 0 || settings.records == 0 || settings.bytes == 0) {
     fail("-t, -p, -n and -s are needed");
@@ -100,7 +100,7 @@ static void open_producer(struct producer *producer, rd_kafka_conf_t *conf, size
   producer->kafka = open_kafka(RD_KAFKA_PRODUCER, conf, producer);
   producer->topic = rd_kafka_topic_new(producer->kafka, producer->settings->topic, NULL);
   producer->times = make_times(TRANSACTIONS_MAX);
-  if (!flushes) check(rd_kafka_init_transactions(producer->kafka, STALL_MS_MAX), "begin to use transactions");
+  if (!flushes) check(rd_kafka_init_transactions(producer->kafka, STALL_MS_MAX), "initialize transactions");
   write_transaction(producer);
 }
 

@@ -21,7 +21,7 @@
 #include "wire.h"
 
 #define STEP_BYTES (16UL * 1024 * 1024)
-/* This much is freed ahead of the demand. It lasts longer than one interval at any rate that a broker reaches. */
+/* The amount of memory that is freed ahead of demand. It is more than any broker can fill in one interval. */
 #define AHEAD_BYTES (8 * STEP_BYTES)
 #define INTERVAL_MS 20
 

@@ -25,11 +25,11 @@ void fail(const char *format, ...) {
 int connect_to(const char *address) {
   char host[64];
   const char *colon = strrchr(address, ':');
-  if (colon == NULL || (size_t)(colon - address) >= sizeof host) fail("Cannot connect to \"%s\": give HOST:PORT", address);
+  if (colon == NULL || (size_t)(colon - address) >= sizeof host) fail("Cannot connect to \"%s\": expected HOST:PORT", address);
   memcpy(host, address, (size_t)(colon - address));
   host[colon - address] = '\0';
   struct sockaddr_in to = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(colon + 1))};
-  if (inet_pton(AF_INET, host, &to.sin_addr) != 1) fail("Cannot connect to \"%s\": the host is no IPv4 address", address);
+  if (inet_pton(AF_INET, host, &to.sin_addr) != 1) fail("Cannot connect to \"%s\": the host is not an IPv4 address", address);
   int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (fd < 0 || connect(fd, (struct sockaddr *)&to, sizeof to) != 0) fail("Cannot connect to %s: %s", address, strerror(errno));
   int on = 1;
@@ -110,6 +110,6 @@ double cpu_seconds(void) {
 double number_argument(char option, const char *text, double least) {
   char *end;
   double value = strtod(text, &end);
-  if (end == text || *end != '\0' || value < least) fail("-%c \"%s\" is no number of at least %g", option, text, least);
+  if (end == text || *end != '\0' || value < least) fail("-%c \"%s\" is not a number of at least %g", option, text, least);
   return value;
 }

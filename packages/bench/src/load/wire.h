@@ -1,5 +1,5 @@
 /*
- * What the load generators share: a connection, frames that were built beforehand, the clock, the process's CPU time.
+ * Shared code of the load generators: connections, prebuilt frames, the clock, and the process's CPU time.
  *
  * A frame file contains consecutive length-prefixed requests in wire format. The generators change only the correlation id
  * of a request, and read only the response positions given on their command line, so they need no other protocol knowledge
@@ -11,9 +11,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Of a frame, prefix included: int32 size, int16 API key, int16 API version, int32 correlation id. */
+/* The layout of a request frame, including its prefix: int32 size, int16 API key, int16 API version, int32 correlation id. */
 #define REQUEST_CORRELATION_AT 8
-/* int32 size, int32 correlation id. */
+/* The layout of a response frame: int32 size, int32 correlation id. */
 #define RESPONSE_CORRELATION_AT 4
 #define PREFIX_BYTES 4
 
@@ -22,7 +22,7 @@ struct frame {
   size_t size;
 };
 
-/* Prints to standard error and ends the process with status 1. */
+/* Prints to standard error and exits the process with status 1. */
 void fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
 
 /* Returns a connected TCP socket with Nagle's algorithm disabled. `address` is HOST:PORT with a numeric host. */

@@ -40,7 +40,7 @@ type result struct {
 	Version  string `json:"version"`
 	Produced int    `json:"produced"`
 	Consumed int    `json:"consumed"`
-	// Records read in groups, by the protocol of the group.
+	// The number of records consumed in groups, by group protocol.
 	Groups map[string]int `json:"groups"`
 	Ok     bool           `json:"ok"`
 	Error  string         `json:"error,omitempty"`
@@ -51,18 +51,18 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	said := result{Client: "franz-go", Version: version("github.com/twmb/franz-go"), Groups: map[string]int{}, Ok: true}
+	summary := result{Client: "franz-go", Version: version("github.com/twmb/franz-go"), Groups: map[string]int{}, Ok: true}
 	for _, c := range codecs {
 		run := trip{bootstrap: os.Args[1], topic: os.Args[2] + "-" + c.name, codec: c.name, records: records}
-		consumed, err := run.all(c.codec, said.Groups)
+		consumed, err := run.all(c.codec, summary.Groups)
 		if err != nil {
-			said.Ok, said.Error = false, c.name+": "+err.Error()
+			summary.Ok, summary.Error = false, c.name+": "+err.Error()
 			break
 		}
-		said.Produced += records
-		said.Consumed += consumed
+		summary.Produced += records
+		summary.Consumed += consumed
 	}
-	json.NewEncoder(os.Stdout).Encode(said)
+	json.NewEncoder(os.Stdout).Encode(summary)
 }
 
 type trip struct {
@@ -130,7 +130,7 @@ func (t trip) consume(ctx context.Context) (int, error) {
 	return read.count, err
 }
 
-// Two members, one after the other, read half each.
+// Two successive group members each read half of the records.
 func (t trip) inGroup(ctx context.Context, protocol string) (int, error) {
 	read := reading{next: []int{0, 1, 2}}
 	if err := t.member(ctx, protocol, &read, t.records/2); err != nil {
@@ -165,20 +165,20 @@ func (t trip) member(ctx context.Context, protocol string, read *reading, wanted
 	for partition, number := range read.next {
 		offsets[int32(partition)] = kgo.EpochOffset{Epoch: -1, Offset: int64(number / partitions)}
 	}
-	var refused error
+	var commitErr error
 	client.CommitOffsetsSync(ctx, map[string]map[int32]kgo.EpochOffset{t.topic: offsets},
-		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, answer *kmsg.OffsetCommitResponse, err error) {
-			refused = err
+		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, err error) {
+			commitErr = err
 			if err != nil {
 				return
 			}
-			for _, topic := range answer.Topics {
+			for _, topic := range response.Topics {
 				for _, partition := range topic.Partitions {
-					refused = errors.Join(refused, kerr.ErrorForCode(partition.ErrorCode))
+					commitErr = errors.Join(commitErr, kerr.ErrorForCode(partition.ErrorCode))
 				}
 			}
 		})
-	return refused
+	return commitErr
 }
 
 // The next record number of each partition, and the total received.
@@ -192,7 +192,7 @@ func (t trip) read(ctx context.Context, client *kgo.Client, read *reading, wante
 	for read.count < wanted {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return fmt.Errorf("%d of %d records came: %w", read.count, wanted, err)
+			return fmt.Errorf("%d of %d records received: %w", read.count, wanted, err)
 		}
 		for _, record := range fetches.Records() {
 			if read.count == wanted {
@@ -228,9 +228,9 @@ func (t trip) record(number int) *kgo.Record {
 	}
 }
 
-func same(came, sent *kgo.Record) error {
-	if shown(came) != shown(sent) {
-		return fmt.Errorf("%s came as %s", shown(sent), shown(came))
+func same(received, sent *kgo.Record) error {
+	if shown(received) != shown(sent) {
+		return fmt.Errorf("sent %s, but received %s", shown(sent), shown(received))
 	}
 	return nil
 }

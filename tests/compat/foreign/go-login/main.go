@@ -37,14 +37,14 @@ func main() {
 }
 
 func run(topic, text, settings string) error {
-	var asked login
-	if err := json.Unmarshal([]byte(settings), &asked); err != nil {
+	var credentials login
+	if err := json.Unmarshal([]byte(settings), &credentials); err != nil {
 		return err
 	}
-	options := []kgo.Opt{kgo.SeedBrokers(asked.Bootstrap), kgo.SASL(asked.mechanism()), kgo.ConsumeTopics(topic),
+	options := []kgo.Opt{kgo.SeedBrokers(credentials.Bootstrap), kgo.SASL(credentials.mechanism()), kgo.ConsumeTopics(topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.AllowAutoTopicCreation()}
-	if asked.Ca != nil {
-		trusted, err := os.ReadFile(*asked.Ca)
+	if credentials.Ca != nil {
+		trusted, err := os.ReadFile(*credentials.Ca)
 		if err != nil {
 			return err
 		}

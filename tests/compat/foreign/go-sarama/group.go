@@ -9,7 +9,7 @@ import (
 	"github.com/IBM/sarama"
 )
 
-// Two members, one after the other, read half each.
+// Two successive group members each read half of the records.
 func (t trip) inGroup() (int, error) {
 	read := &reading{trip: t, next: []int{0, 1, 2}}
 	if err := t.member(read, t.records/2); err != nil {
@@ -19,7 +19,7 @@ func (t trip) inGroup() (int, error) {
 	return read.count, err
 }
 
-// One member of a group: its partitions are read at the same time.
+// One group member, which consumes its partitions concurrently.
 type reading struct {
 	trip   trip
 	mutex  sync.Mutex
@@ -47,7 +47,7 @@ func (t trip) member(read *reading, wanted int) error {
 		return err
 	}
 	if read.failed == nil && read.count < wanted {
-		return fmt.Errorf("%d of %d records came in %d s", read.count, wanted, wait/time.Second)
+		return fmt.Errorf("%d of %d records arrived within %d s", read.count, wanted, wait/time.Second)
 	}
 	return read.failed
 }
@@ -69,7 +69,7 @@ func (r *reading) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama
 	return nil
 }
 
-// Whether more are wanted.
+// Verifies a record, and returns whether more records are expected.
 func (r *reading) take(session sarama.ConsumerGroupSession, message *sarama.ConsumerMessage) bool {
 	r.mutex.Lock()
 	defer r.mutex.Unlock()

@@ -28,7 +28,7 @@ type result struct {
 	Version  string `json:"version"`
 	Produced int    `json:"produced"`
 	Consumed int    `json:"consumed"`
-	// Records read in groups, by the protocol of the group.
+	// The number of records consumed in groups, by group protocol.
 	Groups map[string]int `json:"groups"`
 	Ok     bool           `json:"ok"`
 	Error  string         `json:"error,omitempty"`
@@ -39,18 +39,18 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
-	said := result{Client: "sarama", Version: version("github.com/IBM/sarama"), Groups: map[string]int{}, Ok: true}
+	summary := result{Client: "sarama", Version: version("github.com/IBM/sarama"), Groups: map[string]int{}, Ok: true}
 	for _, codec := range codecs {
 		run := trip{bootstrap: []string{os.Args[1]}, topic: os.Args[2] + "-" + codec.String(), codec: codec, records: records}
-		consumed, err := run.all(said.Groups)
+		consumed, err := run.all(summary.Groups)
 		if err != nil {
-			said.Ok, said.Error = false, codec.String()+": "+err.Error()
+			summary.Ok, summary.Error = false, codec.String()+": "+err.Error()
 			break
 		}
-		said.Produced += records
-		said.Consumed += consumed
+		summary.Produced += records
+		summary.Consumed += consumed
 	}
-	json.NewEncoder(os.Stdout).Encode(said)
+	json.NewEncoder(os.Stdout).Encode(summary)
 }
 
 type trip struct {
@@ -170,7 +170,7 @@ func (t trip) consumePartition(consumer sarama.Consumer, partition int) (int, er
 	return count, nil
 }
 
-func (t trip) same(came *sarama.ConsumerMessage, number int) error {
+func (t trip) same(received *sarama.ConsumerMessage, number int) error {
 	sent := &sarama.ConsumerMessage{
 		Offset:    int64(number / partitions),
 		Key:       key(number),
@@ -178,8 +178,8 @@ func (t trip) same(came *sarama.ConsumerMessage, number int) error {
 		Timestamp: time.UnixMilli(timestampMs + int64(number)),
 		Headers:   t.headers(number),
 	}
-	if shown(came) != shown(sent) {
-		return fmt.Errorf("%s came as %s", shown(sent), shown(came))
+	if shown(received) != shown(sent) {
+		return fmt.Errorf("sent %s, but received %s", shown(sent), shown(received))
 	}
 	return nil
 }

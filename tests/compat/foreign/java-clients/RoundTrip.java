@@ -99,7 +99,7 @@ public class RoundTrip {
         }
     }
 
-    /** Two members, one after the other, read half each. */
+    /** Two successive group members each read half of the records. */
     int inGroup(String protocol) {
         int[] next = {0, 1, 2};
         int half = member(protocol, next, records / 2);
@@ -145,7 +145,7 @@ public class RoundTrip {
                 && Arrays.equals(record.value(), value(number))
                 && record.timestamp() == TIMESTAMP_MS + number
                 && headers.equals(headers(number));
-        if (!same) throw new IllegalStateException("record " + number + " came as " + record);
+        if (!same) throw new IllegalStateException("record " + number + " was received as " + record);
     }
 
     static byte[] key(int number) {

@@ -1,5 +1,5 @@
 // A Kafka Connect source that writes each line of a file once. Kafka's own file source is not published on Maven.
-// Settings: file, topic, lines.max, the most lines that a poll returns.
+// Settings: file, topic, and lines.max (the maximum number of lines per poll).
 
 import java.io.IOException;
 import java.nio.file.Files;

@@ -1,5 +1,5 @@
-// Copies a topic into another by Spring Kafka: a listener whose container begins and ends the transactions, in which a
-// KafkaTemplate writes. Some transactions fail at first. Arguments: bootstrap, source, target, name of the group and of the producers.
+// Copies one topic to another with Spring Kafka. The listener container manages the transactions, and a KafkaTemplate writes the records.
+// Some transactions fail and are retried. Arguments: bootstrap, source, target, and the name used for the group and the producers.
 
 import java.util.HashMap;
 import java.util.Map;

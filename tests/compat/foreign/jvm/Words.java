@@ -1,5 +1,5 @@
-// Counts words, and joins each line with the name of its key, by Kafka Streams with exactly_once_v2, until it is ended.
-// Arguments: bootstrap, prefix of names, directory for its state, group protocol ("classic" or "streams"),
+// A Kafka Streams application with exactly_once_v2 that counts words, and joins each line with the name for its key, until it is stopped.
+// Arguments: bootstrap, name prefix, state directory, group protocol ("classic" or "streams"),
 // and for a static member its instance id.
 
 import java.util.List;
@@ -25,7 +25,7 @@ public class Words {
         settings.put("num.stream.threads", 2);
         settings.put("consumer.auto.offset.reset", "earliest");
         settings.put("group.protocol", args[3]);
-        // For groups of the protocol "streams" the broker has these settings.
+        // With the "streams" group protocol, these settings are configured on the broker.
         if (args[3].equals("classic")) {
             settings.put("consumer.session.timeout.ms", 6_000);
             settings.put("consumer.heartbeat.interval.ms", 500);

@@ -14,27 +14,27 @@ const QUEUE_POLL_MS = 5
 const [bootstrap, prefix, count] = process.argv.slice(2)
 const records = Number(count)
 const { version } = createRequire(import.meta.url)('node-rdkafka/package.json')
-const said = {
+const summary = {
   ...{ client: 'node-rdkafka', version: `${version} (librdkafka ${rdkafka.librdkafkaVersion})` },
   ...{ produced: 0, consumed: 0, groups: { classic: 0 }, ok: true, error: '' },
 }
 for (const codec of CODECS) {
   try {
-    said.consumed += await roundTrip(`${prefix}-${codec}`, codec)
-    said.produced += records
-    said.groups.classic += await inGroup(`${prefix}-${codec}`, codec)
+    summary.consumed += await roundTrip(`${prefix}-${codec}`, codec)
+    summary.produced += records
+    summary.groups.classic += await inGroup(`${prefix}-${codec}`, codec)
   } catch (error) {
-    Object.assign(said, { ok: false, error: `${codec}: ${error.message}` })
+    Object.assign(summary, { ok: false, error: `${codec}: ${error.message}` })
     break
   }
 }
-process.stdout.write(`${JSON.stringify(said)}\n`)
+process.stdout.write(`${JSON.stringify(summary)}\n`)
 process.exit()
 
 async function roundTrip(topic, codec) {
   const admin = rdkafka.AdminClient.create({ 'bootstrap.servers': bootstrap })
   const spec = { topic, num_partitions: PARTITIONS, replication_factor: 1 }
-  await asked((done) => admin.createTopic(spec, MS_MAX, done))
+  await promised((done) => admin.createTopic(spec, MS_MAX, done))
   admin.disconnect()
   await produce(topic, codec)
   return await consume(topic, codec)
@@ -49,28 +49,28 @@ async function produce(topic, codec) {
   producer.on('delivery-report', (error) => {
     if (error) failures.push(error)
   })
-  await asked((done) => producer.connect({}, done))
+  await promised((done) => producer.connect({}, done))
   producer.setPollInterval(QUEUE_POLL_MS)
   for (let number = 0; number < records; number++) {
     const { partition, key, value, timestamp, headers } = recordOf(number, codec)
     producer.produce(topic, partition, value, key, timestamp, null, headers)
   }
-  await asked((done) => producer.flush(MS_MAX, done))
-  await asked((done) => producer.disconnect(done))
+  await promised((done) => producer.flush(MS_MAX, done))
+  await promised((done) => producer.disconnect(done))
   if (failures.length > 0) throw failures[0]
 }
 
 async function consume(topic, codec) {
   const settings = { 'group.id': 'none: partitions are assigned', 'enable.auto.commit': false, 'fetch.wait.max.ms': 10 }
   const consumer = new rdkafka.KafkaConsumer({ 'bootstrap.servers': bootstrap, ...settings })
-  await asked((done) => consumer.connect({}, done))
+  await promised((done) => consumer.connect({}, done))
   consumer.assign(Array.from({ length: PARTITIONS }, (_, partition) => ({ topic, partition, offset: 0 })))
   const consumed = await read(consumer, codec, firstNumbers(), records)
-  await asked((done) => consumer.disconnect(done))
+  await promised((done) => consumer.disconnect(done))
   return consumed
 }
 
-/** Two members, one after the other, read half each. */
+/** Two successive group members each read half of the records. */
 async function inGroup(topic, codec) {
   const next = firstNumbers()
   const half = await member(topic, codec, next, records / 2)
@@ -81,26 +81,26 @@ async function member(topic, codec, next, wanted) {
   const settings = { 'group.id': `${topic}-classic`, 'enable.auto.commit': false, 'fetch.wait.max.ms': 10 }
   const place = { 'auto.offset.reset': 'earliest' }
   const consumer = new rdkafka.KafkaConsumer({ 'bootstrap.servers': bootstrap, ...settings }, place)
-  await asked((done) => consumer.connect({}, done))
+  await promised((done) => consumer.connect({}, done))
   consumer.subscribe([topic])
   const consumed = await read(consumer, codec, next, wanted)
   consumer.commitSync(next.map((number, partition) => ({ topic, partition, offset: Math.floor(number / PARTITIONS) })))
-  await asked((done) => consumer.disconnect(done))
+  await promised((done) => consumer.disconnect(done))
   return consumed
 }
 
-/** By partition. */
+/** Returns the number of the first record in each partition. */
 function firstNumbers() {
   return Array.from({ length: PARTITIONS }, (_, partition) => partition)
 }
 
-/** Reads as many as wanted, and does not ask for more. */
+/** Reads the wanted number of records, and fetches no more. */
 async function read(consumer, codec, next, wanted) {
   const endMs = performance.now() + MS_MAX
   let consumed = 0
   while (consumed < wanted && performance.now() < endMs) {
     const countMax = Math.min(BATCH_MAX, wanted - consumed)
-    for (const message of await asked((done) => consumer.consume(countMax, done))) {
+    for (const message of await promised((done) => consumer.consume(countMax, done))) {
       const number = next[message.partition]
       deepStrictEqual(shown(message), { ...recordOf(number, codec), offset: Math.floor(number / PARTITIONS) })
       next[message.partition] += PARTITIONS
@@ -128,9 +128,9 @@ function shown({ partition, offset, key, value, timestamp, headers }) {
   return { partition, key: String(key), value, timestamp, headers: texts, offset }
 }
 
-/** What an operation hands to its callback; rejects with its error. */
-async function asked(operation) {
+/** Resolves with the result that an operation passes to its callback, or rejects with the operation's error. */
+async function promised(operation) {
   return await new Promise((resolve, reject) => {
-    operation((error, answer) => (error ? reject(error) : resolve(answer)))
+    operation((error, result) => (error ? reject(error) : resolve(result)))
   })
 }

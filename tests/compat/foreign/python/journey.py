@@ -1,4 +1,4 @@
-"""What the Python programs share: which records go in, how those that come out are checked, and the line that is printed."""
+"""Shared code of the Python programs: the records to produce, the verification of consumed records, and the result line."""
 
 import json
 import sys
@@ -27,8 +27,8 @@ def headers_of(number, codec):
 
 
 class Check:
-    """Takes records of any partition as they come; each must be its partition's next. What comes when it has as many
-    as it wants is left alone."""
+    """Verifies that each consumed record is the next one in its partition. Ignores further records once the wanted
+    number has arrived."""
 
     def __init__(self, codec, wanted):
         self.codec = codec
@@ -44,7 +44,7 @@ class Check:
         if self.count == self.wanted:
             return
         number = self.next[partition]
-        came = (offset, key, value, timestamp, list(headers or []))
+        received = (offset, key, value, timestamp, list(headers or []))
         sent = (
             number // PARTITIONS,
             key_of(number),
@@ -52,8 +52,8 @@ class Check:
             TIMESTAMP_MS + number,
             headers_of(number, self.codec),
         )
-        if came != sent:
-            raise AssertionError(f"record {number}, which was sent as {sent}, came as {came}")
+        if received != sent:
+            raise AssertionError(f"record {number} was sent as {sent}, but received as {received}")
         self.next[partition] += PARTITIONS
         self.count += 1
 
@@ -70,21 +70,21 @@ def in_group(member, protocol, *, bootstrap, topic, codec, records):
 
 def main(client, version, round_trip, member, protocols=("classic",)):
     """
-    For each codec runs `round_trip(bootstrap, topic, codec, records)`, which answers how many came back, and for each
-    protocol twice `member(check, bootstrap, topic, group, protocol)`, which joins the group, hands the check what comes
-    until it has what it wants, commits and leaves.
+    For each codec, runs `round_trip(bootstrap, topic, codec, records)`, which returns the number of consumed records. For each
+    protocol, runs `member(check, bootstrap, topic, group, protocol)` twice. That function joins the group, passes records to
+    `check` until the wanted number has arrived, commits, and leaves the group.
     """
     bootstrap, prefix, records = sys.argv[1], sys.argv[2], int(sys.argv[3])
-    said = {"client": client, "version": version, "produced": 0, "consumed": 0, "ok": True}
-    said["groups"] = dict.fromkeys(protocols, 0)
+    summary = {"client": client, "version": version, "produced": 0, "consumed": 0, "ok": True}
+    summary["groups"] = dict.fromkeys(protocols, 0)
     for codec in CODECS:
         try:
             trip = {"bootstrap": bootstrap, "topic": f"{prefix}-{codec}", "codec": codec, "records": records}
-            said["consumed"] += round_trip(**trip)
-            said["produced"] += records
+            summary["consumed"] += round_trip(**trip)
+            summary["produced"] += records
             for protocol in protocols:
-                said["groups"][protocol] += in_group(member, protocol, **trip)
+                summary["groups"][protocol] += in_group(member, protocol, **trip)
         except Exception as error:
-            said |= {"ok": False, "error": f"{codec}: {error!r}"}
+            summary |= {"ok": False, "error": f"{codec}: {error!r}"}
             break
-    print(json.dumps(said), flush=True)
+    print(json.dumps(summary), flush=True)

@@ -112,14 +112,14 @@ fn consume(bootstrap: &str, topic: &str, codec: &str, records: usize) -> Result<
     read(&consumer, codec, &mut next, records)
 }
 
-/// Two members, one after the other, read half each.
+/// Two successive group members each read half of the records.
 fn in_group(bootstrap: &str, topic: &str, codec: &str, records: usize, protocol: &str) -> Result<usize, Failure> {
     let mut next: Vec<usize> = (0..PARTITIONS).collect();
     let half = member(bootstrap, topic, codec, protocol, &mut next, records / 2)?;
     Ok(half + member(bootstrap, topic, codec, protocol, &mut next, records - half)?)
 }
 
-/// Leaves the group as it goes out of scope.
+/// The consumer leaves the group when it is dropped.
 fn member(
     bootstrap: &str,
     topic: &str,
@@ -151,7 +151,7 @@ fn read(consumer: &BaseConsumer, codec: &str, next: &mut [usize], wanted: usize)
     let end = Instant::now() + WAIT;
     while consumed < wanted {
         if Instant::now() > end {
-            return Err(format!("{consumed} of {wanted} records came").into());
+            return Err(format!("{consumed} of {wanted} records arrived").into());
         }
         let Some(message) = consumer.poll(Duration::from_millis(100)) else { continue };
         let message = message?;
@@ -176,7 +176,7 @@ fn check(message: &BorrowedMessage, number: usize, codec: &str) -> Result<(), Fa
         && message.payload().map(<[u8]>::to_vec) == value(number).map(String::into_bytes)
         && message.timestamp() == Timestamp::CreateTime(TIMESTAMP_MS + number as i64)
         && headers == expected;
-    if same { Ok(()) } else { Err(format!("record {number} came as {message:?}").into()) }
+    if same { Ok(()) } else { Err(format!("record {number} was received as {message:?}").into()) }
 }
 
 fn key(number: usize) -> String {
