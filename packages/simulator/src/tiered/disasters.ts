@@ -36,8 +36,8 @@ const RESTORE_MS = 100
 const OLD_PROCESSES_MAX = 2
 /** The duration of the outage, which is longer than a restored leader waits for its manifest. */
 const OUTAGE_AFTER_RESTORE_MS = 7000
-/** After a restore, the bucket's newer records survive only if the leader reads an intact manifest before it reuses their offsets. */
-const HINDER_RESTORE = ['remote.comparison-timed-out', 'manifest rolled back', 'manifest lost', 'bucket rolled back']
+/** After a restore, the bucket's newer records survive only if the leader reads the bucket before it reuses their offsets. */
+const HINDER_RESTORE = ['remote.comparison-timed-out', 'bucket rolled back']
 
 export class Disasters {
   readonly #host: FaultHost

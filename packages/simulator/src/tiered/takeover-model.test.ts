@@ -9,6 +9,9 @@ async function outcome(kind: TopicKind, events: readonly ModelEvent[]): Promise<
   return [served.length, [...new Set(errors)]]
 }
 
+/** The backup ends inside a merged segment whose last leader epoch is not in the backup, and the shared objects are deleted. */
+const MERGED = ['outage', 'backup', 'outage', 'outage', 'outage', 'local-retention', 'restore'] as const
+
 for (const fault of ['stale-manifest', 'lose-manifest'] as const) {
   for (const loss of ['restore', 'restore-disk', 'lose-disk'] as const) {
     test(`a log continues after the uploaded records (${loss}, ${fault})`, async () => {
@@ -25,13 +28,12 @@ for (const fault of ['stale-manifest', 'lose-manifest'] as const) {
   })
 
   test(`a diskless log that ends within a merged segment of several leader epochs loses nothing (${fault})`, async () => {
-    const events = ['outage', 'backup', 'outage', 'local-retention', 'restore', fault, 'leader-change'] as const
-    assert.deepEqual(await outcome('diskless', events), [6, []])
+    const { errors, served } = await stateAfter('diskless', [...MERGED, fault, 'leader-change'])
+    assert.deepEqual([served.length, [...new Set(errors)]], [10, []])
   })
 
   test(`a diskless log that diverges within a merged segment keeps the common records (${fault})`, async () => {
-    const first = ['outage', 'backup', 'outage', 'local-retention'] as const
-    const [count, errors] = await outcome('diskless', [...first, 'restore', 'outage', fault, 'leader-change'])
+    const [count, errors] = await outcome('diskless', [...MERGED, 'outage', fault, 'leader-change'])
     assert.deepEqual([count, errors.includes('diskless.records-lost')], [6, false])
   })
 }
