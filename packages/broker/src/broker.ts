@@ -95,7 +95,7 @@ export class Broker implements AsyncDisposable {
     return this.#serving.requests
   }
 
-  /** Registers a client of this broker to dispose before the broker stops, because its open requests would delay the shutdown. @internal */
+  /** Registers a client to be disposed before this broker stops, because the client's open requests would delay the shutdown. @internal */
   stopAfter(dependent: AsyncDisposable): void {
     this.#dependent = dependent
   }

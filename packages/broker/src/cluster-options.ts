@@ -89,7 +89,7 @@ export function isFormatted(options: StartOptions): boolean {
 
 /**
  * Shortens the leader rebalance interval. When brokers shut down together, the last one ends up as the leader of all partitions. With
- * Kafka's default interval, it would remain so for the first five minutes after the next start.
+ * Kafka's default interval, that broker would remain their leader for the first five minutes after the next start.
  */
 export function withFastLeaderRebalance<Options extends StartOptions>(options: Options): Options {
   if (configFor(options).config.isSet(BALANCE_INTERVAL)) return options
@@ -117,7 +117,7 @@ export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }:
 }
 
 /**
- * The options of a broker in a cluster on etcd, which shares its node ids with other machines. A specified node id applies to the first
+ * The options of a broker in a cluster on etcd, where node ids must be unique across machines. A specified node id applies to the first
  * broker, and the others use the following ids. Otherwise each broker claims a free id and stores it in its directory.
  */
 export function optionsOnEtcd(options: StartOptions, id: number): StartOptions {
@@ -147,8 +147,8 @@ function optionsAt(options: StartOptions, id: number, ids: StartOptions['setting
 
 /**
  * Returns the configured listeners, each moved to this broker's port. Returns null if none are configured, or if an address is specified. A
- * configuration file may have been written for a single broker, so its listeners apply only if one of them uses TLS or SASL, because an
- * operator relies on that protection.
+ * configuration file may have been written for a single broker, so its listeners are normally ignored. They apply only if one of them uses
+ * TLS or SASL, because the operator relies on that security.
  */
 function namedListeners(options: StartOptions, id: number): StartOptions['settings'] | null {
   if (options.host !== undefined || options.port !== undefined) return null
@@ -179,7 +179,8 @@ function stepBetween(listeners: readonly Listener[]): number {
 }
 
 /**
- * The advertised address. For a broker that listens on the wildcard address, it comes from a configuration file, and defaults to localhost.
+ * The advertised address. For a broker that listens on the wildcard address, the address comes from a configuration file, and defaults to
+ * localhost.
  */
 function advertisedBy(options: StartOptions, id: number): string {
   const { host = DEFAULT_HOST, port = DEFAULT_PORT, advertise } = options

@@ -19,7 +19,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     clock: systemClock,
     timers: systemTimers,
     random: systemRandom,
-    // An embedded broker writes to the output of an application or its tests, so it logs only errors.
+    // An embedded broker shares its output with the host application or test run, so it logs only errors.
     logger: new NodeLogger({ clock: systemClock, level: 'error', format: 'human' }),
     disk: inMemory ? new MemoryDisk() : new NodeDisk(),
     network: new NodeNetwork(),
@@ -63,7 +63,10 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
   return new StoreThread(nodeBackgroundThreads).open({ directory, clock, timers })
 }
 
-/** Opens the etcd store. It is imported lazily to avoid loading gRPC on other brokers. Certificates are always read from the real disk. */
+/**
+ * Opens the etcd store. It is imported lazily so that brokers without etcd do not load gRPC. Certificates are always read from the real
+ * disk.
+ */
 async function openEtcd(place: EtcdLocation, { clock, timers, logger }: BrokerPorts) {
   const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
   return openConfiguredEtcd(place, {

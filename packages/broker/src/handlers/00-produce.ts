@@ -6,7 +6,7 @@
  * wait, and the connection's next requests wait with it to preserve batch order:
  *
  * - its partition is still being opened on this broker, or compared with the object store (produce/pending-partitions.ts);
- * - it takes long to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
+ * - it is expensive to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
  */
 import { freeBuffer } from '@ottla/base'
@@ -54,7 +54,7 @@ type Response = ResponseInputOf<typeof Produce>
 
 /**
  * The minimum produce timeout. In Kafka, the timeout covers only replication, so it is irrelevant for a topic with one replica, and the
- * kafka_ex client sends 0 by default. In Ottla, the timeout also covers the fsync, which needs some time.
+ * kafka_ex client sends 0 by default. In Ottla, the timeout also covers the fsync, which takes time.
  */
 const TIMEOUT_MS_MIN = 1000
 
@@ -78,7 +78,7 @@ interface RequestedBatch extends RequestedPartition {
 
 type ReadyBatch = ProducedBatch & Pick<AppendRequest, 'inspection' | 'guard'>
 
-/** The response entry for a batch. If the batch has to wait, this is instead a promise for the function that appends it. */
+/** The response entry for a batch. If the batch has to wait, this is instead a promise for the function that appends the batch. */
 type Produced = Row | Promise<() => Produced>
 
 /** A postponed batch, and the position of its entry in the response. */
@@ -191,7 +191,7 @@ function produceOnArrival(producing: Producing, requested: RequestedBatch, arriv
 }
 
 /**
- * Appends a batch once its validation completes. It does not wait for the request's other partitions, so that their transaction
+ * Appends a batch once its validation completes. The batch does not wait for the request's other partitions, so that their transaction
  * verifications can be batched into one request.
  */
 function appendWhenInspected(producing: Producing, partition: Partition, inspection: Promise<InspectedCopy>): Produced {

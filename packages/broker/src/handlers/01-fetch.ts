@@ -3,7 +3,7 @@
  * `minBytes` are available, there is an error, or there is no partition to wait for. Otherwise it waits until a partition changes or
  * `maxWaitMs` has elapsed (fetch-operation.ts). Fetch sessions are implemented in fetch-sessions.ts.
  *
- * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset reports how far it has fsynced its log. While a
+ * A follower fetches like a consumer, but also reads uncommitted records. Its fetch offset is its fsynced log end offset. While a
  * follower's fetch is waiting, a second request can add partitions to it.
  *
  * Unlike Kafka, Ottla never ends a response with a partial batch.

@@ -135,7 +135,7 @@ function responseOf(
   return { partitionIndex, errorCode: 0, offset, timestamp, leaderEpoch }
 }
 
-/** The partitions of a request are confirmed one after another, so the request stops waiting once it has exceeded the timeout. */
+/** Leadership is confirmed for one partition at a time, so stop waiting once the request as a whole has exceeded the timeout. */
 function isConfirmed({ clock }: Parts, { leaderRole }: Partition, startMs: number): boolean | Promise<boolean> {
   // A follower rejects the request later, with the error that matches the client's leader epoch.
   if (leaderRole === null) return true

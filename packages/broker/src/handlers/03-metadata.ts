@@ -6,8 +6,8 @@
  * the creation fails, Ottla returns the same error as Kafka: UNKNOWN_TOPIC_OR_PARTITION, or INVALID_TOPIC_EXCEPTION for an invalid name.
  * The creation is charged to the client's controller mutation quota, and is skipped if that quota is exceeded.
  *
- * The first request for a deleted topic receives the same response as from Kafka, so that the application that deleted the topic sees that
- * it is gone.
+ * The first request for a deleted topic receives the same response as Kafka would send, so that the application that deleted the topic can
+ * observe the deletion.
  *
  * The controller id in the response is this broker's own id unless the broker is fenced, because every broker accepts admin requests.
  */
@@ -56,7 +56,7 @@ const CREATE_MS_MAX = 1000
 /** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
 /**
- * The minimum interval between two log lines for the same topic that cannot be created, and the maximum number of topics tracked for this
+ * The minimum interval between two logged creation failures for the same topic, and the maximum number of topics tracked for this
  * purpose.
  */
 const LOG_INTERVAL_MS = 60_000
@@ -125,7 +125,7 @@ function byName(parts: Parts, context: RequestContext, requested: TopicRequest &
   if (topicNameProblem(name) !== null) return { ...failed('INVALID_TOPIC_EXCEPTION', { name }), ...operations }
   const isRejected = mayCreate(parts, request) && !isAllowedToCreate(context, name)
   if (isRejected) return failed('TOPIC_AUTHORIZATION_FAILED', { name })
-  // As in Kafka, the response for a missing topic also indicates whether it would be internal.
+  // As in Kafka, the response for a missing topic also indicates whether the name belongs to an internal topic.
   return { ...failed('UNKNOWN_TOPIC_OR_PARTITION', { name }), isInternal: isInternalTopic(name), ...operations }
 }
 
@@ -180,7 +180,7 @@ class MissingTopics {
     timer.cancel()
   }
 
-  /** Starts creating the topics in the background. If the creation fails, the next request for the topics retries it. */
+  /** Starts creating the topics in the background. If the creation fails, the next request for the topics retries the creation. */
   start(names: readonly string[], context: RequestContext): void {
     this.create(names, context).catch(() => undefined)
   }

@@ -24,7 +24,7 @@ export function joinGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<ty
       const caller = callerOf(context)
       return groups.submit(groupId, (machine, ticket, nowMs) => machine.join({ request, caller, ticket }, nowMs))
     },
-    // Builds the error response, both for this handler's errors and for the coordinator's.
+    // Builds the error response, for errors from both this handler and the coordinator.
     ({ memberId }, { code, version }) => joinRejection(version, errorName(code), memberId),
     neverLogged,
   )

@@ -23,7 +23,7 @@ const ZERO_LEVELS_FROM = 4
 const API_VERSIONS_KEY = 18
 /** The node id that a client sends if it does not know which broker it has connected to (KIP-1242). */
 const NO_NODE = -1
-/** Ottla's own APIs have keys above this value, well beyond any that Kafka may assign. */
+/** Ottla's own APIs have keys above this value, well beyond any key that Kafka may assign. */
 const KAFKA_KEY_MAX = 9_999
 const OWN_CLIENT = 'ottla-client'
 /**
@@ -68,7 +68,7 @@ export function apiVersions(
   return { ...serve(ApiVersions, handle, (_, { code }) => ({ errorCode: code, apiKeys: [] })), bytesQuota: () => null }
 }
 
-/** Whether the client expected another cluster, or another broker, at this address. */
+/** Whether the client expected a different cluster or broker at this address. */
 function addressMismatch(
   { brokerId, image }: Pick<BrokerParts, 'brokerId' | 'image'>,
   { clusterId, nodeId }: Request,

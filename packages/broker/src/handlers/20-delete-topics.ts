@@ -1,6 +1,7 @@
 /**
  * DeleteTopics (20): deletes topics by name or, from version 6, by id. Internal topics can be deleted. The handler responds once the topics
- * are gone from this broker's metadata, and their files are removed later. Unlike in Kafka, the response lists the topics in request order.
+ * are removed from this broker's metadata, and their files are removed later. Unlike in Kafka, the response lists the topics in request
+ * order.
  */
 
 import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -22,8 +23,8 @@ type Parts = Pick<BrokerParts, 'controllerAs' | 'config' | 'image' | 'newestImag
 const STRICT_SINCE = 5
 
 /**
- * A single error instance is reused, because a request may list thousands of topics, and capturing a stack trace costs more than all other
- * work per topic.
+ * A single error instance is reused, because a request may list thousands of topics, and capturing a stack trace would dominate the cost
+ * per topic.
  */
 const DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const MISSING = errorWithoutStack('UNKNOWN_TOPIC_OR_PARTITION')

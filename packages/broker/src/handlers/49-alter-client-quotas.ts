@@ -63,7 +63,7 @@ async function hostProblem(
 
 /**
  * Maps non-finite numbers to 0 or to the largest finite numbers, which the controller rejects. This is needed because the command may be
- * forwarded to the controller as JSON, which would serialize them as null, and a null value removes a quota.
+ * forwarded to the controller as JSON, which serializes non-finite numbers as null, and a null value removes a quota.
  */
 function finite(value: number): number {
   if (Number.isNaN(value)) return 0

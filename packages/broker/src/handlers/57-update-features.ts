@@ -1,7 +1,7 @@
 /**
- * UpdateFeatures (57): upgrades and downgrades finalized feature levels, atomically for the whole request. Responds once this broker runs
- * at the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade requires version 1 or later, because Kafka's
- * controller ignores `allowDowngrade` in version 0.
+ * UpdateFeatures (57): upgrades and downgrades finalized feature levels, atomically for the whole request. Responds once this broker has
+ * applied the new levels. Versions 0 and 1 have a result for each feature on success. A downgrade requires version 1 or later, because
+ * Kafka's controller ignores `allowDowngrade` in version 0.
  */
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'

@@ -38,7 +38,7 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
   createTopics: (access, topic) => rejectionUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
   deleteTopics: (access, id) => {
     const name = access.image.topicsById.get(id)?.name
-    // Let an unknown topic pass authorization, so that the controller reports that it does not exist.
+    // Let an unknown topic pass authorization, so that the controller reports that the topic does not exist.
     const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
     return rejectionUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
   },

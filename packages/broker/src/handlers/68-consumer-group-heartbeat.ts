@@ -27,7 +27,7 @@ export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): Serv
         machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
       )
     },
-    // Builds the error response, both for this handler's errors and for the group's.
+    // Builds the error response, for errors from both this handler and the group.
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,
   )

@@ -28,7 +28,7 @@ export function getTelemetrySubscriptions(
         acceptedCompressionTypes: CODECS,
         pushIntervalMs: subscription.intervalMs,
         telemetryMaxBytes: parts.config().int('telemetry.max.bytes'),
-        // Request cumulative counters, because they need no state from earlier pushes, which another broker may have received.
+        // Request cumulative counters, because they do not depend on earlier pushes, which another broker may have received.
         deltaTemporality: false,
         requestedMetrics: subscription.metrics,
       }

@@ -206,7 +206,7 @@ function withAcknowledgements(rows: readonly TopicRow[], results: readonly Ackno
 
 /**
  * Delays the error response, as Kafka does, because Kafka's clients retry immediately after this error. The delay ends early when a session
- * slot becomes free, because the consumers that held the slots may just have closed their connections.
+ * slot becomes free, for example because a consumer has just closed its connection.
  */
 function failedLater(
   { timers, shareDelivery }: Parts,

@@ -101,7 +101,7 @@ interface Failure {
 
 /**
  * Creates the internal topics of Kafka Streams applications, on behalf of the requesting client and with its permissions. A heartbeat does
- * not wait for the topics: the next heartbeat finds them, or reports why they are missing.
+ * not wait for the topics: the next heartbeat either detects them or reports why they are missing.
  */
 class InternalTopics {
   readonly #parts: TopicParts
@@ -143,7 +143,7 @@ class InternalTopics {
 
   #note(name: string, outcome: unknown, retryMs: number): void {
     this.#failures.delete(name)
-    // An existing topic is not a failure, because another broker may have created it for another member.
+    // An existing topic is not a failure, because another broker may have created the topic for another member.
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
     if (this.#failures.size >= FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.#failures.set(name, { message: outcome.message, untilMs: this.#parts.clock.monotonicMs() + retryMs })

@@ -113,7 +113,7 @@ test('a log that cannot be opened at startup returns KAFKA_STORAGE_ERROR until i
     if (path === SEGMENT) throw new DiskError(`Cannot open "${path}"`, 'EIO')
     return open(path, options)
   }
-  // Remove the summary file written at shutdown, so that the log's files are checked at startup instead of on first use.
+  // Remove the clean shutdown summary file, so that the log's files are checked at startup instead of on first use.
   const exists = before.disk.exists.bind(before.disk)
   before.disk.exists = (path) => !path.endsWith(LOG_SUMMARIES_NAME) && exists(path)
   await using fixture = await before.restart()

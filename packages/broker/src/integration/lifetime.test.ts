@@ -132,7 +132,7 @@ test('the clean shutdown marker is not written after a failed startup or if a lo
   const list = machine.disk.list.bind(machine.disk)
   let lists = 0
   machine.disk.list = (path) => {
-    // Fail the second directory listing. The first one only looks for a journal, before anything on disk is modified.
+    // Fail the second directory listing. The first listing only checks for a journal, before anything on disk is modified.
     if (path === '/data' && ++lists === 2) throw new DiskError(`Cannot list "${path}"`, 'EIO')
     return list(path)
   }

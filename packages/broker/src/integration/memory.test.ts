@@ -23,7 +23,10 @@ const PRODUCERS = 3
 /** The topic size. It exceeds the few megabytes that the kernel buffers, so that part of an unread response stays in the broker. */
 const TOPIC_BYTES = 12_000_000
 const FETCH_BYTES_MAX = 50_000_000
-/** The start of the batch bytes that the leader leaves unchanged. It overwrites only the base offset and leader epoch before them. */
+/**
+ * The position from which the leader leaves a batch unchanged. Before this position, it overwrites only the base offset and the leader
+ * epoch.
+ */
 const OWN_BYTES_AT = 16
 
 /** Generates random batches, and indexes them by checksum. */

@@ -12,7 +12,7 @@ import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delega
 import { Broker } from '../broker.ts'
 
 const settings = {
-  // Clients use the first listener, and brokers the other one.
+  // Clients use the first listener, and brokers use the second.
   listeners: 'SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://127.0.0.1:0',
   'sasl.enabled.mechanisms': 'PLAIN,SCRAM-SHA-256',
   'listener.name.sasl_plaintext.plain.sasl.jaas.config': 'PlainLoginModule required user_ann="a";',

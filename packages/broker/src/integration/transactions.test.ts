@@ -357,7 +357,7 @@ test('a hanging transaction whose marker was lost is aborted when the next trans
   })
   const client = await fixture.connect()
   await fixture.createTopic(client, 't')
-  // With verification disabled, a batch can open a hanging transaction that no coordinator ends.
+  // With verification disabled, a batch can open a hanging transaction that no coordinator will complete.
   const first = await init(fixture, client)
   assert.equal(await write(client, first, { version: 11 }), 'NONE')
   const identity = await init(fixture, client)

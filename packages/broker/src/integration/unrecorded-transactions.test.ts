@@ -1,5 +1,5 @@
 /**
- * Upgrades from release a42e959d, which begins a transaction without a coordinator record. The archive has the files and metadata of
+ * Upgrades from release a42e959d, which begins a transaction without a coordinator record. The archive contains the files and metadata of
  * one broker of that release, once after `kill -9` and once after a clean shutdown. Three producers had committed "T1", and written "T2"
  * with epoch 1 to the first of their topics:
  *

@@ -105,7 +105,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
   /** Whether the broker authorizes clients. */
   readonly controlsAccess: boolean
   /**
-   * This stack is disposed after everything that serves clients and before the controller, so that the broker has a session while it serves
+   * This stack is disposed after all client-facing components and before the controller, so that the broker has a session while it serves
    * requests.
    */
   readonly afterClients: AsyncDisposableStack

@@ -82,8 +82,8 @@ export class CurrentImage {
     logBrokerChanges({ before, image, ownId: nodeId }, logger)
     this.#securityMismatchLog.publish(image, nodeId)
     this.#image = image
-    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition has to apply a new
-    // `#config`.
+    // Replace `#config` only if the overrides have changed. Most images leave them unchanged, and every partition would have to apply the
+    // new `#config`.
     const overrides = dynamicOverrides(image, nodeId)
     if (overrides.broker !== this.#overrides.broker || overrides.cluster !== this.#overrides.cluster) {
       this.#overrides = overrides
@@ -124,8 +124,8 @@ export function logBrokerChanges(
 
 /**
  * Logs a warning if other brokers have different security settings than this broker. Each broker authorizes its own clients, so a broker
- * without an authorizer, or with an extra listener, may expose what the others protect. Both brokers log the difference once, and again
- * when the settings of either broker change.
+ * without an authorizer, or with an extra listener, may expose data that the other brokers protect. Both brokers log the difference once,
+ * and again when the settings of either broker change.
  */
 export class SecurityMismatchLog {
   readonly #logger: Pick<Logger, 'warn'>

@@ -167,7 +167,7 @@ interface ReturnedData {
   readonly intactLogs: number
 }
 
-/** Logs that the broker was started with missing or stale data, and what the consequences are. */
+/** Logs a message that the broker started with missing or stale data, and explains the consequences. */
 function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
@@ -187,8 +187,8 @@ function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger
 }
 
 /**
- * Returns the security settings that a broker publishes to the other brokers, because a broker with different settings may expose what the
- * others protect. The result contains no secrets, because every broker can read it. List values are sorted.
+ * Returns the security settings that a broker publishes to the other brokers, because a broker with different settings may expose data that
+ * the other brokers protect. The result contains no secrets, because every broker can read it. List values are sorted.
  */
 export function protectionOf(config: BrokerConfig): ReadonlyMap<string, string> {
   const settings = new Map([['authorizer.class.name', config.text('authorizer.class.name') ?? '']])

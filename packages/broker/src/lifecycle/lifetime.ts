@@ -21,7 +21,7 @@ export class BrokerLifetime {
   constructor(logger: Logger, health: TaskHealth) {
     this.health = health
     this.#logger = logger
-    // Avoid an unhandled rejection. If the owner does not await `failed`, the error is still in the log.
+    // Avoid an unhandled rejection. If the owner does not await `failed`, the error is still logged.
     this.#failed.promise.catch(() => {})
   }
 

@@ -1,7 +1,7 @@
 /**
  * Computes the size of each memory pool that clients can fill (ARCHITECTURE.md, decision 11). The defaults assume a memory limit of at
- * least a gigabyte. With a lower limit, each of the four pools gets an eighth of it, and the remaining half is left for the idle process,
- * V8's heap and allocator overhead. Explicit settings take precedence.
+ * least a gigabyte. With a lower limit, each of the four pools gets an eighth of the limit, and the remaining half is left for the idle
+ * process, V8's heap and allocator overhead. Explicit settings take precedence.
  */
 import type { BrokerConfig } from '@ottla/config'
 
@@ -31,8 +31,8 @@ export function memoryPools(config: BrokerConfig, processBytesMax: number): Memo
   const { queuedRequestBytesMax, requestBytesMax } = config
   const shareBytes = Math.max(SHARE_BYTES_MIN, Math.floor(processBytesMax / SHARE_DIVISOR))
   return {
-    // The pool is at least as large as the maximum request size, unless memory is short. In that case, a request that exceeds the pool is
-    // admitted alone.
+    // The pool is at least as large as the maximum request size, unless memory is constrained. In that case, a request that exceeds the
+    // pool is admitted alone.
     requestBytes:
       queuedRequestBytesMax > 0
         ? Math.max(queuedRequestBytesMax, requestBytesMax)

@@ -20,7 +20,7 @@ import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 
-/** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker wins the id. */
+/** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker claims the same id first. */
 const CLAIMS_MAX = 100
 
 export interface BrokerStorage {

@@ -1,6 +1,6 @@
 /**
  * Copies and compares the ACLs and quotas of a link's source cluster. Only additions are copied: entries that are removed or changed in the
- * source stay as they are in this cluster.
+ * source remain unchanged in this cluster.
  */
 
 import type { Client } from '@ottla/client'
@@ -67,7 +67,7 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
   }
 }
 
-/** Returns each quota entity of the source, with its quotas in this cluster if it has any. */
+/** Returns each quota entity of the source, together with its local quotas, if any. */
 async function pairedQuotas({ source, own, bounds }: Clusters) {
   const theirs = await listQuotas(source, {}, bounds)
   // Sort the keys, because brokers return the parts of an entity in different orders.

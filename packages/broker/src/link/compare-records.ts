@@ -14,7 +14,7 @@ export interface SharedTopic {
   /** False if the topic was promoted or created in this cluster. */
   readonly isMirror: boolean
   readonly isCompacted: boolean
-  /** Whether the topic's leader epochs prove that it was mirrored from another cluster. False is inconclusive. */
+  /** Whether the topic's leader epochs prove that it was mirrored from another cluster. A value of false is inconclusive. */
   readonly wasCopied: boolean
   /** The mirror state of each partition. */
   readonly mirrors: ReadonlyMap<number, MirrorDescription>
@@ -37,7 +37,7 @@ export const COPY_AGAIN = 'Delete the topic in this cluster so that the link cop
 
 /** Size limit of each fetch in a full comparison. */
 const FETCH_BYTES_MAX = 1024 * 1024
-/** The time after which a full comparison stops and responds with its progress so far. */
+/** The time after which a full comparison stops and responds with its current progress. */
 const ROUND_MS = 3000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
@@ -114,7 +114,7 @@ async function ofMirror(
   }
   if (ours.start === theirs.start) return null
   const reason = `${place} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
-  // Check the start offset last, so that this difference cannot hide a mirror that still lacks the source's last records.
+  // Check the start offset last, so that a start offset mismatch cannot mask a mirror that still lacks the source's last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
     return { status: 'different', reason: `${reason}: records were deleted in this cluster`, remedy: COPY_AGAIN }
   }
@@ -143,7 +143,7 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
   return { status: 'different', reason, remedy }
 }
 
-/** Whether the logs have diverged, based on the last batch that both contain. */
+/** Whether the logs have diverged, based on the last batch that both logs contain. */
 async function haveDiverged({ source, own, bounds }: ComparedClusters, log: ComparedLog): Promise<boolean> {
   const { topic, partition, theirs, ours, isCompacted } = log
   const offset = Math.min(theirs.end, ours.end) - 1

@@ -1,6 +1,7 @@
 /**
  * Compares this cluster with the source of a link. The comparison reads both clusters with new clients and uses none of the link's cached
- * state. Everything that the link covers is either equal or listed as a difference; items that cannot be read are listed as unknown.
+ * state. Every item in the link's scope is either verified as equal or listed as a difference; items that cannot be read are listed as
+ * unknown.
  */
 import { matchesWildcards } from '@ottla/base'
 import { Coordinator } from '@ottla/client'

@@ -40,7 +40,7 @@ export interface LinkReaderOptions {
   readonly deleteRecords: (partition: Partition, offset: number) => Promise<unknown>
 }
 
-/** Interval between checks of the partitions' progress. */
+/** Interval between partition progress checks. */
 const CHECK_INTERVAL_MS = 500
 /** Timeout for fetching the source's end offsets during a promotion. The request is retried after a timeout. */
 const ENDS_TIMEOUT_MS = 5000
@@ -177,8 +177,8 @@ export class LinkReader implements AsyncDisposable {
   }
 
   /**
-   * Returns the mirror that the batch belongs to, or null if the batch's position was removed from the reader. The partition may have been
-   * added again at another offset since.
+   * Returns the mirror that the batch belongs to, or null if the batch's position was removed from the reader. The partition may since have
+   * been re-added at another offset.
    */
   #mirrorOf(batch: FetchedBatch): Mirror | null {
     const mirror = this.#copied.get(partitionKey(batch))
@@ -266,7 +266,9 @@ export class LinkReader implements AsyncDisposable {
     return log.whenSynced().catch(() => undefined)
   }
 
-  /** Handles a partition whose fetch has stopped, because its offset is out of range, the topic is gone, or the source denied access. */
+  /**
+   * Handles a partition whose fetch has stopped, because its offset is out of range, the topic was deleted, or the source denied access.
+   */
   async #stopped(position: PartitionPosition, error: Error): Promise<void> {
     const mirror = this.#copied.get(partitionKey(position))
     if (mirror?.position !== position) return
@@ -422,8 +424,8 @@ function endMirror(partition: Partition, timestampMs: number): BatchRejection | 
 }
 
 /**
- * Makes the leader fsync and replicate a batch that was just appended. It does not wait for the commit, because the link watches the high
- * watermark itself.
+ * Makes the leader fsync and replicate a batch that was just appended. This call does not wait for the commit, because the link watches the
+ * high watermark itself.
  */
 function replicate({ log, leaderRole }: Partition, baseOffset: number): BatchRejection | null {
   if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')

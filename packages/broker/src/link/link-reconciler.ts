@@ -36,7 +36,7 @@ export interface LinkReconcilerOptions {
   readonly logger: Logger
 }
 
-/** Interval between comparisons of a topic's settings. A cluster may have thousands of topics. */
+/** Interval between comparisons of a topic's settings. It is long because a cluster may have thousands of topics. */
 const COMPARE_MS = 30_000
 /** Interval between checks of pending promotions. It is short because producers are blocked until the promotion completes. */
 const PROMOTING_MS = 200
@@ -220,7 +220,7 @@ export class LinkReconciler implements AsyncDisposable {
     const [forced, caughtUp] = [true, false].map((isNow) =>
       ended.filter(({ configs }) => (configs.get('mirror.promote') === 'now') === isNow),
     )
-    // The source may be unavailable, so a forced promotion does not contact it.
+    // The source may be unavailable, so a forced promotion does not contact the source.
     await this.#release(forced!)
     // Copy the offsets once more, because groups may have committed since the last sync round.
     await this.#offsets.syncOffsets(caughtUp!.flatMap(({ name }) => byTopic.get(name)!))

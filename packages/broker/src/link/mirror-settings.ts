@@ -71,8 +71,8 @@ export function isSameTopic({ configs }: TopicImage, { topicId }: TopicDescripti
 }
 
 /**
- * This cluster sets `min.insync.replicas` on new topics that use the default replication factor. Without it, a machine failure could lose
- * acknowledged records.
+ * This cluster sets `min.insync.replicas` on new topics that use the default replication factor. Without that setting, a machine failure
+ * could lose acknowledged records.
  */
 const MIN_IN_SYNC = 'min.insync.replicas'
 

@@ -2,8 +2,8 @@
  * One partition of a mirror topic that this broker leads: its position and its state, from the start of mirroring to the end. `LinkReader`
  * supplies the batches.
  *
- * The log itself records the end of mirroring: its last batch is then a `CONTROL_MIRROR_END` control record. So a new leader can resume
- * without any state from the previous leader.
+ * The log itself records the end of mirroring: its last batch is then a `CONTROL_MIRROR_END` control record. A new leader can therefore
+ * resume without any state from the previous leader.
  */
 import type { Clock } from '@ottla/base/time'
 import type { MirrorState } from '@ottla/client/admin'
@@ -18,7 +18,7 @@ import {
 } from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
 
-/** The promotion that an operator has requested (`mirror.promote`). */
+/** The promotion mode that an operator has requested (`mirror.promote`). */
 export type Promotion = 'caught-up' | 'now' | null
 
 const LAST_BATCH_BYTES_MAX = 1
@@ -76,9 +76,9 @@ export class Mirror {
   }
 
   /**
-   * Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). These are
-   * abort markers for open transactions, whose own markers may have been deleted too, or else an empty batch. The next record thus receives
-   * the same offset as in the source.
+   * Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). The result
+   * consists of abort markers for open transactions, whose original markers may have been deleted too, or otherwise of an empty batch. The
+   * next record thus receives the same offset as in the source.
    */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset, lastRecordEpoch } = this.partition
@@ -140,8 +140,8 @@ export class Mirror {
   }
 
   /**
-   * Whether mirroring has ended, possibly under another leader. An end record in the last batch does not always mean that: if the source
-   * was once a mirror itself, the record may have been copied from it.
+   * Whether mirroring has ended, possibly under another leader. An end record in the last batch is not conclusive: if the source
+   * was once a mirror itself, the record may have been copied from the source.
    */
   async hasEnded(promotion: Promotion): Promise<boolean> {
     // Read the last batch only if a promotion was requested. Otherwise a starting broker would read the last batches of thousands of

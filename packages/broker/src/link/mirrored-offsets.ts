@@ -82,7 +82,7 @@ export class MirroredOffsets {
     const marks = ownGroups()
     let passing: Error | null = null
     const follow = async (groupId: string): Promise<void> => {
-      // Skip the remaining groups once a cluster is unavailable. Otherwise each of thousands of groups would wait for it.
+      // Skip the remaining groups once a cluster is unavailable. Otherwise each of thousands of groups would wait for the same timeout.
       if (passing !== null && !(passing instanceof ProtocolError)) return
       try {
         await this.#follow(this.#groupOf(groupId), { ends, marks })
@@ -152,7 +152,7 @@ export class MirroredOffsets {
 
   /** Commits the group's offsets in this cluster. Returns false if a local member subscribes to the topic. */
   async #commit({ groupId, here, committed }: FollowedGroup, rows: readonly CommittedOffset[]): Promise<boolean> {
-    // Forget the previous offsets first, because the outcome of the commit is unknown if the response is lost.
+    // Clear the cached offsets first, because the outcome of the commit is unknown if the response is lost.
     for (const row of rows) committed.delete(partitionKey(row))
     const offsets = rows.map(({ topic, partition, offset, metadata }) => ({ topic, partition, offset, metadata }))
     const bounds = { timeoutMs: TIMEOUT_MS, signal: this.#options.signal }

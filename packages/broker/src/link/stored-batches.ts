@@ -50,7 +50,7 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
 }
 
 /**
- * Returns the end offset of the leader epoch (the start offset of the next one), or −1 if the log has neither this epoch nor a later one.
+ * Returns the end offset of the leader epoch (the start offset of the next epoch), or −1 if the log has neither this epoch nor a later one.
  */
 export async function endOfEpoch(
   client: Client,

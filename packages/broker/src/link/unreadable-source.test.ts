@@ -1,4 +1,4 @@
-/** Tests that an incomplete response from the source is not treated as complete just because it has no error code. */
+/** Tests that an incomplete response from the source is detected even if it has no error code. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { surveySource } from '@ottla/client/admin'

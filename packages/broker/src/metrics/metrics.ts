@@ -262,7 +262,7 @@ function durations(used: readonly RequestCounters[]): string {
   return metricHead(name) + lines.join('')
 }
 
-/** Exposes the event loop delay as a histogram, for rates between scrapes, and as quantiles since startup. */
+/** Exposes the event loop delay as a histogram, for computing rates between scrapes, and as quantiles since startup. */
 function loopDelays(delay: Histogram): string {
   const name = 'ottla_event_loop_delay_milliseconds'
   const quantiles = QUANTILES.map((quantile): Sample => [{ quantile: String(quantile) }, delay.quantile(quantile)])

@@ -12,7 +12,7 @@ const BOUNDS_MS = Array.from({ length: 16 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_RECORDS = Array.from({ length: 13 }, (_, exponent) => 2 ** exponent)
 const BOUNDS_SHARE = [1 / 8, 1 / 4, 1 / 2, 1]
 
-/** Formats the share group metrics. `delivery` is null until the broker receives its first request from a share consumer. */
+/** Formats the share group metrics. `delivery` is null until the broker receives its first share consumer request. */
 export function shareMetrics(delivery: ShareDelivery | null, byPartition: boolean): string {
   if (delivery === null) return ''
   const { acknowledged, lockTimeouts, deadLetters, loadMs, readMs, acquireMs } = delivery.counters

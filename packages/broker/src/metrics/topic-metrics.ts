@@ -148,7 +148,7 @@ function sum(partitions: readonly Partition[], measure: (partition: Partition) =
 }
 
 interface End {
-  /** The time of the last scrape that saw this end offset. */
+  /** The time of the last scrape that observed this end offset. */
   atMs: number
   readonly offset: number
 }

@@ -5,7 +5,7 @@
 import type { Connection as Socket } from '@ottla/base/network'
 import type { Timer, Timers } from '@ottla/base/time'
 
-/** Maximum number of connections whose close is delayed to slow down reconnects. Further connections are closed immediately. */
+/** Maximum number of connections whose closing is delayed to slow down reconnects. Further connections are closed immediately. */
 const CLOSED_LATER_MAX = 1000
 
 export interface AcceptQueueOptions {

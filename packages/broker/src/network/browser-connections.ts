@@ -1,7 +1,7 @@
 /**
  * Serves HTTP connections on a Kafka listener. A connection that starts with an HTTP request is handled by a service of `ottla start`, such
- * as the web console. If there is no service, a short response explains what the port is for. Node's HTTP server is loaded on the first
- * HTTP connection.
+ * as the web console. If there is no service, a short response explains that this is a Kafka protocol port. Node's HTTP server is loaded on
+ * the first HTTP connection.
  */
 import type { HttpConnections, HttpHandler } from '@ottla/base/http'
 import type { Connection as Socket } from '@ottla/base/network'

@@ -57,8 +57,8 @@ export class ConnectionLimits {
   }
 
   /**
-   * Returns the number of open connections in excess of `max.connections`. There can be an excess if the limit was lowered, or because
-   * inter-broker connections may exceed it.
+   * Returns the number of open connections in excess of `max.connections`. An excess occurs if the limit was lowered, or if inter-broker
+   * connections have exceeded the limit.
    */
   excess(config: BrokerConfig): number {
     return Math.max(0, this.#count - configForConnections(config).connectionsMax)

@@ -63,7 +63,7 @@ export class ConnectionRates {
 
   /**
    * Records a new connection and returns how long the listener must wait before admitting it. As in Kafka, a dedicated inter-broker
-   * listener is not throttled because of clients.
+   * listener is not throttled by the connection rate of clients.
    */
   waitMs({ listener, config, nowMs }: Arrival): number {
     const ofListener = Number(config.listenerText(listener, 'max.connection.creation.rate'))
@@ -94,7 +94,7 @@ export class ConnectionRates {
 
   /**
    * Sets the limit for an address. An address has several notations and may have several host names, so several quotas may match it. All
-   * brokers apply the lowest of them.
+   * brokers apply the lowest matching quota.
    */
   #limitAddress(key: string, perSecond: number): void {
     this.#addressLimits.set(key, lower(this.#addressLimits.get(key), perSecond))

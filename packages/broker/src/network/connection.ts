@@ -6,8 +6,8 @@
  * a disconnect during a long poll is detected immediately.
  *
  * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the
- * memory budget for request frames. The socket is paused when any of these limits is reached, and while the current event loop turn has
- * used up its time for requests (turn-budget.ts).
+ * memory budget for request frames. The socket is paused when any of these limits is reached, and when the request time budget of the
+ * current event loop turn is exhausted (turn-budget.ts).
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -59,8 +59,8 @@ export interface ClientConnectionOptions {
 }
 
 /**
- * The estimated CPU cost of one socket read or write, measured with one request at a time. An estimate is used because timing each call
- * would also include the time that the system spends on other processes.
+ * The estimated CPU cost of one socket read or write, measured with one request at a time. An estimate is used because the measured
+ * duration of a call would include time during which this process was descheduled.
  */
 const TRANSFER_MS = 0.03
 const TRANSFER_BYTE_MS = 0.3 / 1_000_000
@@ -117,7 +117,7 @@ export class ClientConnection {
   #takenAtLastCheck = -1
   #receivedBytes = 0
   /**
-   * The number of bytes transferred in both directions as of the last call of `idleSinceMs`, and the time at which that number last
+   * The number of bytes transferred in both directions as of the last call to `idleSinceMs`, and the time at which that number last
    * changed.
    */
   #movedBytes = 0
@@ -138,7 +138,8 @@ export class ClientConnection {
       stalled: (stalled) => this.#setPaused(stalled),
       ...(options.waits && { waits: options.waits }),
       // All requests except Produce have high priority. Produce requests must not delay the requests of followers and group members,
-      // because the producers themselves wait for the followers. Requests of unauthenticated clients do not have high priority either.
+      // because produce requests themselves wait for follower fetches. Requests of unauthenticated clients do not have high priority
+      // either.
       isUrgent: (apiKey) => apiKey !== Produce.key && this.#authenticator?.isOpen !== true,
       http: (begin) => this.#leaveToHttp(begin),
       rejected: (reason) => this.#reject(reason),
@@ -184,8 +185,8 @@ export class ClientConnection {
   }
 
   /**
-   * Whether the connection holds memory for a partial request that has barely progressed since the last call, while other connections wait
-   * for memory.
+   * Whether the connection holds memory for a partial request that has made almost no progress since the last call, while other connections
+   * wait for memory.
    */
   isStuck(): boolean {
     return this.#assembler.isTooSlow()
@@ -265,8 +266,8 @@ export class ClientConnection {
 
   /**
    * Throttles the client. Responses are still sent, but received requests are held and the socket is not read. If throttle periods overlap,
-   * the latest end applies. A partly received request is still read and served, because its memory would otherwise be unavailable to other
-   * clients until the throttle period ends.
+   * the latest end time applies. A partly received request is still read and served, because its memory would otherwise be unavailable to
+   * other clients until the throttle period ends.
    */
   #pauseFor(ms: number): void {
     const endMs = this.#options.clock.monotonicMs() + ms

@@ -27,7 +27,7 @@ export interface FrameAssemblerOptions {
   readonly pool: FramePool
   /**
    * Whether the connection can start a request of this API now. If not, the assembler stalls until `ready` is called. The frame reserves no
-   * memory meanwhile, because the wait may be as long as a long poll.
+   * memory meanwhile, because the stall may last for a whole long poll.
    */
   readonly mayStart: (apiKey: number) => boolean
   /** Delivers one frame, at [start, end) of the buffer. Returns whether the next frame may follow immediately. */
@@ -36,7 +36,7 @@ export interface FrameAssemblerOptions {
   readonly stalled: (stalled: boolean) => void
   /** Called when a frame has to wait for the budget. */
   readonly waits?: () => void
-  /** Whether a request of this API gets memory even if the budget is exhausted. */
+  /** Whether a request of this API is granted memory even if the budget is exhausted. */
   readonly isUrgent?: (apiKey: number) => boolean
   /**
    * Called if the client has sent the start of an HTTP request instead of a frame size. The callback receives a copy of the bytes read so
@@ -58,7 +58,7 @@ const TLS_PREFIXES = [0x160301, 0x160303]
  */
 const CLIENT_HELLO = 1
 
-/** The first four bytes of an HTTP request. Read as a frame size, each exceeds a gigabyte. */
+/** The first four bytes of an HTTP request. Read as a frame size, each prefix exceeds a gigabyte. */
 const HTTP_PREFIXES = ['GET ', 'HEAD', 'POST', 'PUT ', 'DELE', 'OPTI', 'PATC'].map((text) =>
   Buffer.from(text).readInt32BE(),
 )
@@ -101,7 +101,7 @@ export class FrameAssembler {
   #filledAtLastCheck = -1
   /** Cancels the wait for memory. Null unless a frame is waiting for the budget. */
   #withdraw: (() => void) | null = null
-  /** Whether the connection cannot accept a frame now. It stays true until the connection first calls `ready`. */
+  /** Whether the connection cannot accept a frame now. It is initially true, until the connection calls `ready`. */
   #ownerBusy = true
   #closed = false
 

@@ -49,7 +49,7 @@ export class FramePool {
     this.#free[log2].give(buffer)
   }
 
-  /** Frees the buffers that were not needed since the last call. */
+  /** Frees the buffers that have been unused since the last call. */
   freeIdle(): void {
     for (const buffer of this.#free.flatMap((buffers) => buffers?.takeIdle() ?? [])) {
       this.#pooledBytes -= buffer.length

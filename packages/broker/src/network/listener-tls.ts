@@ -36,7 +36,7 @@ export interface ListenerTlsOptions {
   readonly config: () => BrokerConfig
   /** Whether clients authenticate with SASL after the handshake. If so, the principal comes from SASL and not from the certificate. */
   readonly hasSasl: boolean
-  /** Whether this is the inter-broker listener, for which the other brokers are assumed to use the same TLS settings. */
+  /** Whether this is the inter-broker listener, for which all brokers are assumed to use the same TLS settings. */
   readonly isBetweenBrokers: boolean
   /** Whether the cluster has other brokers. They may connect to this listener during a change of `inter.broker.listener.name`. */
   readonly hasPeers: boolean
@@ -90,8 +90,8 @@ export class ListenerTls implements Disposable {
 
   /**
    * The settings for an in-process client that connects on behalf of a user. The client presents no certificate, because the broker's
-   * certificate would give it a broker's permissions. It additionally trusts this listener's certificate. Each reload replaces the settings
-   * with a new object.
+   * certificate would grant it a broker's permissions. The client also trusts this listener's certificate. Each reload replaces the
+   * settings with a new object.
    */
   get visitor(): ClientTls {
     this.#visitor ??= { ...this.#peer, identity: null, trusted: trustedWithOwn(this.#settings) }
@@ -117,7 +117,7 @@ export class ListenerTls implements Disposable {
       setting: (wanted) =>
         wanted.startsWith('ssl.truststore.') && !hasPeers && clientAuth === 'none' ? null : setting(wanted),
       readFile: (path) => {
-        // Record the time before reading, so that a change during the read is detected later.
+        // Record the modification times before reading, so that a change during the read is detected later.
         seen.set(path, this.#changedAt(path))
         return files.readFile(path)
       },

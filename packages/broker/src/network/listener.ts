@@ -52,10 +52,13 @@ export interface ListenerOptions {
   /** The enabled SASL mechanisms, keyed by name. Set only on a SASL listener. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
   readonly network: Network
-  /** Handles HTTP requests. If absent, or on an inter-broker listener, they get a fixed response that describes the port's purpose. */
+  /**
+   * Handles HTTP requests. If absent, or on an inter-broker listener, HTTP requests receive a fixed response that describes the port's
+   * purpose.
+   */
   readonly http?: HttpHandler
   readonly config: () => BrokerConfig
-  /** Whether other brokers are available to clients while this one is still starting. */
+  /** Whether other brokers are available to clients while this broker is still starting. */
   readonly othersServe: () => boolean
   readonly limits: ConnectionLimits
   /** Called after the dedicated inter-broker listener has accepted a connection, because the total may now exceed the broker-wide limit. */
@@ -325,8 +328,8 @@ export class BrokerListener implements AsyncDisposable {
   }
 
   /**
-   * Closes connections that have reserved memory for a large frame but have stopped sending it, while other clients are waiting for memory.
-   * Waiting for the idle timeout would take too long.
+   * Closes connections that have reserved memory for a large frame but have stopped sending the frame, while other clients are waiting for
+   * memory. Waiting for the idle timeout would take too long.
    */
   #closeStuck(): void {
     for (const connection of this.#connections) {
@@ -392,7 +395,7 @@ interface ClientLogOptions {
 }
 
 /**
- * A rate-limited logger for a listener's connection events. Anyone who can reach the port can cause warnings, and rejected
+ * A rate-limited logger for a listener's connection events. Any client that can reach the port can trigger warnings, and rejected
  * clients reconnect immediately. After a burst, only a few warnings per second are logged and the rest are counted.
  */
 export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disposable {
@@ -400,7 +403,7 @@ export class ClientLog implements Pick<Logger, 'debug' | 'warn' | 'error'>, Disp
   /** Number of warnings that may still be logged. */
   #left = WARNINGS_MAX
   #leftOut = 0
-  /** The timer that replenishes the warning allowance every second, until it is back at the burst size. */
+  /** The timer that replenishes the warning allowance every second, until the allowance reaches the burst size. */
   #second: Timer | null = null
 
   constructor(options: ClientLogOptions) {

@@ -43,7 +43,7 @@ export class RequestMemory {
   take(client: string, bytes: number, admitted: () => void): (() => void) | null {
     const own = this.#ownOf(client)
     let withdraw: (() => void) | null = null
-    /** Acquires the memory from the global budget. Returns true if the request has to wait for it. */
+    /** Acquires the memory from the global budget. Returns true if the request has to wait for memory. */
     const waitsForOthers = (): boolean => {
       const leave = this.#all.take(this.#counted(bytes), admitted)
       if (leave === null) return false

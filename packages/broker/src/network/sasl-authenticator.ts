@@ -96,7 +96,7 @@ export class SaslAuthenticator {
   /**
    * Handles each request of the connection. Before authentication, it accepts ApiVersions, SaslHandshake, and then one SaslAuthenticate for
    * each step of the mechanism. Afterwards it accepts all other requests, and re-authentication before the session expires. It throws an
-   * error with the reason in the cases where Kafka closes the connection without a response.
+   * error with the reason wherever Kafka would close the connection without a response.
    */
   handle(client: ClientIdentity, frame: Frame, receivedMs: number): Dispatched {
     const exchange = this.#exchange

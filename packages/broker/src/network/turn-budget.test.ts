@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
-/** Creates a fixture that records each served connection. Serving one takes `costMs`. */
+/** Creates a fixture that records each served connection. Serving a connection takes `costMs`. */
 function scene(costMs: number) {
   const time = new FakeTime()
   const budget = new TurnBudget({ clock: time, timers: time })

@@ -77,7 +77,7 @@ test('fsynced records survive a crash after the log was reset to a lower start o
     partition.followerRole.appendFetched([fetched(100, 4, 0)], { highWatermark: 104, logStartOffset: 100 }),
   )
   await one.until(one.partitions.health.checkpoint())
-  // The leader was elected uncleanly, and its log ends before this one starts.
+  // The leader was elected uncleanly, and its log end offset is below this replica's log start offset.
   const next = { ...FOLLOWED, leaderEpoch: 1 }
   one.publish([next])
   await one.until(partition.followerRole.resetTo({ startOffset: 0, endOffset: 20 }))

@@ -74,8 +74,8 @@ export function lowerCheckpoints({ partition, directory }: Held, offset: number)
   partition.removedTombstones.logEndsAt(offset)
   const { remoteStarts } = directory.checkpoints
   const { topicName: topic, index, log } = partition
-  // Without tiering, the partition's start offset is that of the truncated log. It is saved now because tiering may be enabled before the
-  // next checkpoint, and the offsets below an unsaved start offset would then be treated as a gap.
+  // Without tiering, the partition's start offset equals the truncated log's start offset. It is persisted now because tiering may be
+  // enabled before the next checkpoint, and the offsets below an unsaved start offset would then be treated as a gap.
   if (!partition.isTiered) {
     const start = log.changes.restartOffset ?? -1
     if (partition.logStart.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)

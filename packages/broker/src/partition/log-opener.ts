@@ -77,7 +77,7 @@ export interface LogOpenerHost {
   readonly onFailed: () => void
 }
 
-/** The maximum number of concurrent log recoveries. More would only compete for the disk. */
+/** The maximum number of concurrent log recoveries. Higher concurrency would only increase disk contention. */
 const OPENING_MAX = 32
 
 export class LogOpener implements AsyncDisposable {
@@ -135,7 +135,8 @@ export class LogOpener implements AsyncDisposable {
   /** Queues the log for opening. The caller must then call `openNext`. */
   add(replica: Replica): void {
     const opening = this.#opening.get(nameOf(replica))
-    // If the log is already being opened, it is not queued again: that attempt, or `#addAgain` after it, applies the latest image.
+    // If the log is already being opened, it is not queued again: the current attempt, or the subsequent `#addAgain`, applies the latest
+    // image.
     if (opening === undefined || keyOfReplica(opening.replica) !== keyOfReplica(replica)) {
       this.#waiting.set(keyOfReplica(replica), replica)
     }
@@ -243,7 +244,7 @@ export class LogOpener implements AsyncDisposable {
   async #openAgain(keys: readonly string[]): Promise<void> {
     const { health, heldAt, replicaOf } = this.#host
     const failures = await Promise.all(this.#options.directories.map((directory) => health.probe(directory)))
-    // A topic change may have opened a log in the meantime. During shutdown, offline logs are not reopened.
+    // A topic metadata change may have caused a log to be opened in the meantime. During shutdown, offline logs are not reopened.
     for (const key of keys.filter((one) => !this.#isStopping && this.#offline.has(one))) {
       const [topicId, index] = topicAndIndexOf(key)
       const replica = replicaOf(topicId, index)
@@ -302,8 +303,8 @@ export class LogOpener implements AsyncDisposable {
     const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedTombstones, cleanOffsets, remoteStarts } =
       directory.checkpoints
     const failed = held?.partition
-    // Close the failed log first, so that two logs never use the same directory. Until it is closed, one of its truncations may still lower
-    // the checkpoints.
+    // Close the failed log first, so that two logs never use the same directory. Until the failed log is closed, a pending truncation may
+    // still lower the checkpoints.
     await failed?.closeFailedLog()
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
@@ -384,7 +385,8 @@ export class LogOpener implements AsyncDisposable {
   /**
    * Throws DiskError if the log has lost durable records and the replica could be elected without them. The log goes online once the
    * controller has recorded the loss, or immediately if no other replica has the records. `requiredOffset` comes from the failed log that
-   * this log replaces. It is needed because the checkpoints may be stale, and an election compares logs only after an unclean shutdown.
+   * this log replaces. This offset is needed because the checkpoints may be stale, and an election compares logs only after an unclean
+   * shutdown.
    */
   #assertNoLostRecords(replica: Replica, held: Held, requiredOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log

@@ -105,7 +105,7 @@ export class LogStart {
     const { log, logStartOffset } = partition
     const tiers = this.#tiers
     const removed = await log.changes.removeOldest(offset)
-    // Tiering was enabled while the segment was being removed. The object store has no copy of that segment, and never will.
+    // Tiering was enabled while the segment was being removed. That segment was not uploaded to the object store, and now never will be.
     if (partition.isTiered && this.#tiers !== tiers) this.#tiers!.advanceStart(log.logStartOffset)
     if (partition.logStartOffset > logStartOffset) this.#onMoved()
     return removed

@@ -102,8 +102,8 @@ export class PartitionTransactions {
   }
 
   /**
-   * Logs that a transaction marker was lost, once the abort that replaces it is committed. Otherwise a deposed leader would log false
-   * reports: it lacks markers that its successor has, and its own appends are later truncated.
+   * Logs that a transaction marker was lost, once the abort marker that replaces it is committed. Otherwise a deposed leader would log
+   * false reports: it lacks markers that its successor has, and its own appends are later truncated.
    */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }

@@ -57,7 +57,7 @@ export interface PartitionOptions {
   readonly failedEpoch?: number
   /** Whether the log is new, or was closed by a clean shutdown. */
   readonly isIntact?: boolean
-  /** Whether the replica was assigned to this broker before it started, or its log has failed since. */
+  /** Whether the replica was assigned to this broker before the broker started, or its log has since failed. */
   readonly isReopened?: boolean
   /** Called at most once, when a write or fsync has failed. The partition then rejects all requests. */
   readonly onOffline?: (partition: Partition) => void
@@ -228,7 +228,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       this.logStartOffset
     )
   }
-  /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last start. */
+  /** Like `lastStableOffset`, but reads nothing from disk, so it may miss transactions that were open at the last startup. */
   get knownStableOffset(): number {
     return this.#log.lastStableOffset(this.highWatermark, { isExact: false })
   }
@@ -245,7 +245,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     return this.leaderRole?.lowWatermark ?? -1
   }
   /**
-   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log with no indication that it is
+   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log that shows no sign of being
    * stale: in that case only appends wait for the comparison with the remote manifest.
    */
   get isEndUnknown(): boolean {
@@ -285,7 +285,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert(image.index === this.index, 'The partition index must not change')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'The leader epoch must not decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
-    // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have led and uploaded segments.
+    // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have been the leader and uploaded
+    // segments.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
     const wasBelowImportedEpoch = this.isBelowImportedEpoch
     this.#image = image
@@ -314,7 +315,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
     this.#follower = null
     this.#followerWork.recoveredEpoch ??= this.#isIntact ? -1 : this.leaderEpoch
-    // Cap the tombstone bounds at the log end offset, which may not have reached them yet. No tombstones can be missing among the records
+    // Cap the tombstone bounds at the log end offset, which may still be below the bounds. No tombstones can be missing among the records
     // appended from now on.
     this.removedTombstones.logEndsAt(this.#log.logEndOffset)
     if (this.#leader === null) {
@@ -325,9 +326,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   /**
-   * Skipped leader epochs are treated as a new election, unless the log is unverified. That log may come from a backup whose metadata
-   * reuses an epoch of the manifest. Only the log end offset at the first election then distinguishes this leader's records from the
-   * uploaded ones.
+   * Skipped leader epochs are treated as a new election, unless the log is unverified. An unverified log may come from a backup whose
+   * metadata reuses an epoch of the manifest. Only the log end offset at the first election then distinguishes this leader's records from
+   * the uploaded records.
    */
   #handleSkippedEpochs(wasBelowImportedEpoch: boolean): void {
     const comparison = this.remote?.comparison
@@ -393,7 +394,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.waiters.changed()
     if (this.#leader === null) return
     this.remote?.comparison.elected()
-    // This broker was elected during or before the truncation, so its epoch starts at the new log end.
+    // This broker was elected during or before the truncation, so its leader epoch starts at the new log end offset.
     assert(this.#leader.producersWaiting === 0, 'No produce request may be waiting when the log is truncated')
     this.#takeRole()
   }
@@ -443,7 +444,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   }
 
   #logStartMoved(): void {
-    // On a follower, the leader may have deleted records that this replica does not yet know to be committed.
+    // On a follower, the leader may have deleted records that are still above this replica's high watermark.
     if (this.#highWatermark.advance(this.#log.logStartOffset)) this.waiters.wake()
     this.waiters.changed()
     if (this.#follower !== null) this.#cluster.logStartMoved(this)
@@ -516,7 +517,7 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /**
    * Checks the invariants of the partition and its log, for tests. Does nothing while the log is being truncated, and after it has
-   * failed. For the cost see `Log.verify`.
+   * failed. For the cost, see `Log.verify`.
    */
   verify(): void {
     if (!this.#log.isUsable) return

@@ -235,7 +235,7 @@ test('a partition whose creation was retried after a disk error survives a power
 test('retries a repeatedly failing log with increasing backoff, and resets the backoff once the log has been stable', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
-  // The log's file is open from now on, so only the attempts to reopen the log are counted below.
+  // The log's file stays open from here on, so only the attempts to reopen the log are counted below.
   await one.append(one.find('T'))
   const attempts: number[] = []
   const open = one.disk.open.bind(one.disk)
@@ -291,7 +291,7 @@ test('a shutdown is unclean if a log that failed to open is still offline or bei
     one.partitions.renameStrays()
     await one.append(one.find('U'))
     if (meets === 'the probe') {
-      // The attempt to open the log is in progress when the broker stops, and completes before everything is closed.
+      // The attempt to open the log is in progress when the broker stops, and completes before the shutdown finishes.
       syncDelaysMs.push(20, 200)
       await one.time.run(RETRY_MS_MIN + 10)
     } else {
@@ -312,7 +312,7 @@ test('a topic may be deleted while its failed log is being reopened', async () =
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })
     await one.appendFailing(one.find('T'))
-    // The probe is quick, and the recovery's fsync is in flight when the topic is deleted.
+    // The directory probe completes quickly, and the recovery's fsync is in flight when the topic is deleted.
     syncDelaysMs.push(0, delayMs, delayMs, delayMs)
     await one.time.run(RETRY_MS_MIN)
     one.publish([{ id: 'U', name: 'u' }])

@@ -119,7 +119,7 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Whether the log is offline because its files, or some of its durable records, are lost. The log that replaces it will lack those
+   * Whether the log is offline because its files, or some of its durable records, are lost. The replacement log will lack those
    * records.
    */
   isLost(topicId: string, index: number): boolean {
@@ -224,7 +224,7 @@ export class Partitions implements AsyncDisposable {
 
   /**
    * Returns the tombstone bounds for a follower that starts to replicate the log now. Tombstones below the cleaner offset may be removed
-   * while it is replicating.
+   * while the follower is replicating.
    */
   tombstoneBoundsOf(partition: Partition): TombstoneBounds {
     const compactedOffset = this.checkpointsOf(partition).cleanerOffsets.get(partition.topicName, partition.index) ?? 0
@@ -309,7 +309,7 @@ export class Partitions implements AsyncDisposable {
     const { topic, image } = replica
     const partitions = this.#held.get(topic.id) ?? []
     this.#held.set(topic.id, partitions)
-    // Fail the requests that are still waiting on the failed partition that this one replaces, so that clients retry them.
+    // Fail the requests that are still waiting on the replaced, failed partition instance, so that clients retry them.
     this.#resign(partitions[partition.index]?.partition)
     partitions[partition.index] = held
     this.#replication.failedLogReports.logOpened(partition.topicId, partition.index)
@@ -401,7 +401,7 @@ export class Partitions implements AsyncDisposable {
     await this.#removals[Symbol.asyncDispose]()
     await this.health.tryCheckpoint()
     const hasFailed = Array.from(this.all()).some((partition) => partition.isOffline)
-    // A log that was never opened in this run may not have been closed cleanly by the previous process.
+    // A log that was never opened in this run might not have been closed cleanly by the previous process.
     this.#closedCleanly = this.#opener.areAllOpen && wereClosed && !hasFailed
     if (this.#closedCleanly) rememberLogs({ ...this.#options, removals: this.#removals }, [...this.#allHeld()])
   }
@@ -455,7 +455,7 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
     }
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
-    // A failure here only makes the next start slower.
+    // A failure here only slows down the next startup.
     logger.warn('Cannot write the log summaries. The next start takes longer, but no data is lost', {
       event: 'log.summaries-write-failed',
       error,

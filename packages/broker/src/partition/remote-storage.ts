@@ -27,7 +27,7 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   readonly openSegments: OpenSegments
   /** The size of the read cache, and also the memory limit for records that wait for upload. */
   readonly cacheBytesMax: number
-  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
+  /** Whether the topic exists in the cluster, or was deleted only very recently. Rejects if that cannot be determined. */
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
   readonly partitions: () => Iterable<TieredPartition>
   /** Deletes records in the same way as a DeleteRecords request. */
@@ -41,7 +41,7 @@ const SWEEP_INTERVAL_MS = 600_000
 /** Incomplete multipart uploads are removed after this time, which is longer than any upload takes. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
 const LEASE_WARNING_INTERVAL_MS = 600_000
-/** How long a shutdown waits for the release of the lease. */
+/** How long a shutdown waits for the object store lease to be released. */
 const RELEASE_TIMEOUT_MS = 3000
 
 interface Work {
@@ -52,7 +52,7 @@ interface Work {
   dueMs: number
   /** The leader epoch in which the last run began. */
   leaderEpoch: number
-  /** The leader epoch in which the manifest was last taken over before a run started. */
+  /** The leader epoch in which the manifest was last taken over ahead of a remote writer run. */
   takeoverEpoch: number
 }
 
@@ -64,7 +64,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   /** The queue of partitions whose remote writer is due to run. */
   readonly #due = new Set<Work>()
   /**
-   * The partitions with a run in progress. The run may belong to a writer that has been closed, in which case the new writer waits for it.
+   * The partitions with a run in progress. The run may belong to a writer that has been closed, in which case the new writer waits for that
+   * run.
    */
   readonly #busy = new Set<TieredPartition>()
   readonly #running = new Set<Promise<void>>()
@@ -176,7 +177,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         work.writer.rollInTime()
         continue
       }
-      // Producers wait only a few seconds for the manifest, so a failed manifest read is retried long before the next run.
+      // Producers wait only a few seconds for the manifest, so a failed manifest read is retried well before the next scheduled run.
       if (work.remote.comparison.isRecent && work.remote.foundSegments === null) {
         work.leaderEpoch = -1
         work.takeoverEpoch = -1
@@ -365,7 +366,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
 type FencedStoreOptions = HedgedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
 
-/** The object store of a broker. Every mutating request passes through here, and requires the lease (store-lease.ts). */
+/** The object store of a broker. Every mutating request passes through this wrapper, and requires the lease (store-lease.ts). */
 class FencedStore extends TimedStore {
   readonly lease: StoreLease
   readonly #image: FencedStoreOptions['image']

@@ -74,8 +74,9 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
 }
 
 /**
- * As in Kafka, internal and compacted topics are not tiered. But a topic stays tiered if only the broker default becomes `compact`:
- * otherwise its records in the object store would be lost, and the references of a diskless topic would be mistaken for records.
+ * As in Kafka, internal and compacted topics are not tiered. However, a topic stays tiered if only the broker's default cleanup policy
+ * changes to `compact`: otherwise its records in the object store would be lost, and the references of a diskless topic would be mistaken
+ * for records.
  */
 function isTiered({ configs, internal = false }: SettingsOf, config: TopicConfig): boolean {
   const isCompacted = config.compacted && configs.has('cleanup.policy')
@@ -107,8 +108,8 @@ function remoteRules(config: TopicConfig): RemoteRules {
 }
 
 /**
- * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. It
- * stays the same when settings change.
+ * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. The
+ * fraction stays the same when settings change.
  */
 export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitter: number): LogSettings {
   const config = new TopicConfig(broker, topic.configs)

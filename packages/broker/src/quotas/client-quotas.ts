@@ -116,7 +116,7 @@ export class ClientQuotas {
     return rate.waitMs(limit.perSecond, windows, nowMs)
   }
 
-  /** The largest burst for which the client is throttled for no longer than the measurement window. */
+  /** The largest burst whose throttle time does not exceed the quota window. */
   burstOf(name: QuotaName, client: QuotaClient): number {
     const limit = this.limitOf(name, client)
     if (limit === null) return Number.POSITIVE_INFINITY

@@ -40,7 +40,7 @@ export class SampledRate {
     const oldest = this.#samples[0]
     if (oldest === undefined) return 0
     const elapsedMs = nowMs - oldest.startMs
-    // If too few windows have elapsed, count the missing ones as empty, so that an initial burst does not inflate the measured rate.
+    // If too few windows have elapsed, count the missing windows as empty, so that an initial burst does not inflate the measured rate.
     const missing = Math.max(0, windows - 1 - Math.floor(elapsedMs / windowMs))
     const measuredMs = elapsedMs + missing * windowMs
     const sum = this.#samples.reduce((total, sample) => total + sample.sum, 0)

@@ -1,6 +1,6 @@
 /**
  * Bounds the number of partitions in clients' fetch sessions and share sessions. Clients may list partitions that do not exist, and each
- * takes about 600 bytes and adds processing time to every fetch.
+ * entry takes about 600 bytes and adds processing time to every fetch.
  */
 
 /**

@@ -74,7 +74,7 @@ function isFor({ principal, host }: Acl, client: Requester): boolean {
   return [client.principal, 'User:*'].includes(principal) && [client.address, '*'].includes(host)
 }
 
-/** A reference implementation of Kafka's check whether a client may write to any topic. */
+/** A reference implementation of Kafka's check of whether a client may write to any topic. */
 function naiveSomewhere(acls: readonly Acl[], client: Requester): boolean {
   if (naive(acls, client, { operation: 'write', name: 'hardcode' })) return true
   const mine = acls.filter((one) => isFor(one, client) && ['write', 'all'].includes(one.operation))

@@ -36,7 +36,7 @@ export function isHostOfClients(text: string): boolean {
   return text === '*' || isAddress(text) || parseRange(text) !== null
 }
 
-/** Parses a CIDR range, or returns null if the text is not one. Bits after the prefix are ignored. */
+/** Parses a CIDR range, or returns null if the text is not a valid range. Bits after the prefix are ignored. */
 export function parseRange(text: string): AddressRange | null {
   const [, start, length] = /^([^/]+)\/(\d{1,3})$/.exec(text) ?? []
   const address = start === undefined ? null : parseAddress(start)

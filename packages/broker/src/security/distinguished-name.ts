@@ -39,7 +39,7 @@ function attribute({ content }: DerValue): string {
   const identifier = objectIdentifier(type!.content)
   const name = NAMES[identifier]
   if (name !== undefined && TEXTS.has(value!.tag)) return `${name}=${escaped(value!.content.toString())}`
-  // Take the whole value including its tag and length, which is the rest of the content after the OID.
+  // Take the whole value, including its tag and length. That is the rest of the content after the OID.
   const der = content.subarray(type!.content.length + 2)
   return `${name ?? identifier}=#${der.toString('hex')}`
 }

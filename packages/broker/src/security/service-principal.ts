@@ -1,5 +1,5 @@
 /**
- * The principal with which a service inside a broker acts on its own behalf. It lists the resources that the service owns:
+ * The principal with which a service inside a broker acts on its own behalf. The principal lists the resources that the service owns:
  *
  *   Service:NAME?topic=T&transactionalId=I&group=G
  *

@@ -1,8 +1,8 @@
 /**
- * Writes a dead letter to another topic for each record that a share group archives (KIP-1191). The group names the topic, and the topic
- * must allow dead letters. The headers of a dead letter contain the record's position and the cause, using Kafka's header names. If the
- * group enables copying, the dead letter also contains the record's key, value and headers, unless they are deleted, corrupt or too large
- * for the topic.
+ * Writes a dead letter to another topic for each record that a share group archives (KIP-1191). The group's settings specify the topic, and
+ * the topic must allow dead letters. The headers of a dead letter contain the record's position and the cause, using Kafka's header names.
+ * If the group enables copying, the dead letter also contains the record's key, value and headers, unless they are deleted, corrupt or too
+ * large for the topic.
  *
  * A record is archived only after its dead letter is stored (dead-letter-writes.ts), so a dead letter may be written twice.
  */
@@ -65,7 +65,7 @@ const MESSAGES: Readonly<Record<DeadRange['cause'], string>> = {
  * letter, because a group that was offline for a long time may have missed billions of records.
  */
 const DELETED_LETTERS_MAX = 1000
-/** The total size of keys and values at which a batch of dead letters is written, unless it reaches the record limit first. */
+/** A batch of dead letters is written once its keys and values reach this total size, or once it reaches the record limit. */
 const BATCH_BYTES = 256 * 1024
 const BATCH_LETTERS = 1000
 const PRODUCE_MS_MAX = 5_000

@@ -1,5 +1,5 @@
 /**
- * The index of delayed records: offset ranges, each with the earliest time at which one of its waiting records can be due. At that time the
+ * The index of delayed records: offset ranges, each with the earliest time at which one of its delayed records can be due. At that time the
  * range is read from the log again, to find the due records and the next due time. Memory does not grow with the number of records: if
  * there are too many ranges, adjacent ranges are merged, at the cost of longer reads. This module performs no I/O.
  *
@@ -21,8 +21,8 @@ export const UNREAD_MS = 0
 /** The initial maximum size of a merged range, in offsets. The size grows if there are too many ranges. */
 export const RANGE_OFFSETS_MIN = 64
 /**
- * The maximum number of ranges. They take about 160 KB in the stored state. At this limit, ten million consecutive records are indexed in
- * ranges of 1,024 offsets.
+ * The maximum number of ranges. That many ranges take about 160 KB in the stored state. At this limit, ten million consecutive records are
+ * indexed in ranges of 1,024 offsets.
  */
 const RANGES_MAX = 16_384
 const VERSION = 0
@@ -34,7 +34,7 @@ export interface DueSnapshot {
   readonly ranges: readonly DelayedRange[]
 }
 
-/** A stored snapshot of the index. It is valid only for the log of the leader that wrote it, and for the same delivery delay. */
+/** A stored snapshot of the index. It is valid only for the log of the leader that wrote the snapshot, and for the same delivery delay. */
 export interface StoredDueIndex extends DueSnapshot {
   readonly leaderEpoch: number
   readonly delayMs: number

@@ -27,7 +27,10 @@ const NAME = Buffer.from(DELIVER_AT_HEADER)
 
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
-/** The number of decompressed bytes that are charged as one record against the scan limit, because they cost about as much. */
+/**
+ * The number of decompressed bytes that are charged as one record against the scan limit, because decompressing them costs about as much as
+ * scanning one record.
+ */
 const DECOMPRESSED_BYTES_PER_RECORD = 50
 
 export interface DueTimeRules {
@@ -36,7 +39,10 @@ export interface DueTimeRules {
   readonly delayMs: number
 }
 
-/** Returns the records of a batch that are not due yet, or null if the scan has reached its limit and leaves the batch to the next read. */
+/**
+ * Returns the records of a batch that are not due yet, or null if the scan has reached its limit and the batch is deferred to the next
+ * read.
+ */
 export type BatchScan = (batch: Buffer) => readonly DelayedRange[] | null
 
 export class DueTimes {

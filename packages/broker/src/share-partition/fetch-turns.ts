@@ -3,7 +3,7 @@
  * would wake a thousand consumers for a single record. After a change, each fetch checks for records once, and only one fetch reads the log
  * at a time.
  *
- * A fetch is identified by its `wake` callback. It must call `begin` or `remove` soon after it is woken.
+ * A fetch is identified by its `wake` callback. A woken fetch must promptly call `begin` or `remove`.
  */
 type Wake = () => void
 
@@ -13,7 +13,7 @@ export class FetchTurns {
   readonly #waiting = new Set<Wake>()
   /** Fetches that have checked and found too few records. */
   readonly #unsatisfied = new Set<Wake>()
-  /** The fetch that was woken and has not checked yet. */
+  /** The fetch that was woken and has not checked for records yet. */
   #called: Wake | null = null
   #isReading = false
 

@@ -75,7 +75,10 @@ export class FinishedRecords {
     return from > last ? 0 : last - from + 1 - (this.#set.countBelow(last + 1) - this.#set.countBelow(from))
   }
 
-  /** Adds acknowledged or archived records whose state is already persisted, or need not be. `ranges` must be in ascending order. */
+  /**
+   * Adds acknowledged or archived records whose state is already persisted, or does not need to be persisted. `ranges` must be in ascending
+   * order.
+   */
   add(ranges: readonly OffsetRange[]): void {
     this.#set.add(ranges)
     this.#startOffset = this.#set.gapFrom(this.#startOffset).first

@@ -138,7 +138,7 @@ class Fixture {
   #beginWrite(): void {
     if (this.#write !== null || !this.#records.isUnsaved) return
     const changes = this.#records.beginWrite()
-    // A write that fails may have been stored nevertheless.
+    // A failed write may still have been applied.
     const [isStored, isLost] = [this.#random.below(3) > 0, this.#random.below(2) === 0]
     this.#write = { acknowledged: this.#model.filter(({ pendingAck }) => pendingAck !== null), isStored }
     if (!isStored && isLost) return

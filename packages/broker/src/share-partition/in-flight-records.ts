@@ -1,7 +1,7 @@
 /**
- * The records of a share partition, from the first unacknowledged one to the last one read. Implements the delivery rules: where a fetch
- * reads, what acknowledgements do, when a record is archived, and what must be stored. A pure state machine: share-partition.ts reads the
- * log, stores the changes and supplies the time.
+ * The records of a share partition, from the first unacknowledged record to the last record read. Implements the delivery rules: where a
+ * fetch reads, what acknowledgements do, when a record is archived, and what must be stored. A pure state machine: share-partition.ts reads
+ * the log, stores the changes and supplies the time.
  *
  * Each record is in flight (record-spans.ts), acknowledged or archived (finished-records.ts), or covered by a range of the delayed-record
  * index (due-index.ts). Only in-flight records have individual state, and the group's settings bound their number.
@@ -70,7 +70,7 @@ export class InFlightRecords {
   constructor(stored: StoredRecords, { isStored = true, index = null }: InFlightOptions = {}) {
     this.#finished = new FinishedRecords(stored)
     // Force a rewrite of the stored `deliveryCompleteCount`. That count may omit records from the last write, if the previous
-    // leader did not receive the response.
+    // leader did not receive that write's response.
     this.#storedStart = isStored && this.#finished.count === 0 ? stored.startOffset : Number.NaN
     if (!isStored) this.#finished.addUnsaved(stored.batches.filter(isFinal))
     const spans = new RecordSpans(this.startOffset)
@@ -115,8 +115,8 @@ export class InFlightRecords {
 
   /**
    * Returns the offset of the next read. This is `nextOffset`, except that reads of delayed records alternate with reads of released and
-   * new records. In a large index some range is always due, which would otherwise starve the released and new records. `logEnd` is the
-   * offset after the last record that consumers may read.
+   * new records. In a large index, at least one range is always due, which would otherwise starve the released and new records. `logEnd` is
+   * the offset after the last record that consumers may read.
    */
   takeTurn(nowMs: number, { rules, logEnd }: { readonly rules: DeliveryRules; readonly logEnd: number }): number {
     const [next, undelayed] = [this.nextOffset(nowMs, rules), this.#firstUndelayed(nowMs)]
@@ -152,7 +152,7 @@ export class InFlightRecords {
   }
 
   /**
-   * Returns the offset of the first waiting record in the most overdue range. Returns Infinity if there is no such record, or if the search
+   * Returns the offset of the first delayed record in the most overdue range. Returns Infinity if there is no such record, or if the search
    * stopped early and resumes at `nextDueMs`.
    */
   #firstDue(nowMs: number): number {
@@ -209,7 +209,7 @@ export class InFlightRecords {
 
   /**
    * Applies a new log start offset. From now on, acknowledgements below `offset` are ignored. Returns the number of deleted records that
-   * were neither acknowledged nor archived, and had no such state change pending.
+   * were neither acknowledged nor archived, and had no pending acknowledgement or archival.
    */
   logStartsAt(offset: number, { hasDeadLetters }: DeliveryRules): number {
     const first = this.#spans.start
@@ -353,7 +353,7 @@ export class InFlightRecords {
     )
     if (deleted.length > 0 || this.#totals.archiving === 0) return deleted
     const archiving = this.#spans.all.filter(({ state }) => state === 'archiving').slice(0, DEAD_RANGES_MAX)
-    // The cause of archiving is not stored. As in Kafka, the next leader infers it from the delivery count.
+    // The reason for archiving is not stored. As in Kafka, the next leader infers it from the delivery count.
     return archiving.map(({ first, last, deliveryCount, isRejected }) => {
       return {
         first,
@@ -436,8 +436,8 @@ export class InFlightRecords {
     this.#spans.dropBelow(this.startOffset)
     const { start, end } = this.#spans
     if ((this.#index.ranges[0]?.first ?? Infinity) < start) this.#index.remove({ first: 0, last: start - 1 })
-    // A stored index omits acknowledged records. If a share coordinator of an earlier release has lost their state, they
-    // appear unacknowledged but are not in the index, so mark them to be read again.
+    // A stored index omits acknowledged records. If a share coordinator of an earlier release has lost their state, these records appear
+    // unacknowledged but are not in the index, so mark them for re-reading.
     const isWaiting = start === this.startOffset && start < end && this.#spans.at(start).state === 'idle'
     if (isWaiting) this.#index.markUnread({ first: start, last: (this.#index.ranges[0]?.first ?? end) - 1 })
   }

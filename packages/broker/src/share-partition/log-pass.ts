@@ -52,7 +52,7 @@ export class LogPass {
     finished.addUnsaved(this.#gaps)
   }
 
-  /** Processes one batch. Returns false if the pass must stop, as do the methods below. */
+  /** Processes one batch. Returns false if the pass must stop. The methods below use the same convention. */
   #pass({ first, last, hasRecords, delayed }: LogBatch): boolean {
     if (!this.#skip(hasRecords ? first - 1 : last)) return false
     for (const range of delayed) {

@@ -2,7 +2,7 @@
  * Determines how many records one request acquires from a share partition, and builds the acquired ranges for the response.
  *
  * A poison record that crashes its consumer would use up the delivery attempts of all records delivered with it. Therefore, once records
- * have used half of their attempts, they are delivered separately from other records, and each delivery contains only half of the
+ * have used half of their delivery attempts, they are delivered separately from other records, and each delivery contains only half of the
  * consecutive suspect records. On its last attempt, each record is delivered alone. For example, 500 records that always fail are delivered
  * in groups of 250, 125, 62 and 31, and then one by one.
  */

@@ -47,7 +47,7 @@ export class RecordCopier {
   }
 
   async #read(offset: number): Promise<Buffer | null> {
-    // Yield to the event loop explicitly, because a read that is served from memory does not.
+    // Yield to the event loop explicitly, because a read that is served from memory never yields.
     await nextTurn(this.#timers)
     for (let retries = 0; retries <= READ_RETRIES_MAX; retries++) {
       if (offset < this.#partition.logStartOffset) return null

@@ -16,7 +16,7 @@ import type { AcquiredRange } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartition, ShareRead } from './share-partition.ts'
 
-/** A fetch takes at most a quarter of the free bytes in the response budget, so that some are left for the next fetch. */
+/** A fetch takes at most a quarter of the free bytes in the response budget, so that memory remains for other fetches. */
 const GRANT_DIVISOR = 4
 /** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
@@ -159,8 +159,8 @@ export class ShareFetchOperation {
   }
 
   /**
-   * Limits the offset range of a read. A consumer that requests one record must not cause a read of megabytes, unless it waits for that
-   * many bytes.
+   * Limits the offset range of a read. A consumer that requests one record must not cause a read of megabytes, unless its minimum fetch
+   * size is that large.
    */
   #bounded({ offset, maxOffset }: ShareRead): ShareRead {
     const { minBytes, recordsMax } = this.#request
@@ -267,7 +267,7 @@ async function readFrom({ from, offset, maxOffset }: StartedRead, limits: Omit<R
   // Retention may have advanced the log start offset during an earlier read.
   const start = (): number => Math.max(offset, partition.logStartOffset)
   const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
-  // If compaction has removed all acquirable records, the read is empty. Continue into the delayed records after them to detect the
+  // If compaction has removed all acquirable records, the read is empty. Extend the read into the subsequent delayed records to detect the
   // gap.
   const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
   return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)

@@ -2,7 +2,8 @@
  * The state of one topic partition for one share group, on the partition leader. Loads and stores the record states (the rules are in
  * in-flight-records.ts), expires locks, and wakes waiting fetches.
  *
- * Only one write is in flight at a time. Acknowledgements that arrive meanwhile go into the next write, and their responses wait for it.
+ * Only one write is in flight at a time. Acknowledgements that arrive meanwhile go into the next write, and their responses wait for that
+ * write.
  *
  * The share partition is closed when this broker loses leadership, when the log fails, or when a write is rejected because the state
  * belongs to another leader or was reinitialized. The next fetch then creates a new instance, which reloads the state. Acquired records
@@ -156,7 +157,8 @@ export class SharePartition implements PartitionListener {
     if (typeof read === 'string') return this.#end(clientError(read))
     const { records: loaded, stateEpoch } = read
     this.#stateEpoch = stateEpoch
-    // Store the start offset first. Otherwise the next leader would choose a different one, and the records in between would be lost.
+    // Store the start offset first. Otherwise the next leader would choose a different start offset, and the records in between would be
+    // lost.
     const error = loaded.isUnsaved ? await this.#write(loaded) : null
     if (this.#error !== null) return
     if (error !== null) return this.#end(clientError(error))
@@ -168,7 +170,7 @@ export class SharePartition implements PartitionListener {
     this.#changed()
   }
 
-  /** Called by the partition when it has more records, or when leadership moves to another broker. */
+  /** Called when the partition has more records, or when leadership moves to another broker. */
   wake(): void {
     this.changed()
     this.#turns.more()
@@ -300,8 +302,8 @@ export class SharePartition implements PartitionListener {
 
   /**
    * Compares this instance with the stored state when a consumer joins. While the group was empty, an operator may have reset its offsets
-   * or deleted it. If a former member's connection is still open, for example after a power failure, this instance is still alive and would
-   * otherwise miss that change.
+   * or deleted the group. If a former member's connection is still open, for example after a power failure, this instance is still alive
+   * and would otherwise miss that change.
    */
   async compareWithStored(): Promise<void> {
     if (this.#records === null || this.#isBeingCompared) return
@@ -428,7 +430,7 @@ export class SharePartition implements PartitionListener {
     return Math.min(
       records.expiryMs,
       this.#retryMs,
-      // Ignore the index while a write is pending, because the timer is set again when that write ends.
+      // Ignore the delayed-record index while a write is pending, because the timer is set again when that write ends.
       this.#isWriting || this.#isWriteScheduled ? Infinity : this.#indexWriteMs,
       dueInMs === Infinity ? Infinity : clock.monotonicMs() + Math.min(dueInMs, CLOCK_CHECK_MS),
     )

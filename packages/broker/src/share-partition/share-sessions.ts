@@ -1,6 +1,7 @@
 /**
  * The share sessions on this broker (KIP-932). A session tracks the partitions that a consumer fetches, so that requests list only changes.
- * It belongs to the connection that created it and ends with that connection, which releases the consumer's records.
+ * A session is bound to the connection that created it. When that connection closes, the session ends and the consumer's records are
+ * released.
  *
  * This file manages sessions and their epochs, not records.
  */
@@ -8,7 +9,7 @@ import type { ErrorName } from '@ottla/protocol'
 import type { SessionCapacity } from '../quotas/session-capacity.ts'
 
 const INT32_MAX = 0x7fff_ffff
-/** A request with this epoch creates a session, replacing the consumer's existing one. */
+/** A request with this epoch creates a session, replacing the consumer's existing session. */
 const INITIAL_EPOCH = 0
 /** A request with this epoch ends the session. */
 export const FINAL_EPOCH = -1
@@ -148,7 +149,8 @@ export class ShareSessions {
 
 /**
  * Returns the partitions for a fetch. The order rotates with each fetch, because the first partition may use up the consumer's limit. The
- * session epoch cannot be used for the rotation: it also increases with each acknowledgement, so it might be an even number on every fetch.
+ * session epoch cannot be used for the rotation: it also increases with each acknowledgement, so successive fetches might all see even
+ * epochs.
  */
 export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]

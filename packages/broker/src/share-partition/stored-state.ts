@@ -66,7 +66,7 @@ export async function readStoredState(
   return { stateEpoch, records: new InFlightRecords({ startOffset: start, batches: truncated }, { isStored: false }) }
 }
 
-/** Returns the offset up to which this log matches the log that the leader had in the given epoch. */
+/** Returns the offset up to which this log matches the log of the leader of the given epoch. */
 function commonEnd({ log, logEndOffset }: Partition, leaderEpoch: number): number {
   return log.leaderEpochs.endOffsetFor(leaderEpoch, logEndOffset)?.endOffset ?? logEndOffset
 }
@@ -81,8 +81,8 @@ async function initialOffset(
   { clock, latest }: { readonly clock: Clock; readonly latest: number },
 ): Promise<number> {
   if (reset === 'latest') return latest
-  // Records may have expired before the first consumer arrived. With dead letters enabled, start at offset 0, so that the records below the
-  // log start offset get dead letters as deleted records.
+  // Records may have expired before the first consumer arrived. With dead letters enabled, start at offset 0, so that the deleted records
+  // below the log start offset get dead letters.
   if (reset === 'earliest') return hasDeadLetters === true ? 0 : partition.logStartOffset
   try {
     const found = await partition.reads.timestamps.offsetForTimestamp(clock.wallMs() - reset)

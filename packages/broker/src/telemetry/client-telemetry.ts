@@ -1,8 +1,8 @@
 /**
- * Metrics that clients push to this broker (KIP-714). Tells each client which metrics to push and how often, and stores the pushed
- * values for `/metrics`. Enforces Kafka's rules on when a client may request its subscription and push.
+ * Metrics that clients push to this broker (KIP-714). Specifies for each client which metrics to push and how often, and stores the pushed
+ * values for `/metrics`. Enforces Kafka's rules on when a client may request its subscription or push metrics.
  *
- * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same one.
+ * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same subscription.
  */
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
 import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '@ottla/config'
@@ -124,7 +124,7 @@ export class ClientTelemetry {
   #pushError(instance: Instance, { subscriptionId, terminating, metrics }: Push, nowMs: number): ErrorName | null {
     if (instance.isTerminating) return 'INVALID_REQUEST'
     const { requestedMs, pushedMs, effective } = instance
-    // The first push after GetTelemetrySubscriptions may come early, because clients add jitter to it.
+    // The first push after GetTelemetrySubscriptions may come early, because clients add jitter to the push interval.
     const isInTime = requestedMs > pushedMs || nowMs - pushedMs >= effective.intervalMs
     if (isInTime) instance.pushedMs = nowMs
     else if (!terminating) return 'THROTTLING_QUOTA_EXCEEDED'

@@ -1,6 +1,6 @@
 /**
- * The latest metrics of each client, for `/metrics`. Limits how much clients can make the broker store, and converts metric names and
- * labels, which clients choose, to the Prometheus text format.
+ * The latest metrics of each client, for `/metrics`. Limits the amount of stored client data, and converts client-supplied metric names and
+ * labels to the Prometheus text format.
  *
  * Names are converted as the OpenTelemetry collector converts them: `org.apache.kafka.producer.record.error.total` becomes
  * `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client can use the name of a broker

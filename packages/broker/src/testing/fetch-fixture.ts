@@ -82,7 +82,7 @@ export class FetchFixture {
   readonly share: ByteBudget
   partition!: Partition
   isHere = true
-  /** Whether the broker has a session in the metadata store. Without a session, it is treated as expired immediately. */
+  /** Whether the broker has a session in the metadata store. If not, the session is immediately treated as expired. */
   hasSession = true
   /** See `ImageFreshness`. If null, the image is current whenever the broker has a session. */
   imageCurrentAtMs: number | null = null

@@ -133,7 +133,7 @@ export class ForwardingClient implements AsyncDisposable {
     const image = watcher.image
     const broker = image.brokers.get(image.controllerId)
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
-    // If the metadata image lists this broker as the controller, it is either not yet active or has just lost the role.
+    // If the metadata image lists this broker as the controller, the local controller is either not yet active or has just lost the role.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
     return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
   }

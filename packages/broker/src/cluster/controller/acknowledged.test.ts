@@ -1,6 +1,6 @@
 /**
  * Applies random event sequences to one partition's replicas, using the controller's real planners and logs modelled as lists of numbers.
- * Every elected leader must have all acknowledged records, and the partition must have a leader once all brokers are back.
+ * Every elected leader must have all acknowledged records, and the partition must have a leader once all brokers are back online.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -294,7 +294,7 @@ class Simulation {
     this.#end(id, 'power failure')
   }
 
-  /** Crashes all brokers at once, so that none is fenced. Only the leader keeps its records, and it restarts first. */
+  /** Crashes all brokers at once, so that none is fenced. Only the leader retains its records, and it restarts first. */
   #outage(id: number): void {
     if (id !== this.leader) return
     for (const one of IDS.filter((other) => this.#isRunning(other))) {

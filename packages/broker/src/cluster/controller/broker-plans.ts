@@ -85,9 +85,9 @@ export function planRegisterBroker(
 }
 
 /**
- * Returns the intact logs of a broker that has lost data. A log is intact if the broker may lead its partition and the log is in a log
- * directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because that startup
- * may have recreated it as an empty log.
+ * Returns the intact logs of a broker that has lost data. A log is intact if the broker is eligible to lead the partition and the log is in
+ * a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because that
+ * startup may have recreated it as an empty log.
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -112,7 +112,8 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
 
 /**
  * Returns the ids of the log directories whose data is older than the broker's last run, because they were restored from a backup or
- * snapshot. The contents of a directory that the broker did not have in that run are ignored, because the broker was in sync without it.
+ * snapshot. The contents of a directory that the broker did not have in that run are ignored, because the broker was in sync without that
+ * directory.
  */
 export function outdatedDirectories(
   image: MetadataImage,

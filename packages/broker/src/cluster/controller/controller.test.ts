@@ -354,7 +354,7 @@ async function withoutLeader(): Promise<ControllerFixture> {
   const value = encodePartitions([{ ...partitions[0]!, isr: [2] }])
   await broker.store.commit({ ifRevision: [], puts: [{ key: partitionsKey(id, 0), value }], deletes: [] })
   await broker.registrations[1]![Symbol.asyncDispose]()
-  // A newly elected controller waits for one session timeout, before it fences brokers, because they may be restarting.
+  // A newly elected controller waits for one session timeout before it fences brokers, because the brokers may be restarting.
   await broker.timers.run(10_000)
   assert.equal(broker.image().topicsByName.get('a')!.partitions[0]!.leader, NO_LEADER)
   return broker

@@ -340,8 +340,8 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #serve(epoch: number, ended: AbortSignal): Promise<void> {
     const { watcher, logger, probes } = this.#options
     probes?.reach('controller.elected')
-    // Garbage must be removed before the first operation, because an operation that spans several commits looks like garbage until its last
-    // commit.
+    // Orphaned documents must be removed before the first operation, because the writes of a multi-commit operation look orphaned until its
+    // last commit.
     for (const set of planRemoveGarbage(watcher.image)) await this.#writer.commit(set, epoch)
     const term = new Reconciler({
       ...this.#options,

@@ -1,6 +1,6 @@
 /**
- * Pure functions that choose the replication factor of a new topic if neither the request nor `default.replication.factor` specifies it,
- * and the matching `min.insync.replicas`.
+ * Pure functions that choose the replication factor of a new topic and the matching `min.insync.replicas`, if neither the request nor
+ * `default.replication.factor` specifies a replication factor.
  *
  * Such a topic gets one replica per machine, up to three, so that no records are lost if one machine fails. Kafka's default is one replica.
  * Replicas on the same machine fail together, so several brokers on one machine are counted as one.
@@ -44,7 +44,7 @@ function machineCount(image: MetadataImage): number {
   const live = brokers.filter(({ fenced }) => !fenced)
   // A broker that reports no machine id is identified by its host.
   const machines = new Set(live.map(({ machine, host }) => machine ?? host))
-  // A machine's id changes when it reboots, and one of its brokers may be live before the others, so compare hosts as well.
+  // A machine's id changes when it reboots, and one of its brokers may re-register before the others, so compare hosts as well.
   const hosts = new Set(live.map(({ host }) => host))
   const isElsewhere = brokers.some(
     ({ fenced, machine, host }) => fenced && !hosts.has(host) && !machines.has(machine ?? host),

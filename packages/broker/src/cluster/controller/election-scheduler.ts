@@ -1,6 +1,6 @@
 /**
  * Starts the leader elections that require a comparison of replica logs during one controller term, and manages the wait for unavailable
- * candidates. `leader-election-plans.ts` determines which partitions need such an election, and `unclean-elections.ts` runs it.
+ * candidates. `leader-election-plans.ts` determines which partitions need such an election, and `unclean-elections.ts` runs the elections.
  *
  * A partition waits for `unclean.recovery.timeout.ms`, starting when a replica that may have lost records first becomes available to lead
  * it. The start time is not persisted. A new controller restarts the timeout, which can only lengthen the wait.

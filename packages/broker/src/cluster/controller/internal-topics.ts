@@ -45,7 +45,7 @@ export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name
 
 /**
  * Throws INVALID_CONFIG if the new overrides would make an internal topic delete old records that it must retain. A topic that already has
- * such a cleanup policy may keep it.
+ * such a cleanup policy may retain that policy.
  */
 export function checkInternalPolicy(
   name: string,

@@ -146,7 +146,7 @@ export function isResponseValid(now: ReplicaQuery, earlier: ReplicaQuery): boole
 /**
  * Returns the leaderless partitions that need a log comparison to elect a leader, because a live replica may have lost records, no
  * candidate is left, or `unclean.leader.election.enable` is set. After a cluster starts, an unclean election waits for replicas whose
- * brokers may still come back.
+ * brokers may still rejoin.
  */
 export function dueElections(image: MetadataImage, options: LivenessOptions): DueElection[] {
   const rulesOf = electionRules(image, options.config)

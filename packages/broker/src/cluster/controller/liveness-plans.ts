@@ -149,7 +149,7 @@ function isGone(image: MetadataImage, broker: BrokerRegistration, options: Liven
 }
 
 /**
- * Whether a broker that cannot lead now may be about to come back, because the controller was only just elected or the broker is being
+ * Whether a broker that cannot lead now may rejoin soon, because the controller was only just elected or the broker is being
  * unfenced.
  */
 export function mayRejoinSoon(image: MetadataImage, brokerId: number, options: LivenessOptions): boolean {
@@ -179,7 +179,7 @@ function planUnfence(image: MetadataImage, broker: BrokerRegistration, { config 
 }
 
 /**
- * Internal topics were created with at most as many replicas as there were brokers. They gain replicas as brokers join, up to the
+ * Internal topics are created with at most as many replicas as there were brokers. They gain replicas as brokers join, up to the
  * replication factor that a new topic would get now. The replicas are added through a reassignment, so that the topics remain writable. A
  * replica on an unregistered broker can never rejoin the ISR, so it is replaced, or removed if there is no other broker.
  */
@@ -225,7 +225,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
     if (partition.replicas.length === 1) {
-      // A sole replica is elected even if it has lost records. Keep it as the leader while its broker starts, to save a metadata write.
+      // A sole replica is elected even if it has lost records. Leave it as the leader while its broker starts, to save a metadata write.
       const keepsLeader = mayRejoinSoon(image, partition.leader, options)
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }

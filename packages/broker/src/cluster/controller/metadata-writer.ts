@@ -92,8 +92,8 @@ export class MetadataWriter {
   }
 
   /**
-   * Compacts the store's history, retaining one to two times as many revisions as the embedded stores do. A broker that lags further behind
-   * reloads all documents.
+   * Compacts the store's history, retaining between one and two times the number of revisions that the embedded stores retain. A broker
+   * that lags further behind reloads all documents.
    */
   async #compactHistory(revision: number): Promise<void> {
     if (revision - this.#compactedAt < HISTORY_REVISIONS_MAX) return

@@ -19,7 +19,7 @@ import { NO_LEADER, type PartitionImage, requiredInSync } from '@ottla/metadata'
 export interface ElectionRules {
   /** Whether the broker may lead or be in the ISR: it is alive, unfenced, and not shutting down. */
   readonly isEligible: (brokerId: number) => boolean
-  /** Whether the broker has a session. An eligible broker may have none while a new controller is still waiting for it. */
+  /** Whether the broker has a session. An eligible broker may have no session during a new controller's initial grace period. */
   readonly hasSession: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
   readonly minInSyncReplicas: number

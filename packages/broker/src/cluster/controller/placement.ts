@@ -37,8 +37,8 @@ export interface PlacementRequest {
   readonly count: number
   readonly replicationFactor: number
   /**
-   * The start index, which can be any non-negative integer. It selects the first leader, and the number of rounds by which that leader's
-   * followers are shifted.
+   * The start index, which can be any non-negative integer. It selects the first leader, and the initial shift of the follower order, in
+   * rounds.
    */
   readonly start: number
 }

@@ -10,7 +10,7 @@ import {
 import { ProtocolError } from '@ottla/protocol'
 
 /**
- * The plan for a command that has passed all checks. It contains the changes in order, and the outcome to return once all of them are
+ * The plan for a validated command. It contains the changes in order, and the outcome to return once all of them are
  * committed.
  */
 export interface Plan<Success> {

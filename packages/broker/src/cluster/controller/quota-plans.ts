@@ -17,7 +17,7 @@ const FRACTIONS: ReadonlySet<string> = new Set(['request_percentage', 'controlle
 const INT64_MAX = 2 ** 63
 /** The maximum connection rate. As in Kafka, it means unlimited. */
 const INT32_MAX = 2 ** 31 - 1
-/** Like Kafka, accept a value as an integer if it has a rounding error of at most this size. */
+/** Like Kafka, treat a value as an integer if its rounding error is within this tolerance. */
 const ROUNDING = 1e-6
 
 /** Returns one plan for each alteration. Each alteration is atomic. */

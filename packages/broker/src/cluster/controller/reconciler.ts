@@ -29,7 +29,7 @@ export class Reconciler {
   readonly #options: ReconcilerOptions
   /** Whether a session timeout has passed since the election. From then on, a broker that has not had a session key is considered dead. */
   #isGraceOver = false
-  /** The latest image that needed no changes, or null if the next reconciliation must run regardless of the image. */
+  /** The latest image that required no reconciliation, or null if the next reconciliation must run regardless of the image. */
   #reconciled: MetadataImage | null = null
   readonly #elections: ElectionScheduler
 
@@ -46,7 +46,7 @@ export class Reconciler {
   get isDue(): boolean {
     const { image } = this.#options.watcher
     if (this.#reconciled === null || needsReconciling(this.#reconciled, image)) return true
-    // Compare against this image next time, because only consecutive images can be compared quickly.
+    // Use this image as the baseline of the next comparison, because only consecutive images can be compared quickly.
     this.#reconciled = image
     return false
   }

@@ -78,7 +78,7 @@ export class ReplicaLogQueries {
     const { clock, timers } = this.#options
     const collector = new StateCollector(queries)
     const enough = new AbortController()
-    // Wait for at least one full request timeout, even if the deadline is close or has passed.
+    // Wait for at least one full request timeout, even if the deadline is near or has passed.
     const leftMs = Math.max(deadlineMs - clock.monotonicMs(), ATTEMPT_MS)
     const timer = timers.after(leftMs, () => enough.abort())
     const ended = AbortSignal.any([signal, enough.signal])

@@ -55,8 +55,8 @@ import { attempt, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX, splitChangeSet }
 /** The maximum number of partitions that one request may create, as in Kafka. */
 const NEW_PARTITIONS_MAX = 10_000
 /**
- * The random start index for replica placement spans this many rounds, so any leader can have any followers. If the small topics of one
- * leader all had the same first follower, that follower would take the whole load when the leader fails.
+ * The random start index for replica placement spans this many placement rounds, so that every leader-follower combination can occur. If
+ * the small topics of one leader all had the same first follower, that follower would take the whole load when the leader fails.
  */
 const TURNS = 1000
 /** The maximum total length of a topic's configuration values, so that its document always fits into a commit. */
@@ -343,7 +343,7 @@ function documentSet(
 }
 
 /**
- * The removal is conditional on the documents' revisions, because a document that belongs to no topic now may belong to one by the time the
+ * The removal is conditional on the documents' revisions, because a document that is orphaned now may belong to a topic by the time the
  * commit is applied.
  */
 function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {

@@ -1,5 +1,5 @@
 /**
- * This broker's local view of its session: whether the session is live, and whether it expired so long ago that the controller may have
+ * This broker's local view of its session: whether the session is live, and whether it expired long enough ago that the controller may have
  * elected other leaders. `Broker` creates a single session and shares it with all components that need it. registration.ts renews it in the
  * store.
  *
@@ -21,7 +21,7 @@ export interface BrokerSession {
    * assumption that it is dead.
    */
   readonly isLive: boolean
-  /** Whether the session ended so long ago that other brokers may have taken over this broker's leaderships. */
+  /** Whether the session ended long enough ago that other brokers may have taken over this broker's leaderships. */
   readonly isExpired: boolean
 }
 
@@ -35,7 +35,7 @@ export interface LeasedSessionOptions {
 const CHECK_INTERVAL_MS = 500
 /**
  * The time after which other leaders may have been elected, measured from the last check that found the session live. The session ends
- * locally before it ends in the store, and only then can the controller elect other leaders. Clients that were redirected earlier would
+ * locally before it ends in the store, and only then can the controller elect other leaders. If clients were redirected sooner, they would
  * find no new leader, and might back off for a long time.
  */
 const REPLACED_AFTER_MS = 2_000

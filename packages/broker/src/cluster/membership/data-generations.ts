@@ -26,7 +26,10 @@ import {
 import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
-/** The backoff after a failed write of the generation. Until a write succeeds, restored data is treated as stale even if caught up. */
+/**
+ * The backoff after a failed write of the generation. Until a write succeeds, restored data is treated as stale even if its replicas have
+ * caught up.
+ */
 const RETRY_MS = 500
 
 /** The subset of the log directory interface that this module uses. */

@@ -59,17 +59,17 @@ export interface RegistrationOptions {
 }
 
 /**
- * Matches loopback host names. They refer to a different host on each machine, so an equal loopback address does not prove that one process
- * has replaced another.
+ * Matches loopback host names. They resolve to a different host on each machine, so a matching loopback address does not prove that one
+ * process has replaced another.
  */
 const LOCAL_NAMES = /^(localhost$|127\.|::1$)/i
 
-/** Thrown if another process uses this broker's id or address. The message tells the operator how to fix it. */
+/** Thrown if another process uses this broker's id or address. The message tells the operator how to resolve the conflict. */
 export class DuplicateBrokerError extends Error {
   override readonly name = 'DuplicateBrokerError'
 }
 
-/** Thrown if the broker was unregistered while it had no session. The message tells the operator how to fix it. */
+/** Thrown if the broker was unregistered while it had no session. The message tells the operator how to recover. */
 export class UnregisteredBrokerError extends Error {
   override readonly name = 'UnregisteredBrokerError'
 }
@@ -260,8 +260,8 @@ export async function settled(
 
 /**
  * Revokes the session of this broker's previous process if that process was killed. Otherwise the cluster would have to wait until the
- * session expires. The previous process must have exited, because this process holds the locks of the same log directories and has the same
- * address.
+ * session expires. The previous process is known to have exited, because this process holds the locks of the same log directories and has
+ * the same address.
  */
 async function endPredecessor(options: RegistrationOptions): Promise<void> {
   const { watcher, broker, logger } = options

@@ -4,7 +4,7 @@
  * revokes the session of a later incarnation. If the broker is in fact alive, it starts a new session, and loses its leaderships but no
  * data.
  *
- * Each incarnation is revoked at most once. If it acquires a session again, then it is alive and only the network path to it is broken. A
+ * Each incarnation is revoked at most once. If the broker acquires a new session, it is alive and only the network path to it is broken. A
  * revocation with an unknown outcome is not retried, because the session of a dead broker expires anyway.
  */
 import type { Logger } from '@ottla/base/logging'

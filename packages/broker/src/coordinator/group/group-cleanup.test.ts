@@ -55,7 +55,7 @@ test('no offset expires while the subscription of a member cannot be parsed', ()
   fixture.sync(memberId, generationId!)
   const commit = { memberId, generation: generationId! }
   fixture.commit(commit)
-  // Keep committing, so that the member's session stays alive past the next expiry check.
+  // Keep committing, so that the member's session does not expire before the next expiry check.
   for (let passedMs = 0; passedMs <= CHECK_INTERVAL_MS; passedMs += 5000) {
     assert.equal(fixture.commit({ ...commit, partition: 1 }), 'NONE')
     fixture.transcript.advance(5000)

@@ -58,17 +58,17 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     for (const machine of this.machines()) yield* machine.progress()
   }
 
-  /** Whether both the broker's settings and the cluster's features enable KIP-848. */
+  /** Whether KIP-848 is enabled by both the broker configuration and the finalized features. */
   get supportsConsumerProtocol(): boolean {
     return this.settings('').consumerProtocolEnabled
   }
 
-  /** Whether the cluster's features enable share groups. */
+  /** Whether the finalized features enable share groups. */
   get hasShareGroups(): boolean {
     return this.settings('').shareGroupsEnabled
   }
 
-  /** Whether both the broker's settings and the cluster's features enable streams groups. */
+  /** Whether streams groups are enabled by both the broker configuration and the finalized features. */
   get hasStreamsGroups(): boolean {
     return this.settings('').streams.isEnabled
   }

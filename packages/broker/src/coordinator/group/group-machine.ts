@@ -182,8 +182,8 @@ export class GroupMachine implements Machine {
   }
 
   /**
-   * Returns the high watermark that a response about the group must wait for. Such a response reveals only the group's members, so it waits
-   * only until the records of those members are committed.
+   * Returns the high watermark that a response about the group must wait for. Such a response exposes only group membership, so it waits
+   * only until the membership records are committed.
    */
   requiredHighWatermark(groupId: string): number {
     return this.#groups.uncommitted.endOf(groupId)
@@ -328,7 +328,7 @@ export class GroupMachine implements Machine {
     return { reply, requiredHighWatermark: this.#groups.uncommitted.endOf(groupId) }
   }
 
-  /** The initialized partitions of a share group. Other types of group have none. */
+  /** The initialized partitions of a share group. The result is empty for other group types. */
   initializedShares(groupId: string): StateRead<TopicPartitions> {
     const group = this.#groups.get(groupId)
     const reply = group?.kind === 'share' ? group.initialized : NO_PARTITIONS

@@ -151,7 +151,7 @@ const TYPES = {
   streamsGroupTopology: { key: StreamsGroupTopologyKey, value: StreamsGroupTopologyValue, version: 0 },
 } as const
 
-/** The only version of the offset commit value that has a per-offset expiry time. */
+/** The only OffsetCommitValue version that has a per-offset expiry time. */
 const OFFSET_VERSION_WITH_EXPIRY = 1
 
 export type GroupRecordType = keyof typeof TYPES

@@ -49,7 +49,7 @@ const MS_PER_MINUTE = 60_000
 const GROUP_VERSION_WITH_CONSUMER = 1
 const STREAMS_TAGS = 'streams.rack.aware.assignment.tags'
 
-/** Reads group settings. Every request needs them, so the broker-wide settings are cached per metadata image and configuration. */
+/** Reads group settings. Every request needs the settings, so the broker-wide settings are cached per metadata image and configuration. */
 export class GroupSettingsReader {
   readonly #config: () => BrokerConfig
   readonly #image: () => MetadataImage

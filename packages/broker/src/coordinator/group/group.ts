@@ -92,7 +92,7 @@ export interface FetchRequest {
 }
 
 /**
- * When the retention period of committed offsets starts, if no live member subscribes to their topic. `kept`: the offsets never expire.
+ * The start of the retention period for committed offsets whose topic has no live subscriber. `kept`: the offsets never expire.
  * `from commit`: the period starts at each offset's commit. `fromMs`: the period starts at this wall-clock time, when the group became
  * empty, or at the offset's commit if that is later.
  */

@@ -35,7 +35,10 @@ export class Groups {
   /** The group created by the current step. A step and its records are handled in one event loop turn, so there is at most one. */
   #created: AnyGroup | null = null
   readonly #uncommitted = new Uncommitted<CommittedListing>()
-  /** Uncommitted changes by group id. `endOf` is the high watermark that commits the current members, ignoring offset records. */
+  /**
+   * Uncommitted changes by group id. `endOf` is the high watermark at which the current membership records are committed; offset records
+   * are ignored.
+   */
   readonly uncommitted: Pick<Uncommitted<CommittedListing>, 'committed' | 'takeOver' | 'endOf'> = this.#uncommitted
 
   constructor(environment: GroupEnvironment, watch: TopicWatch, initializeShares: ShareGroupParts['initialize']) {

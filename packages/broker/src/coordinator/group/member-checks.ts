@@ -47,7 +47,7 @@ export function instanceInUse(holder: { readonly memberId: string }, { memberId,
 /**
  * Validates the member epoch. The previous epoch is also accepted, because the response with the new epoch may have been lost. Kafka
  * additionally requires that such a request lists only partitions of the new assignment. Ottla does not, because librdkafka does not always
- * list its partitions, and nothing here depends on the listed partitions.
+ * list its partitions, and this validation does not depend on the listed partitions.
  */
 export function checkEpoch(
   kind: GroupKind,
@@ -96,8 +96,8 @@ export class MemberConnections {
 
   /**
    * Whether the request arrived on an older connection than another request from the same member. A member opens a new connection only when
-   * its old one breaks, so such a request reflects an earlier state. If it omits a partition, that means that the partition had not been
-   * assigned yet, not that the member has revoked it. Kafka cannot distinguish such a request from a current one.
+   * its old one breaks, so such a request reflects an earlier state. A partition that the request omits had not been assigned yet, and must
+   * not be treated as revoked. Kafka cannot distinguish such a request from a current one.
    */
   isStaleRequest(
     memberId: string,

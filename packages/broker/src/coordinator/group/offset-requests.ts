@@ -1,6 +1,6 @@
 /**
- * Handles OffsetCommit, OffsetFetch and OffsetDelete. This file validates the caller against the group; `offsets-of-groups.ts` does the
- * rest.
+ * Handles OffsetCommit, OffsetFetch and OffsetDelete. This file validates the caller against the group; `offsets-of-groups.ts` reads and
+ * writes the offsets.
  */
 
 import { type Uuid, ZERO_UUID } from '@ottla/metadata'
@@ -212,7 +212,7 @@ export function deleteOffsets(
   return step({ records, responses, requiredHighWatermark })
 }
 
-/** Returns the group-level error for OffsetDelete. Members that are not consumers block it, because their topics are unknown. */
+/** Returns the group-level error for OffsetDelete. Non-consumer members block the deletion, because their subscriptions are unknown. */
 function deletionError(group: Group | undefined): ErrorName | null {
   if (group === undefined || group.kind === 'share') return 'GROUP_ID_NOT_FOUND'
   const areTopicsKnown = group.protocolType === 'consumer' || group.kind === 'streams'

@@ -157,7 +157,10 @@ export class GroupOffsets {
     return { records, reply: { topics } }
   }
 
-  /** Whether any of these offsets is lower than the partition's committed offset, or than its offset in the producer's open transaction. */
+  /**
+   * Whether any of these offsets is lower than the partition's committed offset, or than the pending offset in the producer's open
+   * transaction.
+   */
   wouldRewind(groupId: string, topics: CommitTopics, producerId = NO_PRODUCER): boolean {
     const table = producerId === NO_PRODUCER ? this.#committed : this.#pending.get(producerId)?.offsets
     return topics.some(({ name, topicId, partitions }) =>
@@ -289,7 +292,7 @@ export class GroupOffsets {
     return partitions?.has(partition) ? partitions.get(partition) : this.#committed.get(groupId, topic, partition)
   }
 
-  /** Yields all topics for which the group has or had offsets. */
+  /** Yields all topics for which the group has, or previously had, offsets. */
   *#readAll(
     groupId: string,
     reading: OffsetsReading,

@@ -1,6 +1,6 @@
 /**
  * Sends a state machine's responses once their state is committed. If this broker has lost its session in the metadata store, another
- * broker may have taken over, with members and offsets that are missing from this broker's state. A response then waits for a confirmation
+ * broker may have taken over, and may have members and offsets that this broker's state lacks. A response then waits for a confirmation
  * that this broker was still the leader when it computed the response (partition/leader/leadership-confirmations.ts). Without that
  * confirmation, the request fails, and the client rediscovers the coordinator.
  */
@@ -9,7 +9,7 @@ import type { Partition } from '../../partition/partition.ts'
 import { PARKED_STEPS_MAX, rejectResponses } from './parked-responses.ts'
 import type { PendingResponse } from './state-machine.ts'
 
-/** The maximum number of responses that one step, or one confirmation, sends in one event loop turn. */
+/** The maximum number of responses sent per event loop turn for one step or one leadership confirmation. */
 export const RESPONSES_PER_TURN_MAX = 200
 
 export interface CommittedResponsesOptions {
@@ -22,7 +22,7 @@ export class CommittedResponses {
   readonly #options: CommittedResponsesOptions
   /** Responses deferred to a later event loop turn. They are sent even if the state machine is unloaded. */
   readonly #later: PerTurnQueue
-  /** The responses of each step that is waiting for a confirmation. */
+  /** The responses of each step that is waiting for a leadership confirmation. */
   readonly #unconfirmed = new Set<readonly PendingResponse[]>()
 
   constructor(options: CommittedResponsesOptions) {
@@ -55,8 +55,8 @@ export class CommittedResponses {
   }
 
   /**
-   * A large group may have a response for each member. Each must be encoded and written to a socket, so only a limited number are sent per
-   * event loop turn.
+   * A step may have a response for each member of a large group. Each response must be encoded and written to a socket, so only a limited
+   * number are sent per event loop turn.
    */
   #give(responses: readonly PendingResponse[]): void {
     for (const [index, response] of responses.entries()) {

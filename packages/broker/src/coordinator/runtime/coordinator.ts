@@ -3,12 +3,13 @@
  * this broker leads. Callers pass a key, such as a group id, and `internal-topic.ts` maps it to a partition. This file tracks which
  * partitions are loaded, and since which leader epoch. `replay.ts` loads a machine, and `machine-runner.ts` runs it.
  *
- * A tenure is a period in which this broker leads a partition without interruption. It ends when another broker may have led the partition,
- * or when the topic is deleted. The state is then discarded, and reloaded from the log in the next tenure. Within a tenure, a partition is
- * reloaded in only three cases: after a bug in its machine, after a failed read of its log, and after a failed log is reopened.
+ * A coordinator shard exists while this broker leads a partition without interruption. It is dropped when another broker may have led the
+ * partition, or when the topic is deleted. The state is then discarded, and reloaded from the log when this broker is elected again. An
+ * existing shard is reloaded in only three cases: after a bug in its state machine, after a failed read of its log, and after a failed log
+ * is reopened.
  *
- * A tenure survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another replica was removed.
- * Every election increments the epoch by one, so no other broker has led in between. The log is the one that this broker wrote, and a
+ * A shard survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another replica was removed.
+ * Every election increments the epoch by one, so no other broker has led in between. This broker wrote the log itself, and a
  * leader's log is never truncated, so the machine's state still matches the log. Parked responses may be sent in the new epoch, because its
  * high watermark passes a record only when all in-sync replicas have replicated this log up to that record.
  */
@@ -32,7 +33,7 @@ import { type Machine, type Operation, respond, type StateRead, type Step, step 
 const SLOW_LOAD_MS = 1000
 /** The delay before a state machine is reloaded after a bug, because the same bug may recur immediately. */
 const RELOAD_DELAY_MS = 1000
-/** The backoff before retrying a log that could not be read. Each attempt begins at the start of the log. */
+/** The backoff before retrying a failed log read. Each attempt begins at the start of the log. */
 const READ_RETRY_MS = 5000
 /**
  * The maximum number of concurrent partition loads. Each holds a block of its log in memory, and more concurrency would not speed up
@@ -65,7 +66,7 @@ export interface CoordinatorSettings {
 interface CoordinatorShard<M extends Machine> {
   readonly index: number
   readonly topicId: Uuid
-  /** The latest leader epoch of the tenure. */
+  /** The latest leader epoch in which this broker leads the shard's partition. */
   leaderEpoch: number
   readonly ended: AbortController
   /**
@@ -113,8 +114,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   }
 
   /**
-   * Must be called for every partition of the broker whose log was opened (`onOpened` of Partitions), after the image that contains the
-   * partition was published.
+   * Must be called whenever the log of one of this broker's partitions is opened (`onOpened` of Partitions), after the image that contains
+   * the partition was published.
    */
   opened(partition: Partition): void {
     const tenure = this.#shards.get(partition.index)
@@ -154,7 +155,8 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   /**
    * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped, because the client
-   * also queries the new leader. A partition whose log is offline is skipped too, so that it does not hide the others.
+   * also queries the new leader. A partition whose log is offline is skipped too, so that its error does not fail the read of the other
+   * partitions.
    */
   async readAll<Reply>(query: (machine: M) => StateRead<readonly Reply[]>): Promise<Reply[]> {
     const topicId = this.topic.image?.id
@@ -225,7 +227,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerOf(key: string): MachineRunner<M> | ErrorName {
     const partition = this.topic.partitionOf(key)
-    // If the internal topic does not exist, the client cannot have sent FindCoordinator. NOT_COORDINATOR makes the client send that
+    // If the internal topic does not exist, the client cannot have sent FindCoordinator yet. NOT_COORDINATOR makes the client send that
     // request.
     return partition === undefined ? 'NOT_COORDINATOR' : this.#runnerAt(partition.index)
   }
@@ -240,7 +242,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
-  /** Whether the tenure continues in the new image, possibly in the next leader epoch. */
+  /** Whether this broker's leadership of the shard continues in the new image, possibly in the next leader epoch. */
   #continues(tenure: CoordinatorShard<M>): boolean {
     const { index, topicId, leaderEpoch } = tenure
     const topic = this.#image.topicsByName.get(this.#options.topicName)
@@ -264,7 +266,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const tenure: CoordinatorShard<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
     this.#shards.set(index, tenure)
     const partition = this.#options.partitions.find(topicId, index)
-    // A partition that is still waiting for a new leader epoch is loaded later, when its tenure in that epoch begins.
+    // A partition that is still waiting for a new leader epoch is loaded later, when this broker becomes its leader in that epoch.
     if (partition?.isLeader === true) this.#load(tenure, partition)
   }
 
@@ -312,7 +314,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
-    // The runner would never be notified of a failure that occurred before it subscribed to the partition.
+    // The runner would never be notified of a failure that occurred before the runner subscribed to the partition.
     if (partition.isOffline) throw new Error('The log went offline while it was being read')
     const tookMs = Math.round(this.#options.clock.monotonicMs() - beganMs)
     if (tookMs > SLOW_LOAD_MS)
@@ -336,7 +338,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     tenure.runner = runner
     this.#options.probes?.reach('coordinator.loaded')
     runner.begin()
-    // The runner's first step may already have stopped it.
+    // The runner's first step may already have stopped the runner.
     if (tenure.runner === runner) tenure.state = 'active'
   }
 

@@ -36,7 +36,7 @@ class Model {
     this.#exposedSteps = Math.max(this.#exposedSteps, steps)
   }
 
-  /** Checks that no step that was exposed to a client is missing, and that the loaded state existed before. */
+  /** Checks that no step that was exposed to a client is missing, and that the loaded state matches an earlier state. */
   loaded(text: string, seed: number): void {
     const steps = this.#states.lastIndexOf(text)
     assert.ok(steps >= 0, `seed ${seed}: the machine was never in the state "${text}"`)
@@ -79,7 +79,7 @@ class Run {
     const submitted = this.fixture.coordinator.submit<number>('k', (_machine, ticket) =>
       step({ records: [...records, recordOf('count', `${count}`)], responses: [respond(ticket, count)] }),
     )
-    // A write that was rejected while the machine was loading was not applied.
+    // A write that was rejected while the state machine was loading was not applied.
     if (textOf(this.#served()).includes(`count=${count}`)) this.model.applied(textOf(this.#served()))
     this.#note(submitted, () => this.model.writes++)
   }
@@ -128,7 +128,7 @@ class Run {
     return machine ?? this.fixture.makeMachine(0)
   }
 
-  /** A response that was pending at a crash and completes afterwards reaches no client. */
+  /** A response that was pending at a crash and completes afterwards is never delivered to a client. */
   #note(promise: Promise<number>, count: () => void): void {
     const incarnation = this.#incarnation
     promise.then(

@@ -14,11 +14,11 @@ import { assert } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { TimerStart } from './state-machine.ts'
 
-/** If the timer fires more than this many ms late, the process is assumed to have been paused and to have served no clients. */
+/** If the timer fires more than this many ms late, the process is assumed to have been paused and unable to serve clients. */
 const STALL_MS = 1000
 const GRACE_MS = 2000
 /**
- * The time budget for firing deadlines in one event loop turn, so that a thousand sessions that expire together do not block other work.
+ * The time budget for firing deadlines in one event loop turn, so that the simultaneous expiry of many sessions does not block other work.
  */
 const TURN_MS_MAX = 4
 

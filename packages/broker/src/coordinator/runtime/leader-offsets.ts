@@ -74,7 +74,8 @@ export class LeaderOffsets {
     const topics = Array.from(byTopic, ([topicId, places]) => ({
       name: topicsById.get(topicId)?.name ?? '',
       partitions: places.map(({ index }) => {
-        // A broker that has not applied its re-election yet would respond for its earlier leader epoch, in which its log was shorter.
+        // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in which its log was
+        // shorter.
         const epoch = isReplica ? topicsById.get(topicId)?.partitions[index]?.leaderEpoch : undefined
         return { partitionIndex: index, timestamp, currentLeaderEpoch: epoch ?? -1 }
       }),

@@ -4,13 +4,14 @@
  *
  * A machine's state reflects every appended record, committed or not. Each response, even to a read-only request, therefore waits until the
  * high watermark has reached the end of its own records, or the offset that its step specifies. A response that has to wait is parked until
- * everything that had been appended when the response was computed is committed.
+ * all records appended before the response was computed are committed.
  *
- * `committed-responses.ts` then sends the responses. Without a live session, it first confirms that this broker is still the coordinator.
+ * `committed-responses.ts` then sends the responses. Without a live broker session, it first confirms that this broker is still the
+ * coordinator.
  *
  * After `commitTimeoutMs`, a parked request fails with COORDINATOR_NOT_AVAILABLE. The state is not rolled back. Either the records are
  * committed later, or the log fails, or this broker loses leadership. In the last two cases the machine is unloaded, and the next
- * coordinator has only the state in its own log.
+ * coordinator recovers only the state in its own log.
  *
  * While the partition is under min ISR, nothing is committed. A setting determines what happens to new records then, because Kafka's two
  * coordinators differ:
@@ -48,7 +49,7 @@ import {
 
 /**
  * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be rejected too, but
- * more rejections than this indicate a bug.
+ * exceeding this limit indicates a bug.
  */
 const REJECTIONS_MAX = 3
 /**
@@ -58,7 +59,7 @@ const CODEC_OF_LARGE: Codec = 'zstd'
 /** Kafka's backoff before the coordinator retries one of its own writes. */
 const RETRY_BACKOFF_MS = 500
 
-/** Larger than any sensible `max.message.bytes`. The log rejects batches above the limit of its topic. */
+/** This size exceeds any practical `max.message.bytes`. The log enforces the topic's actual limit. */
 const BATCH_BYTES_MAX = 64 * 1024 * 1024
 /** The maximum buffer size that is retained between batches. Larger batches are rare, so their memory is freed. */
 const RETAINED_BUILDER_BYTES_MAX = 64 * 1024
@@ -141,8 +142,8 @@ export class MachineRunner<M extends Machine> {
     const handle = (): Step => {
       const decided = operation(this.machine, ticket, this.#nowMs())
       if (decided.records.length > 0) {
-        // While nothing is committed, parked responses accumulate, so requests are rejected at the limit. A member whose request is
-        // rejected still has its session renewed.
+        // While nothing is committed, parked responses accumulate, so requests are rejected once their number reaches the limit. A member
+        // whose request is rejected still has its session renewed.
         return this.#parked.isFull ? rejectionOf(decided, 'COORDINATOR_NOT_AVAILABLE') : decided
       }
       if (key === undefined || decided.requiredHighWatermark !== null) return decided
@@ -152,7 +153,7 @@ export class MachineRunner<M extends Machine> {
     return promise
   }
 
-  /** Resolves with true once it is proven that no other broker had taken over the partition before this call. */
+  /** Resolves with true once it is confirmed that no other broker had taken over the partition before this call. */
   confirmLeadership(): Promise<boolean> {
     const { leaderRole } = this.#partition
     const { promise, resolve } = deferred<boolean>()
@@ -381,8 +382,8 @@ export class MachineRunner<M extends Machine> {
 }
 
 /**
- * Retries a timer's event until the log accepts its records, because no client would retry it. Otherwise, a member whose session expires
- * while the partition is under min ISR would keep its partitions indefinitely.
+ * Retries a timer's event until the log accepts its records, because no client retries a timer event. Otherwise, a member whose session
+ * expires while the partition is under min ISR would keep its partitions indefinitely.
  */
 export function retryTimerOnRejection(due: Step, timer: TimerStart): Step {
   if (due.records.length === 0 || due.rejected !== null) return due
@@ -423,7 +424,7 @@ export function mappedWriteError(error: ErrorName): ErrorName {
   }
 }
 
-/** Whether the partition rejects all further records in this tenure. */
+/** Whether the partition rejects all further records for the lifetime of this shard. */
 export function isLoss(error: ErrorName): boolean {
   return mappedWriteError(error) === 'NOT_COORDINATOR'
 }

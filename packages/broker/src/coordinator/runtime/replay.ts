@@ -3,8 +3,8 @@
  * done in time slices, so that a long log does not block other clients.
  *
  * A load either completes or fails: the machine is discarded at the first unreadable record. Records above the high watermark are loaded
- * too. They can be lost only together with the leadership, and they are not exposed to clients before they are committed. If this broker
- * was elected while it was truncating its log, the load waits for the truncation to finish.
+ * too. They can be lost only if this broker also loses leadership, and they are not exposed to clients before they are committed. If this
+ * broker was elected while it was truncating its log, the load waits for the truncation to finish.
  */
 
 import { assert, deferred, type Semaphore } from '@ottla/base'
@@ -28,7 +28,7 @@ import type { PartitionListener } from '../../partition/leader/partition-request
 import type { Partition } from '../../partition/partition.ts'
 import type { Machine } from './state-machine.ts'
 
-/** The maximum size of one read. A read still fits into one log block with the extra bytes that an index lookup adds. */
+/** The maximum size of one read. It is chosen so that a read, plus the extra bytes that an index lookup adds, fits into one log block. */
 const READ_BYTES_MAX = 1000 * 1024
 /** The number of records per time slice; applying them takes tens of microseconds. */
 const SLICE_RECORDS = 64
@@ -59,7 +59,7 @@ export interface Replayed {
 export async function replay(options: ReplayOptions): Promise<Replayed> {
   const { partition, semaphore, signal } = options
   await usable(partition, signal)
-  // The end offset does not move during the load, because only the machine's runner appends to this partition.
+  // The end offset does not advance during the load, because only the machine's runner appends to this partition.
   const endOffset = partition.logEndOffset
   await semaphore.acquire()
   try {
@@ -110,7 +110,7 @@ async function usable(partition: Partition, signal: AbortSignal): Promise<void> 
 interface Reading {
   readonly machine: Machine
   readonly signal: AbortSignal
-  /** Records below this offset are skipped. It may point into the middle of the first batch. */
+  /** Records below this offset are skipped. The offset may point into the middle of the first batch. */
   readonly offset: number
   readonly replayed: Replayed
 }

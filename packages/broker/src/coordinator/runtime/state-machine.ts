@@ -65,14 +65,14 @@ export interface TimerStart {
   readonly afterMs: number
   /**
    * If true, the timer starts only when the step's responses may be sent. A member's timeout must not start before the member has received
-   * the response that it must react to.
+   * the response that requires an action.
    */
   readonly startsOnceCommitted?: boolean
   /** Called when the timer expires. The runner executes the returned step in the same way as a request's step. */
   readonly fire: (nowMs: number) => Step
 }
 
-/** Work that is too long for one event loop turn. It runs in time slices, and its completion is an event for the machine. */
+/** Background work that takes too long for one event loop turn. It runs in time slices, and its completion is an event for the machine. */
 export interface BackgroundWork {
   /** The key of the work. New work replaces older work with the same key. */
   readonly key: string
@@ -140,8 +140,8 @@ export interface Machine {
   imageChanged(change: ImageChange, nowMs: number): Step
   /**
    * Returns the high watermark that responses for this key must wait for, so that they expose only committed state. This applies
-   * to steps that have no records and specify no other offset. If a state machine omits this method, responses wait until its whole state
-   * is committed.
+   * to steps that have no records and do not set `requiredHighWatermark`. If a state machine omits this method, responses wait until its
+   * whole state is committed.
    */
   requiredHighWatermark?(key: string): number
   /** For tests and the simulator: asserts the invariants that hold between events. May scan the whole state. */
@@ -175,7 +175,7 @@ export function respondWithError(ticket: Ticket<never>, error: ProtocolError): P
 }
 
 /**
- * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request shows that its member
+ * Returns a `rejected` callback that sends the error to the callers but still starts the timers, because the request shows that the member
  * is alive.
  */
 export function rejectAndStartTimers(

@@ -1,7 +1,7 @@
 /**
  * Tracks, by key, the previous values of state that records above the high watermark have changed. A reader can then read the committed
- * value, or wait only for the records of its key. Only these previous values are stored: at most one entry per key, however long the high
- * watermark stalls.
+ * value, or wait only until that key's records are committed. Only these previous values are stored: at most one entry per key, however
+ * long the high watermark stalls.
  */
 import { assert } from '@ottla/base'
 

@@ -130,7 +130,7 @@ export class ShareMachine implements Machine {
         return
       }
       case 'update':
-        // Ignore an update whose snapshot has been pruned. A later snapshot in the log supersedes it.
+        // Ignore an update whose snapshot has been pruned. A later snapshot in the log supersedes the update.
         if (known === undefined) return
         known.state = updated(known.state, decoded.update, this.#runsMax)
         known.leaderEpoch = Math.max(known.leaderEpoch, decoded.update.leaderEpoch)
@@ -263,7 +263,8 @@ export class ShareMachine implements Machine {
 
   /**
    * Returns the log records for a state update. When a snapshot is due, it replaces the update record. If the snapshot contains only one
-   * slice of the state, both are written, because the update may complete the delivery of records in other slices.
+   * slice of the state, both the snapshot and the update are written, because the update may complete the delivery of records in other
+   * slices.
    */
   #records({ id, state, updates }: Entry, update: StateUpdate, nowMs: number): CoordinatorRecord[] {
     if (updates < this.#options.settings().updatesPerSnapshot) return [updateRecord(id, state.snapshotEpoch, update)]

@@ -33,11 +33,11 @@ export function coordinatorKey({ groupId, topicId, partition }: SharePartitionId
 /** Sentinel value for an unknown offset or count. */
 export const UNKNOWN = -1
 /**
- * The maximum number of offset ranges of finished records in a snapshot in Kafka's format. They take 570 KB as state batches, which fits
- * into a 1 MB record together with the other fields.
+ * The maximum number of offset ranges of finished records in a snapshot in Kafka's format. That many ranges take 570 KB as state batches,
+ * which fits into a 1 MB record together with the other fields.
  */
 export const PLAIN_RUNS_MAX = 30_000
-/** The size limit of a snapshot slice, in bytes per offset range that an unsliced snapshot may contain. */
+/** The size limit of a snapshot slice, in bytes per offset range allowed in an unsliced snapshot. */
 const SLICE_BYTES_PER_RUN = 8
 
 export interface SharePartitionState extends StoredRecords {
@@ -55,7 +55,7 @@ export interface SharePartitionState extends StoredRecords {
   readonly deliveryCompleteCount: number
   /**
    * The epoch of the leader that wrote the start offset. UNKNOWN if no leader has written it since the state was initialized, or in records
-   * of earlier versions. A later leader uses it to check whether its log still contains the records that the earlier leader saw.
+   * of earlier versions. A later leader uses it to check whether its log still contains the earlier leader's records.
    */
   readonly writerEpoch: number
   /** The partition leader's serialized index of records with delayed delivery. */

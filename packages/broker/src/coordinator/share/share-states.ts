@@ -3,7 +3,7 @@
  * whichever broker coordinates it. Requests to the local broker bypass the network.
  *
  * A group's operations for the same broker within one event loop turn are batched into one request. A consumer that acknowledges records in
- * many partitions thus waits for one request, and the coordinator writes and fsyncs its contents together.
+ * many partitions thus waits for one request, and the coordinator writes and fsyncs the request's updates together.
  *
  * Requests are retried during a coordinator failover. A write may then be executed twice, which is idempotent: see state-batches.ts.
  */

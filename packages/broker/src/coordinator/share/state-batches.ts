@@ -52,7 +52,7 @@ function overlaid(lefts: readonly StateBatch[], rights: readonly StateBatch[]): 
       append(merged, right)
       right = rights[++r]
     } else {
-      // The batches overlap. Handle the offsets before the overlap first, which only one batch covers.
+      // The batches overlap. First handle the offsets before the overlap, which only one batch covers.
       const firstOffset = Math.max(left.firstOffset, right.firstOffset)
       const lastOffset = Math.min(left.lastOffset, right.lastOffset)
       const earlier = left.firstOffset < right.firstOffset ? left : right

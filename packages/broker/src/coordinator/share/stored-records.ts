@@ -4,7 +4,7 @@
  * removes them from that set. All functions are pure.
  *
  * Log records and responses use Kafka's format as long as the state fits into one record. Only larger states, which earlier releases could
- * not store, use the tagged field with the packed set. A broker that ignores that field redelivers finished records, but loses none.
+ * not store, use the tagged field with the packed set. A broker that ignores that field redelivers finished records, but loses no records.
  */
 import { OffsetSet } from '@ottla/base'
 import { mergedBatches, type StateBatch } from './state-batches.ts'

@@ -59,7 +59,9 @@ export class AddPartitionsManager {
     this.#options = options
   }
 
-  /** Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if there is none. Never rejects. */
+  /**
+   * Resolves with the coordinator's result, or with COORDINATOR_NOT_AVAILABLE or NETWORK_EXCEPTION if no result is received. Never rejects.
+   */
   send(check: PartitionCheck): Promise<ErrorName> {
     const coordinator = this.#options.coordinatorOf(check.transactionalId)
     if (coordinator === null) return Promise.resolve('COORDINATOR_NOT_AVAILABLE')

@@ -3,10 +3,10 @@
  * Kafka.
  *
  * Kafka keeps a transition pending while its record is replicated, and meanwhile rejects every other request for the id. Ottla applies a
- * record as soon as it is appended, and delays responses until it is replicated, so requests that arrive in the meantime are decided on the
- * new state. From the decision to end a transaction until all its markers are written, requests with the current producer id and epoch fail
- * with CONCURRENT_TRANSACTIONS, as in Kafka. Only a retried EndTxn succeeds, because a partition may be unavailable for a long time, during
- * which the producer would not know whether it has committed.
+ * record as soon as it is appended, and delays responses until it is replicated, so requests that arrive in the meantime are evaluated
+ * against the new state. From the decision to end a transaction until all its markers are written, requests with the current producer id
+ * and epoch fail with CONCURRENT_TRANSACTIONS, as in Kafka. Only a retried EndTxn succeeds, because a partition may be unavailable for a
+ * long time, during which the producer would not know whether its transaction has committed.
  */
 import type { ErrorName } from '@ottla/protocol'
 import {
@@ -30,7 +30,7 @@ export type Decision<Reply> =
   | { readonly kind: 'refused'; readonly error: ErrorName }
   /** The caller must obtain a new producer id from the controller, and retry. */
   | { readonly kind: 'needs producer id' }
-  /** The markers of the previous transaction are being written. The caller waits for them, and retries. */
+  /** The markers of the previous transaction are being written. The caller must wait for them, and retry. */
   | { readonly kind: 'markers in flight' }
   | { readonly kind: 'answered'; readonly reply: Reply }
   /** The response or error is sent once the new state is replicated. */
@@ -107,8 +107,8 @@ function nextProducer(
   // The epoch above EPOCH_MAX is used only to fence a producer. It is never issued to a client, not even on a retry.
   if (isRetry && epoch <= EPOCH_MAX) {
     // Either the response to the request that bumped the epoch was lost, or this is a stale duplicate of that request and the producer has
-    // committed since. Keep the CompleteCommit state. Kafka discards it, and then returns INVALID_TXN_STATE when the producer retries its
-    // commit.
+    // committed since. Keep the CompleteCommit state. Kafka discards that state, and then returns INVALID_TXN_STATE when the producer
+    // retries its commit.
     if (present.state === 'CompleteCommit') return { kind: 'answered', reply: identityOf(present) }
     const next = { ...empty, previousProducerId: present.previousProducerId }
     return { kind: 'changed', next, reply: identityOf(next) }
@@ -125,7 +125,7 @@ function nextProducer(
 
 /**
  * Fences the producer and aborts its open transaction. The caller of InitProducerId retries, and receives its epoch once the transaction
- * has ended. Unlike Ottla, Kafka also lets a fenced producer that sends its old epoch abort its successor's transaction.
+ * has ended. Unlike Ottla, Kafka also allows a fenced producer to abort its successor's transaction by sending its old epoch.
  */
 function fenceAndAbort(
   present: Transaction,
@@ -139,8 +139,8 @@ function fenceAndAbort(
 }
 
 /**
- * Aborts a transaction that has timed out. With transaction version 2 the producer may continue: its own abort, with the previous epoch, is
- * treated as a retry and receives the new epoch.
+ * Aborts a transaction that has timed out. With transaction version 2 the producer may continue: its abort request with the previous epoch
+ * is treated as a retry and returns the new epoch.
  */
 export function timedOut(present: Transaction, context: Pick<DecisionContext, 'nowMs' | 'finalized'>): Transaction {
   return abortWithEpochBump(present, { ...context, lastEpoch: context.finalized === 2 ? present.epoch : NO_EPOCH })
@@ -261,8 +261,8 @@ function decideEndByEpoch(
   const hasRotated = producerId === present.previousProducerId && epoch === EPOCH_MAX && present.epoch === 0
   if (producerId !== present.producerId && !hasRotated) return rejected('INVALID_PRODUCER_ID_MAPPING')
   // Compare with `lastEpoch`, because the epoch just below the current one may belong to a fenced producer. Kafka treats such a producer's
-  // abort as a retry, and gives it its successor's epoch. Below transaction version 2, ending a transaction does not bump the epoch, so a
-  // retry never uses the previous epoch.
+  // abort as a retry, and returns the successor's epoch to the fenced producer. Below transaction version 2, ending a transaction does not
+  // bump the epoch, so a retry never uses the previous epoch.
   const isRetry = epoch === present.lastEpoch && present.version === 2
   if (isRetry && isComplete(present)) return decideRetry(present, outcome, context)
   if (!isOwned(present, { producerId, epoch })) return rejected('PRODUCER_FENCED')

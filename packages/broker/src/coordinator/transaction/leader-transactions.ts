@@ -89,8 +89,9 @@ export class LeaderTransactions {
   }
 
   /**
-   * Whether the partition has received a marker from a coordinator newer than the one in our metadata. The old one may still report
-   * that the transaction is open, and a delayed batch would then reopen it after its end. Kafka queries that coordinator anyway.
+   * Whether the partition has received a marker from a coordinator newer than the coordinator in this broker's metadata. The old
+   * coordinator may still report that the transaction is open, and a delayed batch would then reopen the completed transaction. Kafka
+   * queries the old coordinator anyway.
    */
   #hasNewerCoordinator(partition: Partition, { producerId, transactionalId }: TransactionalWrite): boolean {
     return partition.transactions.markerEpochOf(producerId) > this.#options.coordinatorEpochOf(transactionalId)

@@ -4,8 +4,8 @@
  * retried until the partition's current leader has written it.
  *
  * A partition that no longer exists needs no marker. Markers for a leaderless partition are held back. A partition that returns
- * INVALID_PRODUCER_EPOCH has committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka stops in
- * this case, and the transaction stays prepared.
+ * INVALID_PRODUCER_EPOCH has committed a newer epoch of the producer (write-markers.ts), and will never accept the marker. Kafka abandons
+ * the delivery in this case, and the transaction stays prepared.
  */
 
 import { assert, deferred, getOrInsert } from '@ottla/base'
@@ -152,8 +152,8 @@ export class MarkerDelivery implements Disposable {
   #routeLater(delivery: Delivery, partitions: readonly TopicPartition[]): void {
     this.#options.timers.after(RETRY_MS, () => {
       if (delivery.isOver) return
-      // Check locally whether this broker is still the coordinator. The partitions would report a coordinator change, but they may be
-      // unavailable for a long time.
+      // Check locally whether this broker is still the coordinator. The partition leaders would report a coordinator change, but they may
+      // be unavailable for a long time.
       if (!this.#options.isCoordinator(delivery.transaction.transactionalId)) return this.#abandon(delivery)
       this.#route(delivery, partitions)
     })
@@ -226,7 +226,7 @@ export class MarkerDelivery implements Disposable {
   #endIfMarked(delivery: Delivery): void {
     if (delivery.isOver || delivery.left.size > 0) return
     this.#options.probes?.reach('transaction.markers-delivered')
-    // Complete the transaction first, so that a waiting request finds it complete.
+    // Complete the transaction first, so that a waiting request sees the completed state.
     this.#options.onDelivered(delivery.transaction, byTopic(delivery.nextOpenAt))
     this.#remove(delivery)
   }

@@ -33,8 +33,9 @@ const COMMIT_TIMEOUT_MS = 30_000
 /** The maximum time that a new transaction waits for the markers of the previous one. */
 const NEXT_TRANSACTION_WAIT_MS = 20
 /**
- * The maximum time that a new producer waits for the markers of the previous transaction. It is longer because the new producer has nothing
- * else to do. If it had to retry while another producer runs back-to-back transactions, it could find markers in flight on every attempt.
+ * The maximum time that a new producer waits for the markers of the previous transaction. This timeout is longer, because the new producer
+ * cannot proceed anyway. If the producer had to retry while another producer runs back-to-back transactions, it could find markers in
+ * flight on every attempt.
  */
 const NEW_PRODUCER_WAIT_MS = 500
 /** The maximum number of attempts to process one request. */
@@ -147,7 +148,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
   /**
    * Runs the operation until it reaches a decision. If the operation needs a new producer id, this obtains one and retries. If the markers
    * of the previous transaction are in flight, this waits for them, which usually takes a few milliseconds. Kafka instead rejects the
-   * request immediately, and the producer retries later; by then, the producer that has to be fenced may have its next markers in flight.
+   * request immediately, and the producer retries later; by then, the markers of the old producer's next transaction may be in flight.
    */
   async #decided<Reply>(
     { transactionalId, waitMs }: { readonly transactionalId: string; readonly waitMs: number },

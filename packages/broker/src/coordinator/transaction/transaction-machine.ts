@@ -80,7 +80,10 @@ export type RetryReason = 'needs producer id' | 'markers in flight'
  * in time, or if the partition is under min ISR. Consumers are blocked until the markers are written.
  */
 const MARKER_RETRY_MS = 1_000
-/** The delay before the completion record of a transaction is written. Once it is stored, the transaction's markers are never resent. */
+/**
+ * The delay before the completion record of a transaction is written. Once that record is stored, the transaction's markers are never
+ * resent.
+ */
 const COMPLETION_DELAY_MS = 500
 /** The `transaction.timeout.ms` of a two-phase commit, which the coordinator never aborts. */
 const NO_TIMEOUT_MS = 2_147_483_647
@@ -184,8 +187,8 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Called when all markers of this transaction are committed. Does nothing if this state object is no longer the current one for its id,
-   * because a reloaded state has its own delivery. For `nextOpenAt`, see `unrecordedNext`.
+   * Called when all markers of this transaction are committed. Does nothing if this state object is no longer the current state of its
+   * transactional id, because a reloaded state has its own delivery. For `nextOpenAt`, see `unrecordedNext`.
    */
   markersWritten(transaction: Transaction, nextOpenAt: TransactionPartitions, nowMs: number): Step {
     if (!this.#isPresent(transaction)) return step()
@@ -231,8 +234,8 @@ export class TransactionMachine implements Machine {
 
   /**
    * Starts marker delivery. This is modelled as a response, so that it runs only once the step's records are replicated. By then, an
-   * earlier response may already have triggered the markers. They must not be written again, because that would end the next transaction of
-   * a producer whose epoch does not change.
+   * earlier response may already have started the delivery. The markers must not be written again, because that would end the next
+   * transaction of a producer whose epoch does not change.
    */
   #startMarkerDelivery({ transactionalId, producerId, epoch, startMs }: Transaction): PendingResponse {
     const resolve = (): void => {
@@ -256,8 +259,8 @@ export class TransactionMachine implements Machine {
   }
 
   /**
-   * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record is again the last one,
-   * and the markers are resent.
+   * Returns the timer that writes the completion record. If a power failure loses that record, the prepare record becomes the latest record
+   * again, and the markers are resent.
    */
   #completionTimer(completed: Transaction): TimerStart {
     const fire = (): Step =>
@@ -277,7 +280,8 @@ export class TransactionMachine implements Machine {
     for (const transaction of this.#transactions.values()) {
       const { state, startMs, timeoutMs } = transaction
       if (state !== 'Ongoing' || timeoutMs === NO_TIMEOUT_MS) continue
-      // A start time in the future means that the clock was set back. Reset it, or the timeout would be delayed until the clock catches up.
+      // A start time in the future means that the clock was set back. Reset the start time, or the timeout would be delayed until the clock
+      // catches up.
       const isFromFuture = startMs > nowMs
       if (!isFromFuture && startMs + timeoutMs >= nowMs) continue
       const next = isFromFuture ? { ...transaction, startMs: nowMs } : timedOut(transaction, { nowMs, finalized })

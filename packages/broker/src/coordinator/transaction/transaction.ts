@@ -49,7 +49,10 @@ export interface Transaction {
   /** The producer id of the next transaction, if the epochs of the current id are exhausted. */
   readonly nextProducerId: number
   readonly epoch: number
-  /** The epoch before the last bump, which the producer may still use to retry that request. NO_EPOCH if no retry is allowed. */
+  /**
+   * The epoch before the last bump, which the producer may still use to retry the request that caused the bump. NO_EPOCH if no retry is
+   * allowed.
+   */
   readonly lastEpoch: number
   readonly timeoutMs: number
   readonly state: TransactionState

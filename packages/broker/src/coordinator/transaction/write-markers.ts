@@ -73,7 +73,7 @@ async function mark({ groups }: MarkingParts, partition: Partition, requested: T
 }
 
 /**
- * Maps an error to a partition-level error code, because the transaction coordinator handles no other errors. Log failures need this,
+ * Maps an error to a partition-level error code, because the transaction coordinator handles no other errors. Log failures must be mapped,
  * because they are not thrown as a ProtocolError.
  */
 function forCoordinator(error: unknown): ErrorName {

@@ -69,7 +69,7 @@ function withClusterDefault(entry: ConfigEntry, config: BrokerConfig, image: Met
   return { ...entry, value, settings: [{ name, value, source: CONFIG_SOURCE.default }] }
 }
 
-/** Returns the settings that can only be set dynamically. As in Kafka, unset ones are omitted. */
+/** Returns the settings that can only be set dynamically. As in Kafka, unset settings are omitted. */
 function dynamicOnlyEntries(config: BrokerConfig): ConfigEntry[] {
   return [...BROKER_DYNAMIC_ONLY_KEYS.values()].flatMap((key) => {
     const settings = config.settings(key.name)

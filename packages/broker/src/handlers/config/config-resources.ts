@@ -32,8 +32,8 @@ export function resourceKind(code: number): ResourceKind | undefined {
 }
 
 /**
- * A single error instance is reused, because a request may list thousands of resources, and capturing a stack trace costs more than all
- * other work per resource.
+ * A single error instance is reused, because a request may list thousands of resources, and capturing a stack trace would dominate the cost
+ * per resource.
  */
 const TOPIC_DENIED = errorWithoutStack('TOPIC_AUTHORIZATION_FAILED')
 const GROUP_DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')

@@ -117,7 +117,7 @@ export interface DispatcherOptions {
   readonly quotas?: ClientQuotas
   /** Returns the number of partitions in the cluster. Called only for large requests. */
   readonly clusterPartitions: () => number
-  /** Resolves topic ids to names when rejected requests are logged. */
+  /** Resolves topic ids to names for the log of rejected requests. */
   readonly topicName?: TopicNameOf
 }
 
@@ -321,8 +321,8 @@ export class RequestDispatcher {
         return this.#encode(call, this.#failed(call, error), null)
       },
     )
-    // The response may be encoded much later. The broker does no work for the client while it waits, so only the time until now is charged
-    // to the quota.
+    // The response may be encoded much later. The broker does no work for the client while the request waits, so only the time spent so far
+    // is charged to the quota.
     call.busyMs = this.#quotas?.areAny ? this.#clock.monotonicMs() - context.receivedMs : 0
     return { admitsNext, hold, reply: encoded }
   }
@@ -331,7 +331,7 @@ export class RequestDispatcher {
     const { route, context, client } = call
     const nowMs = this.#clock.monotonicMs()
     route.latencyMs.record(nowMs - context.receivedMs)
-    // The connection releases memory only after it sends a response. There is no response, so release the memory here.
+    // The connection releases memory only after it sends a response. This request has no response, so release the memory here.
     if (reply === null) {
       this.#chargeCompleted(call, { replyBytes: 0, nowMs })
       release?.()

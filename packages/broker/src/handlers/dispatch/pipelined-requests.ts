@@ -3,8 +3,8 @@
  * connection have completed (network/connection.ts), so a later response never shows an older state. A request may start while
  * earlier requests are in flight only if its API is in this table, and only if the earlier requests use the same API.
  *
- * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the receiver cannot mistake stale state in the later
- * response for newer state than in the earlier response. The API's handler must apply requests in order, or call `holdNext`.
+ * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the client cannot be misled when the later response
+ * contains older state than the earlier response. The API's handler must apply requests in order, or call `holdNext`.
  */
 
 import type { AnyApi, RequestOf } from '@ottla/protocol'
@@ -14,7 +14,7 @@ import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-
 export interface Pipelining<A extends AnyApi = AnyApi> {
   /** Whether the next request of this API may start while this one is in flight. */
   admitsNext(request: RequestOf<A>): boolean
-  /** Whether this request may be pipelined after an earlier request. If it may not, the connection is closed. */
+  /** Whether this request may be pipelined after an earlier request. Otherwise the connection is closed. */
   mayFollow(request: RequestOf<A>): boolean
 }
 

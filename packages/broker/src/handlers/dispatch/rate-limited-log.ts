@@ -9,7 +9,7 @@ const LINES_PER_SECOND = 10
 export class RateLimitedLog {
   readonly #logger: Logger
   readonly #clock: Clock
-  /** What the log lines are about. It is used in the message that reports how many lines were suppressed. */
+  /** The subject of the log lines. It is used in the message that reports how many lines were suppressed. */
   readonly #subject: string
   #allowance = LINES_MAX
   #refilledMs: number

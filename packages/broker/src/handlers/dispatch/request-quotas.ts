@@ -40,7 +40,7 @@ export class RequestQuotas {
     return this.#quotas.count > 0
   }
 
-  /** Charges the bytes of a produce request, and returns how long the broker must stop reading from the producer. */
+  /** Charges the bytes of a produce request, and returns how long the producer's connection must be muted. */
   chargeSent(client: ClientIdentity, { served, request, requestBytes }: ArrivedRequest, nowMs: number): number {
     if (client.isBroker || client.isLoggingIn || served.bytesQuota?.(request) !== 'producer_byte_rate') return 0
     const pauseMs = this.#quotas.charge('producer_byte_rate', quotaClientOf(client), { amount: requestBytes, nowMs })
@@ -60,7 +60,7 @@ export class RequestQuotas {
     const busyPauseMs = this.#quotas.charge('request_percentage', of, { amount: completed.busyMs / 10, nowMs })
     const isFetch = name === 'consumer_byte_rate'
     const bytesPauseMs = isFetch ? this.#quotas.charge(name, of, { amount: completed.replyBytes, nowMs }) : 0
-    // As in Kafka, the throttle time for the request time quota is capped at one window.
+    // As in Kafka, the throttle time for the request time quota is capped at one quota window.
     const ownPauseMs = Math.max(Math.min(busyPauseMs, this.#quotas.windowMs), bytesPauseMs)
     return Math.min(Math.max(ownPauseMs, completed.owedMs), PAUSE_MS_MAX)
   }

@@ -148,8 +148,8 @@ export class RequestSplitter {
   }
 
   /**
-   * Handles a request in chunks, or returns null if it needs no splitting. Throws if the broker already has too many large requests in
-   * progress.
+   * Handles a request in chunks, or returns null if the request needs no splitting. Throws if the broker already has too many large
+   * requests in progress.
    */
   handle(large: LargeRequest): Promise<Reply> | null {
     const { served, request, elements } = large

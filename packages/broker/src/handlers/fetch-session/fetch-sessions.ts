@@ -45,7 +45,7 @@ const EVICTION_MS = 120_000
 
 /**
  * Below this number of sessions, a follower is granted a session even if the configured slots are full. Followers need sessions
- * because a coordinator without a broker session uses the order of their fetches to confirm that it is still the leader.
+ * because a coordinator that has lost its broker session relies on the order of their fetches to confirm its leadership.
  */
 const FOLLOWER_SLOTS_MIN = 100
 

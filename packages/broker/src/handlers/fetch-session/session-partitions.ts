@@ -2,11 +2,12 @@
  * Tracks the partitions of one fetch session, or of one sessionless request: the order in which they are served, and which of them the next
  * fetch has to read. This file does not read any records.
  *
- * A partition is idle while its reader is caught up and has the current offsets. Fetches skip an idle partition until it reports a
- * change, so the cost of a fetch depends on what has changed, not on the number of partitions in the session.
+ * A partition is idle while the fetcher is caught up and has received the partition's current offsets. Fetches skip an idle partition until
+ * it reports a change, so the cost of a fetch depends on what has changed, not on the number of partitions in the session.
  *
- * An idle partition, like a partition whose fetch is waiting, listens only for the first change, because the next fetch then reads it
- * anyway. The session of a client that has disconnected therefore receives at most one more notification from each of its partitions.
+ * An idle partition, like a partition whose fetch is waiting, listens only for the first change, because the next fetch then reads the
+ * partition anyway. The session of a client that has disconnected therefore receives at most one more notification from each of its
+ * partitions.
  */
 import { assert } from '@ottla/base'
 import type { ImpliedProgress } from '../../partition/leader/leader-epoch-state.ts'
@@ -67,7 +68,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   #isListening = false
   #isIdle = false
   #isForgotten = false
-  /** The time at which the reader was last caught up, recorded when the partition stopped being idle. */
+  /** The time at which the reader was last caught up, recorded when the partition left the idle state. */
   #caughtUpMs = Number.NEGATIVE_INFINITY
   #sentAfterMs = Number.NEGATIVE_INFINITY
 
@@ -112,7 +113,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
     this.#session.makeDue(this)
   }
 
-  /** Called when a fetch has read the partition. Pass null if there is no partition to listen to. */
+  /** Called when a fetch has read the partition. Pass null if there is no partition to watch for changes. */
   found(partition: Partition | null): void {
     this.leave()
     this.#partition = partition
@@ -163,7 +164,7 @@ export class SessionPartitions {
   readonly #ofRequest: readonly SessionPartition[] | null
   /** The partitions that are not idle, or null if no partition is idle. */
   #due: Set<SessionPartition> | null = null
-  /** The partitions of a sessionless request that have changed since the last call of `takeMoved`. */
+  /** The partitions of a sessionless request that have changed since the last call to `takeMoved`. */
   readonly #moved = new Set<SessionPartition>()
   /** The fetches in flight. There is almost always at most one, because clients wait for the response. */
   readonly #fetching: Fetching[] = []
@@ -174,7 +175,7 @@ export class SessionPartitions {
   lastFetchMs = Number.NEGATIVE_INFINITY
   /**
    * The time at which the second-to-last fetch ended. A follower continues a session only after it has received the previous response, so
-   * it must have sent the latest fetch after this time.
+   * the follower must have sent the latest fetch after this time.
    */
   sentAfterMs = Number.NEGATIVE_INFINITY
   #endedMs = Number.NEGATIVE_INFINITY

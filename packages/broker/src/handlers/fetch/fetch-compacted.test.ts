@@ -15,7 +15,7 @@ async function compactedTopic(keys: string) {
     partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
     await log.time.settle()
   }
-  // No segments are merged, so each segment keeps its last batch as an empty batch.
+  // No segments are merged, so each segment retains its last batch as an empty batch.
   await compacted(partition.log, log, { limits: { segmentBytes: 1 } })
   forgetTails(log)
   return fixture

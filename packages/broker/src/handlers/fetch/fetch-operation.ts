@@ -5,7 +5,7 @@
  *
  * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the broker's response
  * budget, so a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is
- * reserved from the budget before it is allocated. If no memory is free, the operation waits for it, but only while it holds no memory
+ * reserved from the budget before it is allocated. If no memory is free, the operation waits for memory, but only while it holds none
  * itself, because operations could otherwise deadlock.
  */
 import { assert, deferred } from '@ottla/base'
@@ -223,7 +223,7 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Whether the partition has more records than this fetch can return, because a read stops at the end of a segment or the response is
+   * Whether the partition has more records than this fetch can return, because the read stopped at the end of a segment or the response is
    * full. Waiting would not add any of those records to the response.
    */
   #hasMore({ target, partition, response, lease }: PartitionResult): boolean {
@@ -326,8 +326,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * If no memory was free for the first partition that has records, releases the records of the other partitions and then waits for that
-   * memory. Otherwise a partition with large batches could be starved.
+   * If the first partition with records could not get memory, this releases the other partitions' records and then waits until the memory
+   * is available. Otherwise a partition with large batches could be starved.
    */
   async #readSkipped(): Promise<void> {
     const index = this.#results.findIndex(hasRecords)
@@ -347,9 +347,9 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /**
-   * Only the first partition with records may exceed its byte limit. While a file read is in flight, its partition is assumed to be that
-   * first partition. If the read returns nothing, this method reads the following partitions again until one of them has records. Otherwise
-   * a corrupt log or a slow object store would starve the partitions whose batches are larger than their limit.
+   * Only the first partition with records may exceed its byte limit. While a file read is in flight, the partition being read is assumed to
+   * be that first partition. If the read returns nothing, this method reads the following partitions again until one of them has records.
+   * Otherwise a corrupt log or a slow object store would starve the partitions whose batches are larger than their limit.
    */
   async #readOversized(firstFileRead: number): Promise<void> {
     const { clock } = this.parts
@@ -371,10 +371,7 @@ export class FetchOperation implements PartitionFetch {
     }
   }
 
-  /**
-   * Drops the records of later partitions that no longer fit, because the first batch may be larger than the space that was reserved for
-   * it.
-   */
+  /** Drops the records of later partitions that no longer fit, because the first batch may be larger than its reserved space. */
   #dropExcess(): void {
     let bytes = 0
     for (const [index, result] of this.#results.entries()) {

@@ -57,7 +57,8 @@ export interface PartitionFetch {
 export type Reading = PartitionResult | Promise<PartitionResult>
 
 export function readPartition(fetch: PartitionFetch, target: SessionPartition, bytesLeft: number): Reading {
-  // The session does not listen to the partition until the read has ended, because changes that this fetch itself causes must not wake it.
+  // The session does not listen to the partition until the read has ended, because changes that this fetch itself causes must not wake the
+  // fetch.
   target.found(null)
   const found = find(fetch, target.requested)
   if (typeof found === 'string') return failedResult(target, null, found, target.requested)
@@ -114,11 +115,11 @@ function resultWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', requested)
   const diverging = divergence(found, requested)
   if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
-  // A follower that has replicated a compacted log lacks the epochs that have no records left. That is not a divergence, because
+  // A follower of a compacted log lacks the epochs whose records were all compacted away. That is not a divergence, because
   // the follower still has everything that the consumer has read.
   const isBehindReader = diverging !== null && diverging.endOffset < requested.fetchOffset
   if (isBehindReader || isOutOfRange(found, requested)) return failedResult(target, found, rangeError(found), requested)
-  // A follower replicates only its leader's local log.
+  // A follower replicates only from the leader's local log.
   const isMoved = fetch.isFollower && requested.fetchOffset < found.log.logStartOffset
   return isMoved ? failedResult(target, found, 'OFFSET_MOVED_TO_TIERED_STORAGE', requested) : null
 }
@@ -152,7 +153,7 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   const wantedBytes = Math.min(requested.maxBytes, bytesLeft)
   const grant = (isReadable ? fetch.throttle?.grant(found, wantedBytes) : undefined) ?? wantedBytes
   const minOneBatch = fetch.isEmpty
-  // If the quota allows less than a batch, a whole batch is still read, and charged to the quota afterwards.
+  // If the quota allows less than one batch, a whole batch is still read, and charged to the quota afterwards.
   const isThrottled = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
   if (nothingToRead) return resultOf(fetch, target, found, EMPTY_LEASE)
@@ -384,8 +385,8 @@ export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean 
 }
 
 /**
- * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session proves that it was
- * sent after this response.
+ * Whether the leader needs another fetch from this follower to confirm its leadership. Only the next fetch of a session is guaranteed to
+ * have been sent after this response.
  */
 export function isConfirmationDue({ request }: PartitionFetch, { partition }: PartitionResult): boolean {
   const { follower, session } = request
@@ -423,8 +424,8 @@ function endOfEmptied({ parts }: ReadLease): number | null {
 
 /**
  * Whether a leader whose session has expired may serve this consumer. This is allowed if the next record is committed on this broker and
- * the log has not diverged from the consumer's position. A consumer at the high watermark may wait here as long as all in-sync followers
- * are still fetching.
+ * the log has not diverged from the consumer's position. A consumer at the high watermark may long-poll on this broker as long as all
+ * in-sync followers are still fetching.
  */
 function isServedWithoutSession(partition: Partition, requested: FetchPartition): boolean {
   const { highWatermark, leaderRole } = partition
@@ -442,7 +443,7 @@ interface RackClient {
 
 /**
  * Selects a consumer's preferred read replica (KIP-392), as Kafka's RackAwareReplicaSelector does: a replica in the consumer's rack, if the
- * leader is in another rack. Returns null if the consumer should stay with this broker.
+ * leader is in another rack. Returns null if the consumer should keep fetching from this broker.
  */
 function nearerReplica(
   partition: Pick<Partition, 'image' | 'leaderRole'>,
@@ -465,7 +466,7 @@ function endOfEpoch(partition: Partition, epoch: number): { epoch: number; endOf
   return partition.log.leaderEpochs.endOffsetFor(epoch, partition.logEndOffset)
 }
 
-/** If the reader's history diverges from the log, returns the last epoch and offset that they share (KIP-320). */
+/** If the reader's history diverges from the log, returns the last common epoch and offset (KIP-320). */
 function divergence(partition: Partition, requested: FetchPartition): { epoch: number; endOffset: number } | null {
   if (requested.lastFetchedEpoch < 0) return null
   const end = endOfEpoch(partition, requested.lastFetchedEpoch)

@@ -38,7 +38,7 @@ export function localPartitionView(
 
 /**
  * Returns the replica that the controller elects first when this broker's session has expired. That replica is either the leader by now, or
- * can redirect the client. If the response named no leader, some clients, such as KafkaJS, would retry against this broker until their
+ * can redirect the client. If the response reported no leader, some clients, such as KafkaJS, would retry against this broker until their
  * retries are exhausted.
  */
 function successor({ replicas, isr }: PartitionImage, brokerId: number): number {
@@ -53,7 +53,7 @@ export function leaderState(image: MetadataImage, partition: PartitionImage, lis
   return endpointOf(broker, listener) === undefined ? 'not on this listener' : 'reachable'
 }
 
-/** Returns the replicas whose broker is fenced, unknown or without the client's listener, or whose log has failed. */
+/** Returns the replicas whose broker is fenced, unknown or lacks the client's listener, or whose log has failed. */
 export function offlineReplicas(image: MetadataImage, partition: SeenPartition, listener: string): number[] {
   return partition.replicas.filter((id) => id === partition.offlineReplica || !isOnline(image, id, listener))
 }
@@ -65,7 +65,7 @@ export function isOnline(image: MetadataImage, brokerId: number, listener: strin
 
 /**
  * Returns the broker that is reported to clients as the controller. Every broker accepts controller requests, so this broker reports itself
- * unless it is fenced. A fenced broker is not in the broker list, and some clients fail if they cannot find the controller id there.
+ * unless it is fenced. A fenced broker is not in the broker list, and some clients fail if they cannot find the controller id in that list.
  */
 export function controllerFor(image: MetadataImage, brokerId: number, listener: string): number {
   if (isOnline(image, brokerId, listener)) return brokerId

@@ -1,8 +1,8 @@
 /**
  * Delays batches for partitions that are about to become usable on this broker. Another broker may advertise a new topic to a client before
  * the topic is in this broker's image, or before its log is open. The first batches then wait briefly, because an error would make a
- * producer with `acks=0` lose its records, and would cost any other producer a round trip and a backoff. This file limits how many bytes
- * may wait, and for how long.
+ * producer with `acks=0` lose its records, and would cost any other producer a round trip and a backoff. This file limits the total size of
+ * the waiting batches, and the wait time.
  *
  * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader could reject a producer's first
  * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
@@ -35,7 +35,7 @@ export class PendingPartitions {
   /** The in-flight metadata store query, and the next query, which is shared by all calls that arrive in the meantime. */
   #query: Promise<unknown> | null = null
   #nextQuery: Promise<unknown> | null = null
-  /** A timer until the next check of the metadata image. All waiting batches share it, because a new topic may have many partitions. */
+  /** The timer for the next check of the metadata image. All waiting batches share it, because a new topic may have many partitions. */
   #pause: Promise<void> | null = null
 
   constructor(parts: Parts) {
@@ -44,7 +44,7 @@ export class PendingPartitions {
 
   /**
    * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
-   * broker, or when it is clear that it will not be. The wait lasts at most a second, unless the partition `isComparing`. Returns null if
+   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isComparing`. Returns null if
    * the batch should not wait.
    */
   arrivalOf(requested: RequestedPartition, bytes: number): Promise<void> | null {

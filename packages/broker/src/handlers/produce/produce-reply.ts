@@ -1,6 +1,6 @@
 /**
- * The Produce response, with one entry per partition. An appended batch receives its entry immediately; if the batch fails before it is as
- * durable as `acks` requires, the error is written into that entry.
+ * The Produce response, with one entry per partition. The entry of an appended batch is created immediately; if the batch fails before it
+ * is as durable as `acks` requires, the error is written into that entry.
  */
 
 import { type Deferred, deferred } from '@ottla/base'
@@ -23,7 +23,7 @@ const HINTS_FROM = 10
 export const TOPIC_IDS_FROM = 13
 const NOT_LEADER = errorCode('NOT_LEADER_OR_FOLLOWER')
 
-/** The errors for which Kafka omits the log start offset. It includes the offset with all other append errors. */
+/** The errors for which Kafka omits the log start offset. Kafka includes the offset with all other append errors. */
 const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
   ...(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'CORRUPT_MESSAGE'] as const),
   ...(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'] as const),
@@ -93,7 +93,7 @@ export class PendingReply {
     if (--this.#pendingCount === 0) this.#done?.resolve(this.#complete())
   }
 
-  /** Returns the response once all batches are durable or have failed. Called once, after every batch has its entry. */
+  /** Returns the response once all batches are durable or have failed. Called once, after every batch has a response entry. */
   whenSafe(): ProduceReply | Promise<ProduceReply> {
     if (this.#pendingCount === 0) return this.#complete()
     this.#done = deferred()

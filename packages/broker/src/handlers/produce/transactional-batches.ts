@@ -68,7 +68,8 @@ export function guardAtOnce(
 }
 
 /**
- * Acquires the verification guard and queries the coordinator immediately, so that the guard detects if the transaction ends afterwards.
+ * Acquires the verification guard and queries the coordinator immediately, so that the guard detects a transaction that ends in the
+ * meantime.
  */
 export function verifyTransaction(
   transactions: LeaderTransactions,

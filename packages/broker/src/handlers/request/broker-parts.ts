@@ -1,4 +1,4 @@
-/** The broker components that handlers use. `broker.ts` creates all of them, and each handler picks the few that it needs. */
+/** The broker components that handlers use. `broker.ts` creates all of them, and each handler selects only the components that it needs. */
 import type { ByteBudget, Random } from '@ottla/base'
 import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'

@@ -61,7 +61,7 @@ export class ClientIdentity {
     this.#authorizations = new AuthorizationCache(options.authorizer)
   }
 
-  /** A signal that aborts when the connection closes. It is created lazily, because most connections never have a waiting request. */
+  /** A signal that aborts when the connection closes. It is created lazily, because most connections never have a delayed request. */
   get closed(): AbortSignal {
     this.#closing ??= new AbortController()
     if (this.#isClosed) this.#closing.abort()

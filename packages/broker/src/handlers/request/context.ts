@@ -66,7 +66,7 @@ export type Handled<Response> = Response | Promise<Response | null> | null
 
 /**
  * The bytes fields of a request are views into the connection's read buffer, and are valid only until the handler returns. A handler must
- * copy them to retain them.
+ * copy any bytes that it retains.
  */
 export type Handler<Request, Response> = (context: RequestContext, request: Request) => Handled<Response>
 

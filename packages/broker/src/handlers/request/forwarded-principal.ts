@@ -1,6 +1,6 @@
 /**
- * Forwards the identity of the caller on whose behalf a service connects. A service has one client per caller. ACLs and the log must see
- * the caller's address and certificate, not those of the service, so the client forwards them in an Ottla-specific field of ApiVersions:
+ * Forwards the identity of the caller on whose behalf a service connects. A service has one client per caller. Authorization and logging
+ * must use the caller's address and certificate, not the service's, so the client forwards them in an Ottla-specific field of ApiVersions:
  *
  *   { v, broker, address, principal, proof }
  *
@@ -16,7 +16,7 @@ import { fieldsOf, isProof } from '../../cluster/commands/introduction.ts'
 
 const VERSION = 1
 /**
- * The size limit of the field. It must allow a principal as long as a certificate subject, and is needed because unauthenticated clients
+ * The size limit of the field. It is large enough for a certificate subject. The limit is needed because unauthenticated clients
  * can send arbitrary data.
  */
 const BYTES_MAX = 8192

@@ -8,8 +8,8 @@ import type { RequestContext } from './context.ts'
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
 
 /**
- * A single error instance is reused, because a request may list thousands of groups, and capturing a stack trace costs more than all other
- * work per group.
+ * A single error instance is reused, because a request may list thousands of groups, and capturing a stack trace would dominate the cost
+ * per group.
  */
 const DENIED = errorWithoutStack('GROUP_AUTHORIZATION_FAILED')
 

@@ -4,8 +4,8 @@ import { userOf } from '../../quotas/client-quotas.ts'
 import type { RequestContext } from './context.ts'
 
 /**
- * Older request versions have no error for an exceeded quota. For those, the controller executes the request, and the client is throttled
- * afterwards.
+ * Older request versions have no error for an exceeded quota. For these versions, the controller executes the request, and the client is
+ * throttled afterwards.
  */
 export function quotaEntityOf(context: RequestContext, { strictSince }: { strictSince: number }): MutationQuotaEntity {
   const { principal, clientId, apiVersion } = context

@@ -10,8 +10,8 @@ import { ANONYMOUS } from './client-identity.ts'
 import type { RequestContext } from './context.ts'
 
 /**
- * The errors that the receiving broker returns without calling the controller. Their responses have the timestamp -1,
- * whereas responses with other errors have 0.
+ * The errors that the receiving broker returns without calling the controller. The response timestamp is -1 for these errors, and 0 for
+ * other errors.
  */
 const ERRORS_OF_BROKERS: ReadonlySet<number> = new Set(
   (

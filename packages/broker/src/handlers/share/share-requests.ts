@@ -37,8 +37,8 @@ export function rejectionOf(
 }
 
 /**
- * Whether the request lists so many partitions that most of them cannot exist. Such a request is rejected, because each partition takes
- * time to handle.
+ * Whether the request lists so many partitions that most of them must be nonexistent. Such a request is rejected, because each partition
+ * takes time to handle.
  */
 function hasTooManyPartitions({ topicsById }: MetadataImage, topics: ShareRequest['topics']): boolean {
   let [named, known] = [0, 0]

@@ -19,7 +19,7 @@ export interface FollowedPartition extends ThrottledPartition {
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes that this holds for every fetch offset,
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes that every fetch offset is fsynced,
    * so the partition may be fetched only while this is true.
    */
   readonly isSettled: boolean
@@ -41,7 +41,7 @@ export interface FollowingLog {
   truncateToShared(end: SharedEnd): Promise<void>
   /**
    * Called when the fetch offset is out of the leader's range: if the log is longer than the leader's, truncates it to the leader's end
-   * offset. Otherwise resets it to the leader's start offset.
+   * offset. Otherwise resets the log to the leader's start offset.
    */
   resetTo(leader: LeaderRange): Promise<void>
 }
@@ -82,7 +82,7 @@ export interface LeaderMarks extends LeaderHistory {
   readonly logStartOffset: number
   /**
    * The `TombstoneBounds` of the leader's log: its `endOffset` and its `cleanOffset`. The leader sends them only to a follower whose log is
-   * empty, or ends below the follower's own `cleanOffset`. They are −1 otherwise, and if the leader's version does not report them.
+   * empty, or ends below the follower's own `cleanOffset`. Both bounds are −1 otherwise, and if the leader's version does not report them.
    */
   readonly compactedOffset?: number
   readonly cleanOffset?: number

@@ -43,7 +43,7 @@ export class FollowedSet {
   /** Partitions to update before the next fetch. */
   #changed = new Set<Followed>()
   readonly #working = new Set<Followed>()
-  /** Partitions that are ready and throttled. A partition that has received records moves to the end, for fairness. */
+  /** Partitions that are ready and throttled. A partition that has received records moves to the end of this set, for fairness. */
   readonly #throttled = new Set<Followed>()
   #isHeldBack = false
   /** The maximum fetch size of each partition that is not throttled. */
@@ -75,8 +75,8 @@ export class FollowedSet {
   /** Adds the partition, replacing any earlier entry for it. */
   add(partition: FollowedPartition): void {
     this.remove(partition)
-    // The leader sends the log start offset only once per fetch session. A reopened log may have lost it, so remove the partition and add
-    // it back to the session.
+    // The leader sends the log start offset only once per fetch session. A reopened log may have lost that offset, so remove the partition
+    // and add it back to the session.
     if (this.session.lastSent(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready' }
     this.#all.set(keyOf(partition), followed)
@@ -116,8 +116,8 @@ export class FollowedSet {
 
   /**
    * Applies all changes to the session. A log may end with unsynced records, which this replica wrote as the leader or fetched from an
-   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync, because only then is its log end a
-   * valid fetch offset.
+   * earlier leader. Such a partition becomes `working` and is returned. The caller waits for its fsync, because only then is its log end
+   * offset a valid fetch offset.
    */
   prepareFetch(): Followed[] {
     this.#shareBytes()

@@ -2,9 +2,9 @@
  * The follower role of a partition: appends fetched records, follows the leader's high watermark and log start offset, and truncates
  * records that the leader does not have (KIP-101, KIP-279, KIP-595).
  *
- * A fetcher calls one method at a time for a partition, and waits for the result. After a leader change, a different fetcher makes the
- * calls, while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in
- * progress completes first, and a change that a previous leader's fetcher requested is skipped.
+ * A fetcher calls one method at a time for a partition, and waits for the result. After a leader change, a different fetcher takes over,
+ * while calls from the previous fetcher may still be running. Log changes are therefore serialized: a change in progress completes first,
+ * and a change that a previous leader's fetcher requested is skipped.
  */
 
 import type { WithProbes } from '@ottla/base/probes'
@@ -87,8 +87,8 @@ export class FollowerRole implements FollowingLog {
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
     const { log, removedTombstones, rules } = this.#host
-    // The leader admits a follower to the ISR only if the follower has the leader's start offset. Report 0 while the partition's start
-    // offset is unknown, because the local log start offset would wrongly pass that check.
+    // The leader admits a follower to the ISR only if the follower has applied the leader's start offset. Report 0 while the partition's
+    // start offset is unknown, because the local log start offset would wrongly pass that check.
     const logStartOffset = this.#host.isStartUnknown() ? 0 : this.#host.logStartOffset
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
@@ -101,7 +101,7 @@ export class FollowerRole implements FollowingLog {
 
   async appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void> {
     const { log, probes } = this.#host
-    // Dropped records are fetched again from the log's new end. A response without records is never dropped, because a fetch session
+    // Dropped records are fetched again from the new log end offset. A response without records is never dropped, because a fetch session
     // reports a new log start offset only once.
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
@@ -123,8 +123,8 @@ export class FollowerRole implements FollowingLog {
 
   /**
    * Initializes the tombstone bounds of an empty log from the leader's bounds. If the leader reports no bound, any committed
-   * tombstone may be missing from its log. If the leader reports only the upper bound, it is used for both bounds, because such a leader
-   * would make a follower with a lower `cleanOffset` reset its log repeatedly.
+   * tombstone may be missing from the leader's log. If the leader reports only the upper bound, it is used for both bounds, because such a
+   * leader would make a follower with a lower `cleanOffset` reset its log repeatedly.
    */
   #beginCopy({ highWatermark, compactedOffset = -1, cleanOffset = -1 }: LeaderMarks): void {
     if (!this.#host.rules.compacted) return
@@ -171,7 +171,7 @@ export class FollowerRole implements FollowingLog {
       // lookup may return a smaller epoch.
       const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
       const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
-      // A leader that has replicated a compacted log does not know the epochs whose records were all compacted away.
+      // A leader that has replicated a compacted log has no entries for the epochs whose records were all compacted away.
       return this.#truncate({ offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch })
     })
   }
@@ -197,8 +197,8 @@ export class FollowerRole implements FollowingLog {
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })
       if (tieredStartOffset === null || !this.#host.follows(this)) return
       // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and the manifest may still list
-      // deleted records. The leader's start offset may have advanced past `startOffset` since the ListOffsets request. It is capped so that
-      // it does not hide the records that this replica would append as the leader.
+      // deleted records. The leader's start offset may have advanced past `startOffset` since the ListOffsets request. The adopted offset
+      // is capped so that it does not hide the records that this replica would append as the leader.
       this.#host.leaderStartsAt(Math.min(tieredStartOffset, log.logStartOffset))
     })
   }
@@ -238,7 +238,7 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
-   * Resets the log to start at `offset`. With tiered storage, it starts at the end of an uploaded segment, which may be slightly after
+   * Resets the log to start at `offset`. With tiered storage, the log starts at the end of an uploaded segment, which may be slightly after
    * `offset`.
    */
   async #beginAt(offset: number, { needsHistory = false } = {}): Promise<void> {
@@ -283,8 +283,8 @@ export class FollowerRole implements FollowingLog {
 
   /**
    * Appends complete batches with valid checksums, in order. Skips batches that the log already has. Rejects a batch with a higher leader
-   * epoch than the followed leader's: the next leader wrote it, so the sender is now a follower and may have truncated what it sent before
-   * (KAFKA-18723).
+   * epoch than the followed leader's: a later leader wrote that batch, so the sender is now a follower and may have truncated the records
+   * that it sent earlier (KAFKA-18723).
    */
   #appendAll(buffer: Buffer): void {
     const { log, leaderEpoch } = this.#host

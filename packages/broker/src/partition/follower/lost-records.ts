@@ -3,10 +3,10 @@
  * (storage/truncated-records.ts).
  *
  * The follower's high watermark is only a lower bound of the committed offset: it lags by one fetch, and after a crash by one checkpoint.
- * But a cleanly elected leader lacks committed records only if a disk has lost them. Replicas therefore propagate the *recovered epoch*:
- * the latest leader epoch in which a replica was elected after recovering its log from disk, before it had caught up with another
- * leader. If the leader lacks records of an earlier epoch, those records may have been committed. An ordinary failover does not
- * change the recovered epoch. Neither does the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
+ * However, a cleanly elected leader lacks committed records only if a disk has lost them. Replicas therefore propagate the *recovered
+ * epoch*: the latest leader epoch in which a replica was elected after recovering its log from disk, before it had caught up with another
+ * leader. If the leader lacks records of an earlier epoch, those records may have been committed. An ordinary failover does not change the
+ * recovered epoch. Neither does the election of an ISR or ELR member whose log is new or was closed by a clean shutdown.
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Log } from '@ottla/storage'

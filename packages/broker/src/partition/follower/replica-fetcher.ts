@@ -2,12 +2,12 @@
  * Fetches all partitions that this broker follows from one leader, in a loop with one fetch session, and appends the records. At most one
  * fetch is in flight.
  *
- * The fetch offset reports to the leader how far the follower has fsynced, so a partition is fetched again only after its last append is
+ * The fetch offset reports the follower's fsynced offset to the leader, so a partition is fetched again only after its last append is
  * fsynced. A partition with a slow fsync is removed from the fetch session in the meantime, so that one slow log does not delay the others.
  * Throttled partitions are removed from the session while the quota is exhausted.
  *
- * Producers with `acks=all` wait until the leader receives the new fetch offset. So if a partition becomes ready while a fetch is waiting
- * at the leader, a second request adds it to that fetch immediately. This is called extending the fetch.
+ * Producers with `acks=all` wait until the leader receives the new fetch offset. Therefore, if a partition becomes ready while a fetch is
+ * waiting at the leader, a second request adds it to that fetch immediately. This is called extending the fetch.
  */
 
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
@@ -58,7 +58,7 @@ const FETCH_VERSION_MIN = 17
  */
 const SYNC_WAIT_MS = 10
 /**
- * The `maxWaitMs` of a fetch that omits a partition and does not support adding it later. It is short because the omitted partition will
+ * The `maxWaitMs` of a fetch that omits a partition and cannot be extended later. It is short because the omitted partition will
  * soon be ready again.
  */
 const INCOMPLETE_WAIT_MS = 5
@@ -77,8 +77,8 @@ const RECONNECT_MAX_MS = 1000
 const FETCH_INTERVAL_MS_MAX = 1000
 const NO_MEMORY = Buffer.alloc(0)
 /**
- * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetches and those of other APIs, use newly
- * allocated buffers.
+ * The minimum size of a response that uses the reusable buffer. Smaller responses, such as empty fetch responses and responses of other
+ * APIs, use newly allocated buffers.
  */
 const REUSED_BYTES_MIN = 4096
 /**
@@ -91,7 +91,7 @@ const LATEST = -1
 
 /**
  * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported as down. A broker that is
- * starting is not reported by mistake, because it listens before it leads any partition.
+ * starting is not falsely reported, because it binds its listeners before it leads any partition.
  */
 const REFUSED_CONNECTIONS_MAX = 2
 
@@ -220,7 +220,7 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   /**
    * Waits until a partition may be ready. Returns true if an empty fetch is due as a heartbeat, because a throttle or a slow local disk has
-   * prevented fetches for so long that the leader would be considered unresponsive.
+   * prevented fetches long enough that the leader would otherwise be considered unresponsive.
    */
   async #waitUntilReady(): Promise<boolean> {
     const { quota, clock, timers } = this.#options
@@ -242,8 +242,8 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   async #fetch(wasAnyReady: boolean): Promise<void> {
     const connection = await this.#connected()
-    // Connecting takes time, so the partitions may have another leader by now, possibly this broker. If no partition was ready before
-    // connecting either, this fetch is only a heartbeat (see `#waitUntilReady`).
+    // Connecting takes time, so the partitions may have a different leader by now, possibly this broker. If no partition was ready even
+    // before the connection attempt, this fetch is only a heartbeat (see `#waitUntilReady`).
     if (!this.#prepareFetch() && wasAnyReady) return
     const { session, isAnyWorking, isAnyReady } = this.#followed
     // The leader closes a fetch session that has no partitions.
@@ -256,7 +256,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     this.responseCount++
     this.#takesExtensions = response.isExtensible
     if (response.errorCode !== 0) {
-      // The leader has evicted the session, or never had it, so the next fetch is a full one.
+      // The leader has evicted the session, or never created it, so the next request is a full fetch.
       session.reset()
       return
     }
@@ -319,7 +319,7 @@ export class ReplicaFetcher implements AsyncDisposable {
       this.#followed.countThrottled(followed, response.records.length)
       return followerRole.appendFetched([response.records], response)
     }
-    // DeleteRecords may have moved the leader's log start, even if there are no new records.
+    // DeleteRecords may have moved the leader's log start offset, even if there are no new records.
     if (logStartOffset > followerRole.fetchPosition.logStartOffset) {
       return followerRole.appendFetched([], response)
     }
@@ -348,8 +348,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove its identity on it
-    // (peer-network.ts).
+    // The connection was opened before this broker knew that the leader has an authorizer, so this broker did not prove its identity on
+    // this connection (peer-network.ts).
     if (name === 'TOPIC_AUTHORIZATION_FAILED')
       this.#connection?.giveUp('the connection is not authenticated as a broker')
     this.#options.logger.debug('The leader rejected a fetch; retrying later', {
@@ -363,7 +363,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     const { leaderEpoch } = partition
     this.#resetCount++
     const range = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
-    // The partition may follow another leader by now, to which these offsets do not apply.
+    // The partition may have a different leader by now, in which case these offsets are stale.
     const isFollowed = this.#followed.get(partition)?.partition === partition
     if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
     await partition.followerRole.resetTo({ ...range, recoveredEpoch })

@@ -61,8 +61,8 @@ export class ReplicaSession {
   }
 
   /**
-   * Makes the leader send the partition's offsets again. The leader otherwise sends them only when they or the leader epoch change. The
-   * next request removes the partition from the session, and a later request adds it back.
+   * Makes the leader send the partition's offsets again. The leader otherwise sends them only when the offsets or the leader epoch change.
+   * The next request removes the partition from the session, and a later request adds it back.
    */
   rejoin(partition: NamedPartition): void {
     const key = keyOf(partition)
@@ -125,7 +125,9 @@ export class ReplicaSession {
     }
   }
 
-  /** Called with the leader's response, which continues or creates the session. A session id of 0 means that the leader created none. */
+  /**
+   * Called with the leader's response, which continues or creates the session. A session id of 0 means that the leader created no session.
+   */
   handleResponse(sessionId: number): void {
     this.#id = sessionId
     this.#epoch = sessionId === 0 ? 0 : Math.max(1, this.#epoch)

@@ -20,7 +20,7 @@ export class Acknowledgements {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #unsynced = new UnsyncedBatches()
-  /** The waiters with `acks=1`, and those with `acks=all`. The queues are allocated lazily, because most partitions have none. */
+  /** The waiters with `acks=1`, and those with `acks=all`. The queues are allocated lazily, because most partitions have no waiters. */
   #unwritten: OffsetWaiters | null = null
   #uncommitted: OffsetWaiters | null = null
   /** Base offset of the newest batch that this leader has appended. */
@@ -52,9 +52,9 @@ export class Acknowledgements {
   }
 
   /**
-   * Called for a duplicate of the batch that ends at `lastOffset`. The original may have had different `acks`, so it can be visible before
-   * it is durable. The duplicate waits for the log end offset instead of its own last offset, because waiters must be added in ascending
-   * offset order.
+   * Called for a duplicate of the batch that ends at `lastOffset`. The original batch may have had a different `acks` value, so it can be
+   * visible before it is durable. The duplicate waits for the log end offset instead of its own last offset, because waiters must be added
+   * in ascending offset order.
    */
   duplicate(request: AckRequest, { lastOffset, highWatermark }: { lastOffset: number; highWatermark: number }): void {
     const { acks, waiter } = request
@@ -142,7 +142,7 @@ class UnsyncedBatches {
     const { syncedOffset, logEndOffset } = log
     assert(baseOffset < logEndOffset, 'The base offset of the batch must be below the log end offset')
     // A duplicate batch may already be fsynced, and be waiting only for followers. It must not be added, because no further fsync would
-    // remove it from the list.
+    // remove the entry from the list.
     if (syncedOffset >= logEndOffset) return false
     const last = this.#firsts.at(-1)
     // The batches of one event loop iteration are written and fsynced together.

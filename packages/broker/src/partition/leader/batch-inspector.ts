@@ -1,9 +1,9 @@
 /**
  * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
  *
- * Passing a megabyte to the worker costs 2 ms of CPU time. So a batch stays on the event loop if its codecs need at most 2 ms, and the
- * codec time budget of this event loop iteration is not exhausted. All other batches are copied to the worker, and the copies are charged
- * to the client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
+ * Passing a megabyte to the worker costs 2 ms of CPU time. A batch is therefore inspected on the event loop if its codecs need at most 2
+ * ms, and the codec time budget of this event loop iteration is not exhausted. All other batches are copied to the worker, and the copies
+ * are charged to the client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
  *
  * A batch that needs no codec is inspected by the leader directly, because copying it to the worker would take longer than computing its
  * checksum.
@@ -268,7 +268,7 @@ function expectedBytes({ buffer, at, end }: Batch): number {
   return Math.max(end - at, isGzip ? buffer.readUInt32LE(end - 4) : 0)
 }
 
-/** Returns only the fields of a partition's rules that the worker needs, so that the others are not copied to it. */
+/** Returns only the fields of a partition's rules that the worker needs, so that the other fields are not copied to the worker thread. */
 function onlyAppendRules(rules: AppendRules): AppendRules {
   return {
     maxMessageBytes: rules.maxMessageBytes,

@@ -118,7 +118,7 @@ test('a batch with two errors is rejected with the error that Kafka checks first
       const [firstName, firstError, firstChange, firstRules] = REJECTIONS[first]!
       const [secondName, , secondChange, secondRules] = REJECTIONS[second]!
       const batch = batchOf({ records: [{}, {}] })
-      // Apply the later check's fault first, so that an invalid checksum stays invalid.
+      // Apply the later check's fault first, so that a corrupted checksum is not recomputed.
       secondChange(batch)
       firstChange(batch)
       const result = validate(batch, { ...firstRules, ...secondRules })

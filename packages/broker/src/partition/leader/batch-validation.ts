@@ -121,7 +121,7 @@ export interface BatchToValidate {
   readonly unpacking?: UnpackingLimit | undefined
 }
 
-/** Returns the batch to append. The caller passes the inspection if it already has one. */
+/** Returns the batch to append. The caller passes the inspection result if it is already available. */
 export function validateBatch(
   batch: BatchToValidate & { readonly inspection?: Inspection | undefined },
   rules: AppendRules,
@@ -383,7 +383,7 @@ function stamp(buffer: Buffer, at: number, time: { timestampMs: number | bigint;
 
 /**
  * Renumbers the records 0, 1, 2 … if their offsets are not consecutive. Kafka does so only for compressed batches, and stores uncompressed
- * ones with wrong offsets. Elixir's kafka_ex, for example, gives all records the same offset.
+ * batches with incorrect offsets. Elixir's kafka_ex, for example, gives all records the same offset.
  */
 function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Codec): Inspection {
   const rewritten = renumbered(batch, { codec, decompressedBytesMax: decompressedBytesMax(rules) })

@@ -31,7 +31,7 @@ export class HighWatermark {
     return true
   }
 
-  /** Called after the log was truncated, or reset to its leader's log start offset. */
+  /** Called after the log was truncated, or reset to the leader's log start offset. */
   truncated(): void {
     const { logStartOffset, logEndOffset } = this.#log
     this.#offset = Math.max(logStartOffset, Math.min(this.#offset, logEndOffset))

@@ -27,7 +27,7 @@ export interface InspectionInput {
 export interface InspectionResult {
   /**
    * The results for the leading batches: the job may end early, but inspects at least the first batch. A Buffer in a result arrives as a
-   * Uint8Array in another thread.
+   * Uint8Array when it is transferred to another thread.
    */
   readonly inspections: readonly Inspection[]
   readonly unpacked: DecompressionTotals
@@ -57,7 +57,7 @@ export function* inspect({ batches, nowMs, unpacked }: InspectionInput): Generat
   return { inspections, unpacked: { packedBytes, unpackedBytes }, estimatedMs }
 }
 
-/** The estimated codec time per uncompressed byte of the batch. 0 if it needs no codec, or has an unknown one. */
+/** The estimated codec time per uncompressed byte of the batch. 0 if it needs no codec, or uses an unknown codec. */
 export function msPerByte({ buffer, at }: { buffer: Buffer; at: number }, { compression }: AppendRules): number {
   const codec = codecOf(compressionOf(batchAttributes(buffer, at)))
   if (codec === undefined) return 0

@@ -24,7 +24,7 @@ export interface ProposedIsr {
   readonly proposal: IsrProposal
   /** Whether the leader is still waiting for this proposal. */
   readonly isCurrent: () => boolean
-  /** Called if the controller has definitively rejected the change. The leader drops the proposal and may make another one. */
+  /** Called if the controller has definitively rejected the change. The leader drops the proposal and may submit a new proposal. */
   readonly withdraw: () => void
 }
 

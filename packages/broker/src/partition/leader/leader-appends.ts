@@ -1,6 +1,6 @@
 /**
- * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each against the topic's rules and the
- * producer state. leader-role.ts decides when they are committed.
+ * Appends producers' batches and coordinators' transaction markers to a leader's log. Validates each batch and marker against the topic's
+ * rules and the producer state. leader-role.ts decides when they are committed.
  *
  * `append` contains no `await` between its checks and the append, so leadership, sequence number and offset are decided atomically. The
  * bytes are written at the end of the event loop iteration, and one fsync then covers all batches that need it.
@@ -31,7 +31,7 @@ import { type BatchSequence, RejectedBatches, sequenceOf } from './rejected-batc
 import { TransactionGuards } from './transaction-guards.ts'
 
 export interface LeaderRules extends AppendRules {
-  /** Whether the topic mirrors one in another cluster (`mirror.link`), and so rejects producers. */
+  /** Whether the topic mirrors a topic in another cluster (`mirror.link`), and so rejects producers. */
   readonly isMirror: boolean
   readonly minInSyncReplicas: number
 }
@@ -112,7 +112,7 @@ export class LeaderAppends {
     return isUnderMinIsr ? rejectBatch('NOT_ENOUGH_REPLICAS') : null
   }
 
-  /** Appends a batch or, for a diskless partition, the reference to it. */
+  /** Appends a batch or, for a diskless partition, a reference to the batch. */
   #appendValid(request: AppendRequest, batch: ValidBatch, nowMs: number): AppendResult {
     try {
       return this.#appendInSequence(request, batch, nowMs)
@@ -137,8 +137,8 @@ export class LeaderAppends {
       const rejection = this.guards.check(batch, at, { producers: log.producers, guard })
       if (rejection !== null) return rejectBatch(rejection)
     }
-    // This check follows the guard check, to match Kafka's order: duplicate detection first, then the transaction, then the sequence
-    // number.
+    // This check follows the guard check, to match Kafka's order: duplicate detection first, then transaction verification, then sequence
+    // validation.
     if (sequence.kind === 'error') return rejectBatch(sequence.error)
     if (producerId >= 0 && this.rejected.isOvertakenBy(batch, at, log.producers))
       return rejectBatch('OUT_OF_ORDER_SEQUENCE_NUMBER')
@@ -159,7 +159,7 @@ export class LeaderAppends {
 
   /**
    * Uploads the records of a diskless partition, and then appends the reference to them. The log may change meanwhile, so leadership,
-   * sequence and transaction are checked after the upload.
+   * sequence number and transaction state are checked after the upload.
    */
   #store(objects: DisklessRecords, request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch): AppendOutcome {
     const { acks, timeoutMs, waiter, guard } = request
@@ -239,9 +239,9 @@ export class LeaderAppends {
 
 /**
  * Returns the abort marker that must precede the first batch of the producer's transaction with this epoch, or null if none is needed. A
- * coordinator never begins a transaction before all markers of the previous one are written. So if the previous transaction is still open
- * in this log, its marker was lost, for example in an unclean election. Its outcome is unknown here, and must not be decided by the marker
- * of the next transaction.
+ * coordinator never begins a transaction before all markers of the previous one are written. If the previous transaction is still open in
+ * this log, its marker must therefore have been lost, for example in an unclean election. That transaction's outcome is unknown here, and
+ * must not be decided by the marker of the next transaction.
  */
 export function forgottenTransaction(
   producers: ProducerStates,

@@ -235,7 +235,7 @@ test('a follower stays caught up through incremental fetches that omit the parti
   const proposal = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(proposal!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short
   leader.withdraw(proposal!)
-  // The follower keeps that caught-up time after a fetch lists the partition with an offset below the log end.
+  // The follower retains that caught-up time after a fetch lists the partition with an offset below the log end.
   leader.observeFetch({ ...fetch, replicaId: 2, leaderEndOffset: 201, nowMs: 1e9 + 1000 })
   const later = leader.proposeWithoutLagging({ ...appended, nowMs: 1e9 + 1000 })
   assert.deepEqual(later!.isr.map(({ id }) => id), [1, 2]) // biome-ignore format: short

@@ -7,8 +7,8 @@
  * 1, or the topic has `write.caching=true`, provided that no unsynced `acks=all` batch or unsynced record of an earlier epoch precedes it.
  *
  * Until the controller has confirmed an ISR change, a record must be on all replicas of both the old and the proposed ISR (Kafka's maximal
- * ISR). So the high watermark waits for a joining follower as soon as it is proposed, and for a leaving follower until the controller has
- * removed it.
+ * ISR). The high watermark therefore waits for a joining follower as soon as the ISR expansion is proposed, and for a leaving follower
+ * until the controller has committed the shrink.
  */
 import { assert } from '@ottla/base'
 import { requiredInSync } from '@ottla/metadata'
@@ -42,7 +42,7 @@ export interface FollowerFetch {
 
 /**
  * The follower progress that incremental fetches imply for a partition that they omit. Once a follower has caught up, its fetches omit the
- * partition, but each of them still confirms that the follower is caught up. Otherwise the follower of a partition that has long been idle
+ * partition, but each fetch still confirms that the follower is caught up. Otherwise the follower of a long-idle partition
  * would be considered lagging at the next append.
  */
 export interface ImpliedProgress {
@@ -167,9 +167,9 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether `acks=all` is rejected. It is also rejected while there are electable replicas outside the ISR, because they remain electable
-   * only as long as nothing is committed without them. Comparing the ISR size is not enough: the controller's `min.insync.replicas` can
-   * differ from this broker's during a rolling change.
+   * Whether `acks=all` requests are rejected. They are also rejected while there are electable replicas outside the ISR, because those
+   * replicas remain electable only as long as nothing is committed without them. Comparing the ISR size is not enough: the controller's
+   * `min.insync.replicas` can differ from this broker's during a rolling change.
    */
   isUnderMinIsr(minInSyncReplicas: number): boolean {
     const { isr, elr = NO_BROKERS, lastKnownElr = NO_BROKERS } = this.#set
@@ -186,8 +186,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Records a follower's fetch. Returns `refused` if it comes from an earlier incarnation of the follower, or from a broker that is not a
-   * replica.
+   * Records a follower's fetch. Returns `refused` if the fetch comes from an earlier incarnation of the follower, or from a broker that is
+   * not a replica.
    */
   observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'refused' {
     const follower = this.#followers.get(fetch.replicaId)
@@ -253,8 +253,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * Returns the in-sync followers whose logs contain the offset or end at it, most caught-up first. Out-of-sync followers are excluded:
-   * their lag is unbounded, and so would be the lag of their consumers.
+   * Returns the in-sync followers whose logs contain the offset or end exactly at that offset, most caught-up first. Out-of-sync followers
+   * are excluded: their lag is unbounded, so their consumers could also lag without bound.
    */
   followersWith(offset: number): number[] {
     const holders = this.#set.isr.flatMap((id) => {
@@ -269,8 +269,8 @@ export class LeaderEpochState {
   }
 
   /**
-   * The offset below which all replicas of the maximal ISR have every record. −1 if it is not known yet, or must not advance because the
-   * ISR is below `min.insync.replicas` (KIP-966).
+   * The offset below which all replicas of the maximal ISR have every record. −1 if that offset is not known yet, or if the high watermark
+   * must not advance because the ISR is below `min.insync.replicas` (KIP-966).
    */
   highWatermark(own: LeaderProgress, minInSyncReplicas: number): number {
     if (this.isUnderMinIsr(minInSyncReplicas)) return -1
@@ -326,9 +326,9 @@ export class LeaderEpochState {
   }
 
   /**
-   * Whether this replica may be proposed for the ISR. It must be alive and not yet a member, no proposal may be pending, and the replica
-   * must have all committed records and have reached the start offset of this leader epoch. It must also have applied the leader's log
-   * start offset. Otherwise records that were deleted while it was offline would reappear when it becomes the leader.
+   * Whether this replica may be proposed for the ISR. The replica must be alive and not yet in the ISR, no proposal may be pending, and the
+   * replica must have all committed records and have reached the start offset of this leader epoch. It must also have applied the leader's
+   * log start offset. Otherwise records that were deleted while it was offline would reappear when it becomes the leader.
    */
   mayJoin(
     replicaId: number,
@@ -439,7 +439,7 @@ function caughtUpMsOf({ caughtUpMs, claim }: Follower): number {
   return claim === undefined ? caughtUpMs : Math.max(caughtUpMs, claim.caughtUpMs)
 }
 
-/** Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies none. */
+/** Returns the latest time at which the follower was caught up, as implied by this fetch; −Infinity if the fetch implies no such time. */
 function reachedEndMsOf(follower: Follower, { fetchOffset, leaderEndOffset, nowMs }: FollowerFetch): number {
   if (fetchOffset >= leaderEndOffset) return nowMs
   return fetchOffset >= follower.lastLeaderEndOffset ? follower.lastFetchMs : Number.NEGATIVE_INFINITY

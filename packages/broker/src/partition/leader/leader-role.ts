@@ -2,7 +2,7 @@
  * Replicates a partition that this broker leads: tracks the followers, advances the high watermark, completes the appends that wait for it,
  * and proposes ISR changes. leader-appends.ts decides what is appended.
  *
- * The role spans several leader epochs, as long as this broker leads in each of them. The follower state is reset with each epoch
+ * The role spans several leader epochs, as long as this broker remains the leader. The follower state is reset with each epoch
  * (leader-epoch-state.ts).
  */
 import { assert } from '@ottla/base'
@@ -107,7 +107,7 @@ export class LeaderRole {
 
   #newTerm(): LeaderEpochState {
     const log = this.#log
-    // A mirror assigns no leader epoch, because its batches keep the lower epochs that they have in the source cluster.
+    // A mirror assigns no leader epoch, because its batches retain their lower epochs from the source cluster.
     if (!this.#rules.isMirror) log.leaderEpochs.assign(this.#image.leaderEpoch, log.logEndOffset)
     // Records of earlier epochs can be committed only once they are fsynced, regardless of their `acks`.
     const isAllSynced = log.syncedOffset === log.logEndOffset
@@ -173,12 +173,12 @@ export class LeaderRole {
     this.#fetches.wakeFollowers()
   }
 
-  /** The time after which followers must send another fetch to confirm this leader; −Infinity if no confirmation is needed. */
+  /** Leadership is confirmed only by follower fetches that are sent after this time; −Infinity if no confirmation is needed. */
   get confirmationNeededMs(): number {
     return this.#confirmations?.neededMs ?? Number.NEGATIVE_INFINITY
   }
 
-  /** In-sync followers that have not fetched for a second, while records wait to be committed. */
+  /** In-sync followers that have not fetched for a second, while uncommitted records exist. */
   get unresponsiveFollowers(): readonly number[] {
     if (this.#highWatermark.offset === this.#log.logEndOffset) return []
     return this.#term.unresponsiveFollowers(this.#clock.monotonicMs())
@@ -255,8 +255,8 @@ export class LeaderRole {
   }
 
   /**
-   * Advances the high watermark as far as the ISR allows, and completes the requests that waited for it. Called after every event that may
-   * advance a leader's high watermark:
+   * Advances the high watermark as far as the ISR allows, and completes the requests that were waiting for the new value. Called after
+   * every event that may advance a leader's high watermark:
    * 1. a write has completed (`written`),
    * 2. an fsync has completed (`synced`),
    * 3. a follower has fetched, and so confirmed its offset (`observeFollower`),
@@ -268,7 +268,8 @@ export class LeaderRole {
    * It is also called by `scheduleRecheck`, in case a joining follower has failed or the comparison has timed out.
    */
   readonly advance = (): void => {
-    // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when it completes.
+    // A truncation that this replica began as a follower may still remove records. The leader epoch state is reset when the truncation
+    // completes.
     if (this.#isOver || this.#log.changes.isTruncating) return
     const term = this.#term
     if (!term.isAlone) {
@@ -281,7 +282,7 @@ export class LeaderRole {
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
     const next = this.#cappedByJoiningReplicas(term.highWatermark(own, this.#rules.minInSyncReplicas))
-    // Do not commit a possibly stale log tail. After the next election or restart, its records would override the uploaded records.
+    // Do not commit a possibly stale log tail. After the next election or restart, the tail's records would override the uploaded records.
     if (next > this.#highWatermark.offset && this.#awaitsComparison())
       return this.#cluster.scheduleRecheck(this.advance)
     if (!this.#highWatermark.advance(next)) return
@@ -305,7 +306,7 @@ export class LeaderRole {
 
   /**
    * Records a follower's fetch, which confirms that it has fsynced everything below its fetch offset. The high watermark may advance, and
-   * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of one.
+   * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of a replica.
    */
   observeFollower(progress: FollowerProgress): boolean {
     const [term, { replicaId }] = [this.#term, progress]
@@ -330,7 +331,7 @@ export class LeaderRole {
     )
   }
 
-  /** Whether the follower is in the ISR and caught up, and everything is committed, so that neither broker has anything to send. */
+  /** Whether the follower is in the ISR and caught up, and everything is committed, so that there is nothing to replicate. */
   isFollowerIdle(replicaId: number): boolean {
     const { logEndOffset } = this.#log
     if (this.#highWatermark.offset !== logEndOffset) return false
@@ -358,7 +359,7 @@ export class LeaderRole {
 
   /**
    * Whether a follower that is about to join the ISR has an open transaction that has already ended in this log. Only such a follower is
-   * checked, because the leader cannot determine which transactions are open at the offset of a follower that lags further.
+   * checked, because the leader cannot determine which transactions are open at the fetch offset of a follower that lags further behind.
    */
   #hasMissedMarker({ fetchOffset, firstOpenOffset = -1 }: CopiedRange): boolean {
     if (firstOpenOffset < 0 || firstOpenOffset >= this.#removedTombstones.endOffset) return false

@@ -33,7 +33,7 @@ interface Waiter {
 
 export class LeadershipConfirmations {
   readonly #options: LeadershipConfirmationsOptions
-  /** In arrival order. Callers limit the number of their waiting requests. */
+  /** The waiting requests, in arrival order. Callers bound their number. */
   readonly #waiters: Waiter[] = []
   #timer: Timer | null = null
   #neededMs = Number.NEGATIVE_INFINITY

@@ -1,5 +1,5 @@
 /**
- * A queue of batches that wait until an offset of one partition, such as the high watermark, has passed them.
+ * A queue of batches that wait until a partition offset, such as the high watermark, has advanced past them.
  *
  * Waiters arrive in ascending offset order, so the queue is sorted. A single timer, set for the earliest deadline, serves all waiters. A
  * waiter is a callback instead of a promise, so that a request with a thousand batches needs only one promise.
@@ -23,7 +23,7 @@ export interface BatchWaiter {
 export class PromiseWaiter implements BatchWaiter {
   #done: Deferred<void> | null = null
 
-  /** A promise that settles when the batch satisfies its `acks`; null if the batch already satisfied them when it was appended. */
+  /** A promise that settles when the batch satisfies its `acks`; null if `acks` was already satisfied at append time. */
   get whenSafe(): Promise<void> | null {
     return this.#done?.promise ?? null
   }

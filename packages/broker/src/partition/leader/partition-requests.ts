@@ -1,4 +1,4 @@
-/** Requests to the leader of a partition, and their results. Types only. */
+/** Requests to the leader of a partition, and their results. This file contains only types. */
 
 import type { WhenFull } from '@ottla/storage'
 import type { BatchRejection, Inspection } from './batch-validation.ts'
@@ -24,7 +24,7 @@ export interface AppendRequest extends AckRequest {
   readonly buffer: Buffer
   readonly at: number
   readonly end: number
-  /** The result of `inspectBatch` with the leader's `rules`. If omitted, the leader inspects the batch. */
+  /** The result of `inspectBatch` with the leader's `rules`. If omitted, the leader inspects the batch itself. */
   readonly inspection?: Inspection | undefined
   /**
    * The result of the coordinator's verification, for a batch that may begin a transaction on this partition. Omitted if the batch is not
@@ -76,8 +76,8 @@ export interface ReadRequest {
 
 /**
  * Listens for changes of a partition: a fetch or fetch session that reads from it, a coordinator, or a request that waits for the
- * high watermark. Later fetches skip a partition until it reports a change. So code that changes what a fetch would return must
- * call one of these methods.
+ * high watermark. Later fetches skip a partition until it reports a change. Any code that changes the result of a fetch must therefore call
+ * one of these methods.
  */
 export interface PartitionListener {
   /** Whether the listener is a follower. A follower also reads uncommitted records, so every append wakes it. */

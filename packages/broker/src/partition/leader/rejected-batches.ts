@@ -13,8 +13,8 @@ import type { ProducerStates } from '@ottla/storage'
 /** The maximum number of tracked producers. The oldest entries are evicted, because their producers have retried or failed by then. */
 const PRODUCERS_MAX = 10_000
 /**
- * How long a rejection is retained. After this time no later batch is still in flight. The entry must expire because the rejected batch may
- * never be resent: it may have been a retry of a batch that is already in the log.
+ * How long a rejection is retained. By then, none of the producer's subsequent batches can still be in flight. The entry must expire
+ * because the rejected batch may never be resent: it may have been a retry of a batch that is already in the log.
  */
 const RETENTION_MS_MAX = 300_000
 const TRANSIENT: readonly ErrorName[] = ['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'NOT_ENOUGH_REPLICAS']
@@ -31,7 +31,7 @@ export function sequenceOf(batch: Buffer, at: number): BatchSequence {
 }
 
 export class RejectedBatches {
-  /** The first rejected batch of each producer. Null until there is one. */
+  /** The first rejected batch of each producer. Null until the first rejection. */
   #first: Map<number, BatchSequence & { readonly rejectedMs: number }> | null = null
   readonly #clock: Pick<Clock, 'monotonicMs'>
 

@@ -33,7 +33,7 @@ export interface SchemaUse {
 export interface SchemaIds {
   /**
    * Returns null if the id is valid for the topic, and otherwise the reason. Returns a promise if it has to query the registry. The
-   * promise rejects if the registry is unavailable, and the caller may ignore it.
+   * promise rejects if the registry is unavailable, and the caller may ignore the promise.
    */
   check(use: SchemaUse, rules: SchemaRules): null | Promise<string | null>
 }
@@ -43,7 +43,7 @@ export interface InvalidSchemaUse {
   readonly message: string
 }
 
-/** Returns the distinct ids of the cursor's records, or the first record that has none. */
+/** Returns the distinct schema ids of the cursor's records, or the first record without a schema id. */
 export function findSchemaIds(cursor: RecordCursor, rules: SchemaRules): SchemaUse[] | InvalidSchemaUse {
   const uses: SchemaUse[] = []
   const seen = { key: new Set<number | string>(), value: new Set<number | string>() }

@@ -1,7 +1,7 @@
 /**
  * Admits the first batch of a transaction to a partition only after the coordinator has verified the transaction (KIP-890). Before the
  * leader sends the verification request, it acquires a guard for the producer, and the batch is appended only while that guard is valid. A
- * transaction marker, which may arrive while the request is in flight, invalidates the guard. So a delayed response cannot reopen a
+ * transaction marker, which may arrive while the request is in flight, invalidates the guard. A delayed response therefore cannot reopen a
  * completed transaction, which would block read_committed consumers indefinitely.
  */
 import {
@@ -26,7 +26,7 @@ export type TransactionError = 'INVALID_PRODUCER_EPOCH' | 'INVALID_TXN_STATE' | 
 
 /** The maximum number of producer ids with guards. A producer whose guard was evicted aborts its transaction and begins another. */
 const PRODUCERS_MAX = 10_000
-/** The maximum number of guards per producer id: one for the current epoch, and one for the fenced epoch before it. */
+/** The maximum number of guards per producer id: one for the current epoch, and one for the previous, fenced epoch. */
 const GUARDS_OF_PRODUCER_MAX = 2
 
 export class TransactionGuards {
@@ -96,7 +96,7 @@ export class TransactionGuards {
     const sequence = batchBaseSequence(batch, at)
     // A group's offset commits have no sequence numbers.
     if (sequence < 0) return null
-    // Without this check, the second batch of a transaction could be appended while the first is still in flight.
+    // Without this check, the second batch of a transaction could be appended while the first batch is still in flight.
     const isFirst = guard.raisesEpoch && !producers.remembersBatchesOf(producerId)
     const isOutOfOrder = sequence > (isFirst ? 0 : guard.lowestSequence)
     return isOutOfOrder ? 'OUT_OF_ORDER_SEQUENCE_NUMBER' : null

@@ -27,15 +27,15 @@ import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
 
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
-/** The minimum read size of one compaction step. With smaller reads, the overhead would exceed the useful work. */
+/** The minimum read size of one compaction step. With smaller reads, the per-step overhead would dominate. */
 const READ_BYTES_MIN = 16 * 1024
 /** The maximum age of the metadata image on a broker with a live session. */
 const IMAGE_AGE_MS_MAX = 10_000
-/** How long the cleaner examines logs before it yields to the event loop. Examining a log may read its producer state from disk. */
+/** How long the cleaner scans logs before it yields to the event loop. Examining a log may read its producer state from disk. */
 const TURN_MS_MAX = 10
 /**
- * How much longer than `delete.retention.ms` tombstones are retained for offline replicas. Three days allow for an outage over a long
- * weekend.
+ * The additional time beyond `delete.retention.ms` for which tombstones are retained for offline replicas. Three days allow for an outage
+ * over a long weekend.
  */
 const OFFLINE_RETENTION_MS = 3 * 24 * 60 * 60 * 1000
 /** The error codes that are considered transient. */
@@ -238,7 +238,8 @@ export class LogCleaner implements AsyncDisposable {
     // which may have removed any of its tombstones.
     removedTombstones.set(topic, index, partition.removedTombstones.endOffset)
     cleanerOffsets.set(topic, index, nextDirtyOffset)
-    // The partition may be deleted during these writes. If the cleaner offset checkpoint is lost, the log is just compacted again.
+    // The partition may be deleted during these writes. If the cleaner offset checkpoint is lost, the only consequence is that the log is
+    // compacted again.
     await removedTombstones.flush()
     await cleanerOffsets.flush()
     return true
@@ -307,15 +308,15 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
 
 /**
  * Returns the latest delete horizon whose tombstones and markers may be removed. Each replica compacts its own log, and a replica that has
- * missed a tombstone never receives it later. So tombstones are retained while a replica is out of sync. In-sync replicas have all
+ * missed a tombstone never receives it later. Tombstones are therefore retained while a replica is out of sync. In-sync replicas have all
  * committed records, which include every record that is compacted.
  *
- * This broker may learn with a delay that a replica has left the ISR. That is safe: records committed since then have a delete horizon
+ * This broker may observe an ISR shrink with a delay. That is safe: records committed since then have a delete horizon
  * later than the ISR change, so they do not expire before the image reflects the change.
  *
- * Tombstones are not retained indefinitely for an offline replica. If the replica returns after tombstones that it needs were removed, its
- * leader makes it fetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). Tombstones are retained while a replica is
- * catching up, because it would otherwise reset its log repeatedly.
+ * Tombstones are not retained indefinitely for an offline replica. If the replica returns after tombstones that it needs were removed, the
+ * leader forces the replica to refetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). Tombstones are retained while a
+ * replica is catching up, because the replica would otherwise reset its log repeatedly.
  */
 function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
   if (partition.image.replicas.length === 1) return nowMs
@@ -340,8 +341,8 @@ function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: 
 }
 
 /**
- * Returns the load factor of the offset map. Kafka's documentation calls it a percentage, but its default is 0.9, so both 0.9 and 90 are
- * accepted. With 0 or less no key would fit into the map, so the default is used instead.
+ * Returns the load factor of the offset map. Kafka's documentation describes the setting as a percentage, but its default is 0.9, so both
+ * 0.9 and 90 are accepted. With 0 or less no key would fit into the map, so the default is used instead.
  */
 function loadFactorOf(config: BrokerConfig): number {
   const written = Number(config.text(LOAD_FACTOR))

@@ -2,14 +2,15 @@
  * Applies retention to all logs of the broker. packages/storage/src/retention.ts decides which segments to delete. The same check expires
  * producers that have been inactive for `producer.id.expiration.ms`.
  *
- * Segments are removed one at a time, and each removal is durable before the next starts (`LogChanges.removeOldest`). So retention needs no
- * free space, and frees space on a full disk, even in a log that is offline because the disk was full. Only two operations need free space:
+ * Segments are removed one at a time, and each removal is durable before the next starts (`LogChanges.removeOldest`). Retention therefore
+ * needs no free space, and works on a full disk, even in a log that is offline because the disk was full. Only two operations need free
+ * space:
  *
- * - The active segment is deleted only if a new one can be created.
- * - DeleteRecords moves the log start offset into the middle of a segment, and a checkpoint must persist it.
+ * - The active segment is deleted only if a new segment can be created.
+ * - DeleteRecords moves the log start offset into the middle of a segment, and the new offset must be checkpointed.
  *
- * Each log directory has its own checks, so that a slow disk does not block the others. A log that is closed, is being truncated, or has
- * failed for another reason is skipped until the next check.
+ * Each log directory is checked independently, so that a slow disk does not block the other directories. A log that is closed, is being
+ * truncated, or has failed for another reason is skipped until the next check.
  *
  * A check of a tiered log may wait for the object store. These checks have their own queue and timer, so that an outage of the store delays
  * neither the retention of other logs nor DeleteRecords.
@@ -99,8 +100,8 @@ interface Decision {
   /** Whether the active segment is deleted as well. */
   readonly rolls: boolean
   /**
-   * The retention settings used for this decision. If they change before the deletion, the decision is discarded and the next check
-   * decides again: an operator may have reverted a mistaken limit, or the segments may have to be uploaded first.
+   * The retention settings used for this decision. If they change before the deletion, the decision is discarded and is recomputed at the
+   * next check: an operator may have reverted a mistaken limit, or the segments may have to be uploaded first.
    */
   readonly rules: Pick<PartitionRules, 'retention' | 'remote'>
   /** The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold different records. */
@@ -128,7 +129,7 @@ export class LogRetention implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Checks all logs after the initial delay, and again one interval after each check has completed. */
+  /** Checks all logs after the initial delay, and then with a fixed interval between the end of one check and the start of the next. */
   start(schedule: Schedule): void {
     for (const queue of QUEUES) this.#schedule(queue, schedule)
   }
@@ -176,7 +177,7 @@ export class LogRetention implements AsyncDisposable {
   async #moveStartsIn(directory: LogDirectory, moves: readonly Move[]): Promise<void> {
     const { movable = [], late = [] } = Object.groupBy(moves, (move) => (isMovable(move) ? 'movable' : 'late'))
     // Reject the changes for logs that are being truncated. The truncation may complete before the checkpoint is written, but the
-    // checkpoint would not contain their start offset.
+    // checkpoint would not contain these logs' start offsets.
     for (const { moved } of late) moved.reject(new ProtocolError('NOT_LEADER_OR_FOLLOWER'))
     try {
       await directory.checkpoints.raiseStarts(
@@ -248,7 +249,7 @@ export class LogRetention implements AsyncDisposable {
       const next = own.values()
       return Array.from({ length: CHECKING_MAX }, () => this.#checkEach(next, lines))
     })
-    // The next check begins only after all of these checks have completed.
+    // The next check begins only after all per-log checks have completed.
     const outcomes = await Promise.allSettled(checking.flat())
     lines.end()
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
@@ -297,7 +298,8 @@ export class LogRetention implements AsyncDisposable {
   async #copiedEnd({ partition, directory }: Check): Promise<number> {
     try {
       const endOffset = (await partition.remote?.copiedEndOffset()) ?? 0
-      // Delete nothing while the partition's start offset is unknown, because it would advance together with the local log start offset.
+      // Delete nothing while the partition's start offset is unknown, because that offset would advance together with the local log start
+      // offset.
       if (partition.knownStartOffset === null) return 0
       const place = { topic: partition.topicName, partition: partition.index }
       const { checkpoints } = directory
@@ -318,7 +320,7 @@ export class LogRetention implements AsyncDisposable {
     }
   }
 
-  /** Logs a future timestamp that blocks retention, so that the operator knows why the disk is filling. */
+  /** Logs a future timestamp that blocks retention, so that the operator knows why the disk is filling up. */
   #logFutureTimestamp({ partition }: Check, lines: BoundedLines): void {
     const segments = partition.log.retainedSegments
     const nowMs = this.#options.clock.wallMs()
@@ -464,7 +466,7 @@ function rulesOf(partition: Partition): RetentionRules {
   if (remote === null) return retention
   if (partition.remote !== null) return remote.local
   // Time-based retention needs all records, because older records that exist only in the object store may have newer timestamps. Size-based
-  // retention does not, because the size is measured from the newest record.
+  // retention needs only the local records, because the size is measured from the newest record.
   const hasAll = (partition.knownStartOffset ?? 0) >= partition.log.logStartOffset
   return hasAll ? retention : { ...retention, retentionMs: -1 }
 }

@@ -1,7 +1,7 @@
 /**
  * Detects logs whose files were removed while the broker is running: by a /tmp cleaner, by `rm`, or because a volume was unmounted. The
- * kernel lets a process keep using a deleted file that it has open. So no write or fsync would fail, and the acknowledged records would be
- * lost when the process exits.
+ * kernel lets a process keep using a deleted file that it has open. No write or fsync would therefore fail, and the acknowledged records
+ * would be lost when the process exits.
  *
  * Up to 500 logs are checked each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. The
  * journal files are checked too.
@@ -97,8 +97,8 @@ export function lostFileOf(log: Log, disk: Disk): string | null {
 
 /**
  * Whether a replica whose files are lost may continue with an empty log. This is not allowed while the replica is electable, because the
- * followers would truncate their logs to match it. It is also not allowed before the controller has recorded the loss (`isReported`): the
- * leader may already have proposed adding the replica to the ISR.
+ * followers would truncate their logs to match the empty log. It is also not allowed before the controller has recorded the loss
+ * (`isReported`): the leader may already have proposed adding the replica to the ISR.
  */
 export function mayStartEmpty(
   partition: PartitionImage,

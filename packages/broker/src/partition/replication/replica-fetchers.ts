@@ -1,5 +1,5 @@
 /**
- * Assigns each followed partition to the fetcher of its leader. There is one fetcher for each such leader (replica-fetcher.ts). The
+ * Assigns each followed partition to the fetcher of its leader. There is one fetcher per leader (replica-fetcher.ts). The
  * partition itself handles the fetched records.
  */
 import type { Timer } from '@ottla/base/time'
@@ -47,7 +47,7 @@ export class ReplicaFetchers implements AsyncDisposable {
     this.#options = options
   }
 
-  /** Follows the partition's current leader, from the log end offset. Does nothing if this broker leads. */
+  /** Follows the partition's current leader, from the log end offset. Does nothing if this broker is the leader. */
   update(partition: Partition): void {
     const { leader, leaderEpoch } = partition.image
     if (partition.isLeader || leader === NO_LEADER || leader === this.#options.brokerId) return this.remove(partition)
@@ -134,8 +134,8 @@ export function addressOf(brokerId: number, image: MetadataImage, config: Broker
 
 function settingsOf(config: BrokerConfig): ReplicaFetchSettings {
   return {
-    // The wait is capped because fetches serve as heartbeats. With a longer wait, the follower would consider the leader unresponsive, and
-    // the leader would consider the follower dead.
+    // The fetch wait time is capped because fetches serve as heartbeats. With a longer wait, the follower would consider the leader
+    // unresponsive, and the leader would consider the follower dead.
     waitMaxMs: Math.min(config.int('replica.fetch.wait.max.ms'), UNRESPONSIVE_FOLLOWER_MS / 2),
     minBytes: config.int('replica.fetch.min.bytes'),
     partitionBytesMax: config.int('replica.fetch.max.bytes'),
@@ -156,8 +156,8 @@ export interface FollowedLeader {
 export interface LivenessChange {
   readonly unresponsive: readonly number[]
   /**
-   * The unresponsive leaders to which the fetcher should reconnect now. It must not reconnect at every check, because that would abort
-   * every response in flight.
+   * The unresponsive leaders to which the fetcher should reconnect now. The fetcher must not reconnect at every check, because that would
+   * abort every response in flight.
    */
   readonly stuck: readonly number[]
   /** Leaders that were unresponsive and now respond again, or are no longer followed. */

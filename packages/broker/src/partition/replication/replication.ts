@@ -20,7 +20,7 @@ import { addressOf, ReplicaFetchers, type ReplicaFetchersOptions } from './repli
 
 const DEAD_CHECK_INTERVAL_MS = 1000
 const CONNECT_MS_MAX = 1000
-/** The number of connection attempts. One is not enough, because a broker that is starting may refuse the first connection. */
+/** The number of connection attempts. A single attempt is not enough, because a broker that is starting may refuse the first connection. */
 const CONNECT_ATTEMPTS = 2
 const CONNECT_BACKOFF_MS = 50
 
@@ -68,7 +68,10 @@ export class Replication implements AsyncDisposable {
   readonly #fetchers: ReplicaFetchers
   readonly #deadFollowerWatch: DeadFollowerWatch
   #lagTimer: Timer | null = null
-  /** Callbacks that check whether a follower that is joining the ISR has died or is lagging, since it holds back the high watermark. */
+  /**
+   * Callbacks that check whether a follower that is joining the ISR has died or is lagging, because such a follower holds back the high
+   * watermark.
+   */
   readonly #rechecks = new Set<() => void>()
   #recheckTimer: Timer | null = null
   /** Whether this object has been disposed. A log that was being opened at that time may still call `update`. */
@@ -165,7 +168,7 @@ interface DeadFollowerWatchOptions {
 
 /**
  * Detects in-sync followers that have died while records await replication. A dead leader is detected by its followers, whose
- * connections are refused. But no broker fetches from a broker that leads no partition, so without this check every producer with
+ * connections are refused. However, nothing fetches from a broker that leads no partitions, so without this check every producer with
  * `acks=all` would wait until the dead follower's session expires.
  */
 class DeadFollowerWatch implements Disposable {

@@ -3,7 +3,7 @@
  * its log directory have been written without the partition. If it were renamed earlier, the checkpoints would list a partition whose files
  * are missing. The renamed directory is removed after `log.segment.delete.delay.ms`.
  *
- * A failure with one directory does not affect the others. A failed rename is retried after each delay, as long as the broker is running
+ * A failure in one directory does not affect the others. A failed rename is retried after each delay, as long as the broker is running
  * and no partition reuses the name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to
  * `-stray`.
  */
@@ -82,7 +82,7 @@ export class DeletedDirectories {
 
   /**
    * Renames the directories, and returns those whose rename must be retried. The new names are made durable before any file inside is
-   * removed. Otherwise a crash could restore a directory under its old name without its topic id.
+   * removed. Otherwise a crash could leave a directory with its old name but without its topic id.
    */
   async #takeNames(
     gone: readonly DeletedDirectory[],

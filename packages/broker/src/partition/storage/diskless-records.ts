@@ -1,7 +1,7 @@
 /**
  * The interface between a diskless partition (`diskless.enable`) and the object store: it stores the records of producers' batches, and
- * loads them for readers. The partition's log holds references to them. diskless-log.ts implements it. Types only, because most brokers
- * have no object store and load none of that code.
+ * loads them for readers. The partition's log holds references to them. diskless-log.ts implements it. This file contains only types,
+ * because most brokers have no object store and load none of that code.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -27,8 +27,8 @@ export interface StoringBatch {
 
 export interface DisklessRecords {
   /**
-   * Queues the batch for upload. Returns false without queuing it if too much data is already waiting for upload. When that limit is near,
-   * `whenRoom` signals when the producer may continue.
+   * Queues the batch for upload. Returns false without queuing the batch if too much data is already waiting for upload. When that limit is
+   * near, `whenWritable` signals when the producer may continue.
    */
   store(batch: StoringBatch): boolean
   readonly whenWritable: Promise<void> | null

@@ -54,8 +54,8 @@ export class LeadingEpochs {
 
 /**
  * Returns the leader epoch in which a replica whose log has failed must not lead again. The replica may have lost unsynced records that
- * followers still have. If it led again in the same epoch, one offset could hold two different records. A sole replica has no followers, so
- * it may continue to lead. Replicas that are added later fetch the remaining records.
+ * followers still have. If it became leader again in the same epoch, one offset could hold two different records. A sole replica has no
+ * followers, so it may continue to lead. Replicas that are added later fetch the remaining records.
  */
 export function failedEpochOf({ replicas, leaderEpoch }: PartitionImage): number {
   return replicas.length === 1 ? NEVER_FAILED : leaderEpoch

@@ -16,8 +16,8 @@
  * | `.ottla_truncated`     | see truncated-records.ts                                                             |
  * | `*-offset-checkpoint`  | see checkpoint-file.ts                                                               |
  *
- * Crash rule: startup removes the marker durably before it writes anything else, and a clean shutdown writes it last. So the marker proves
- * that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written before it.
+ * Crash rule: startup removes the marker durably before it writes anything else, and a clean shutdown writes it last. The marker therefore
+ * proves that every log was closed cleanly. `.ottla_logs` is removed with the marker, and written before it.
  */
 import { dirname, resolve } from 'node:path'
 import { type Random, randomUuid } from '@ottla/base'
@@ -105,7 +105,10 @@ export class LogDirectory {
   #isGenerationNoted = false
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
-  /** Whether the journal files are stale, because an operator forced an older release to use the directory after they were written. */
+  /**
+   * Whether the journal files are stale, because an operator forced an older release to use the directory after the journal files were
+   * written.
+   */
   readonly #isJournalStale: boolean
 
   private constructor(disk: BlockingDisk, path: string, options: LogDirectoryOptions & { lock: DirectoryLock }) {
@@ -149,7 +152,7 @@ export class LogDirectory {
     return this.#journal
   }
 
-  /** Whether an operation on the directory itself has failed, and none has succeeded since. */
+  /** Whether an operation on the directory itself has failed, and no operation has succeeded since. */
   get isOffline(): boolean {
     return this.#failure !== null
   }
@@ -209,7 +212,7 @@ export class LogDirectory {
 
   /**
    * The broker epoch of the previous process, if all its writes have survived: either it closed every log cleanly, or the machine has not
-   * rebooted, so the page cache kept the unsynced data. Null if some writes may be lost.
+   * rebooted, so the unsynced data is still in the page cache. Null if some writes may be lost.
    */
   intactBrokerEpoch(bootId: string | null): number | null {
     const path = `${this.path}/${BOOT}`
@@ -219,8 +222,8 @@ export class LogDirectory {
   }
 
   /**
-   * Replays the journal of the last process. Called before `beginUse`, and before any log is opened. With `isOn` the logs use a journal
-   * from now on. Rejects with DiskError.
+   * Replays the journal of the last process. Called before `beginUse`, and before any log is opened. If `isOn` is true, the logs use a
+   * journal from now on. Rejects with DiskError.
    */
   async openJournal({ directories = [], ...options }: JournalChoice): Promise<void> {
     const hasFiles = journalFilesIn(this.#disk, this.path).length > 0
@@ -296,9 +299,9 @@ export class LogDirectory {
   }
 
   /**
-   * Writes a marker file into a new partition's directory before it is used. Until this process has recorded its data generation, a log
-   * directory that is currently missing could return with the same generation and with its own copy of the partition. The marker then shows
-   * that the new copy has never been in sync. The marker becomes durable together with the first record.
+   * Writes a marker file into a new partition's directory before the directory is used. Until this process has recorded its data
+   * generation, a log directory that is currently missing could reappear with the same generation and with its own copy of the partition.
+   * The marker then shows that the new copy has never been in sync. The marker becomes durable together with the first record.
    */
   markEarly(name: string): void {
     if (this.#isGenerationNoted) return

@@ -2,8 +2,8 @@
  * Tracks the logs of this broker that have failed or could not be opened, and schedules their retries. The owner of this object performs
  * the retries; this file does no I/O.
  *
- * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has worked for a while. So retries
- * on a full disk cost little, and logs still come back online soon after space is freed.
+ * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has stayed online long enough.
+ * Retries on a full disk are therefore cheap, and logs still come back online soon after space is freed.
  */
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 

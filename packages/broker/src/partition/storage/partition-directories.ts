@@ -1,6 +1,6 @@
 /**
- * The partition directories within the log directories: finds the directory of each partition, places new ones, and removes obsolete ones.
- * The files inside belong to the log.
+ * The partition directories within the log directories: finds the directory of each partition, places new partitions, and removes obsolete
+ * directories. The files inside belong to the log.
  *
  * | name                             | content                                                                    |
  * | -------------------------------- | -------------------------------------------------------------------------- |
@@ -11,8 +11,8 @@
  * | `<topic>-<partition>.<x>-delete` | a deleted partition; removed after `log.segment.delete.delay.ms`, or at    |
  * |                                  | the next start                                                             |
  *
- * Crash rule: before a name is reused, the checkpoints on disk must have no entry for it. Otherwise a new log would inherit the offsets of
- * an old one.
+ * Crash rule: before a name is reused, the checkpoints on disk must have no entry for that name. Otherwise a new log would inherit the old
+ * log's offsets.
  */
 
 import { type Random, randomUuid } from '@ottla/base'
@@ -89,8 +89,8 @@ export class PartitionDirectories {
   /** The names of the partition directories in each log directory. */
   readonly #names: ReadonlyMap<LogDirectory, Set<string>>
   /**
-   * The partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, which
-   * must not be reported as data loss for a recreated topic.
+   * The partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, and
+   * those entries must not be reported as data loss for a recreated topic.
    */
   readonly #deletedBefore = new Set<string>()
   /** The names of directories that were found at startup, and whose logs this process has not opened. */
@@ -166,7 +166,8 @@ export class PartitionDirectories {
     await Promise.all(directories.map((one) => this.#deleted.left(one, name)))
     const holders = directories.filter((one) => this.#holds(one, name))
     const owners = new Map(holders.map((one) => [one, this.#ownerOf(`${one.path}/${name}`)]))
-    // A directory without a topic id is treated as this partition's: a crash interrupted its creation, or its metadata file is corrupt.
+    // A directory without a topic id is assumed to belong to this partition: a crash interrupted its creation, or its metadata file is
+    // corrupt.
     const ownedBy = (owner: string | null): LogDirectory[] => holders.filter((one) => owners.get(one) === owner)
     const own = newest(ownedBy(topicId), name) ?? newest(ownedBy(null), name)
     if (own !== undefined) this.#namesIn(own).add(name)
@@ -179,7 +180,7 @@ export class PartitionDirectories {
     }
     const others = directories.filter((one) => one !== own)
     if (own !== undefined) {
-      // If the directory was moved, the journal of its previous log directory may still have records for it.
+      // If the directory was moved, the journal of its previous log directory may still have records for this partition.
       await Promise.all(others.map(({ journal }) => journal?.restore(`${own.path}/${name}`)))
       // An operator has moved the log here. Remove it from the checkpoints of the previous log directory, which would be stale if the log
       // were moved back.
@@ -208,15 +209,15 @@ export class PartitionDirectories {
 
   /**
    * Whether the partition's log is unchanged since the previous process exited. If not, this process has created it, perhaps partially, or
-   * has written to it, and the clean shutdown marker does not apply to it.
+   * has written to it, and the clean shutdown marker does not apply to the log.
    */
   isUnchangedSinceStartup(partition: PartitionName): boolean {
     return this.#asFound.has(directoryName(partition))
   }
 
   /**
-   * Undoes `place` for a log that could not be opened. The chosen log directory may have failed, and the next attempt may choose
-   * another.
+   * Undoes `place` for a log that could not be opened. The chosen log directory may have failed, and the next attempt may choose a
+   * different directory.
    */
   #undoPlacement(name: string): void {
     const chosen = this.#chosen.get(name)
@@ -235,8 +236,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * Renames stray directories, once all partitions in the metadata image have claimed theirs. The remaining directories belong to no topic,
-   * or to a partition that has no replica on this broker. A directory that cannot be renamed is left in place.
+   * Renames stray directories, once all partitions in the metadata image have claimed their directories. The remaining directories belong
+   * to no topic, or to a partition that has no replica on this broker. A directory that cannot be renamed is left in place.
    */
   async renameStrays(isTopic: (id: string) => boolean): Promise<void> {
     const forgetting = Array.from(this.#unclaimed, ([name, holders]) => {
@@ -308,7 +309,7 @@ export class PartitionDirectories {
 
   /**
    * Whether the log directory contains this partition directory. An unreadable log directory is assumed to have its previous contents.
-   * Otherwise the partition would be recreated in another log directory although its log exists.
+   * Otherwise the partition would be recreated in another log directory although its log already exists.
    */
   #holds(directory: LogDirectory, name: string): boolean {
     const { disk } = this.#options
@@ -330,8 +331,8 @@ export class PartitionDirectories {
   }
 
   /**
-   * The topic id of the directory; null if it has none, or if the file is corrupt. Such a directory is treated as this topic's, because the
-   * directory of a deleted topic is renamed before its topic id is removed.
+   * The topic id of the directory; null if it has none, or if the file is corrupt. Such a directory is assumed to belong to this topic,
+   * because the directory of a deleted topic is renamed before its topic id is removed.
    */
   #ownerOf(path: string): string | null {
     const { disk, logger } = this.#options

@@ -1,8 +1,9 @@
 /**
  * Tracks which tombstones and transaction markers compaction has removed from a log, either on this replica or on the replica that the log
- * was fetched from. A replica that missed one of them would keep a deleted key or an open transaction, so it must fetch the log again.
+ * was fetched from. A replica that missed a tombstone or a marker would retain a deleted key or an open transaction, so it must fetch the
+ * log again.
  *
- * There is an upper and a lower bound. They differ if the exact offset is unknown, in which case both are conservative.
+ * There is an upper and a lower bound. The bounds differ if the exact offset is unknown, in which case both are conservative.
  */
 
 export interface TombstoneBounds {
@@ -81,8 +82,8 @@ export class RemovedTombstones implements TombstoneBounds {
   /** Whether an out-of-sync replica may have records whose tombstones were removed from this log before the replica fetched them. */
   areMissedBy({ replicaId, brokerEpoch }: ReplicaProcess, copied: CopiedRange): boolean {
     const { fetchOffset, logStartOffset, cleanOffset } = copied
-    // A replica that fetched all its records from this log can only have missed tombstones that were removed since it started, and their
-    // removal raised the lower bound.
+    // A replica that fetched all its records from this log can only have missed tombstones that were removed since it started fetching, and
+    // their removal raised the lower bound.
     const isOwnCopy = this.#copiers?.get(replicaId) === brokerEpoch
     if (Math.max(fetchOffset, cleanOffset) >= (isOwnCopy ? this.#cleanOffset : this.#endOffset)) return false
     // A clean offset of −1 means that the replica runs a version that does not report it. Do not force such a replica to refetch, because

@@ -130,7 +130,7 @@ export class TruncatedRecords {
 
   /**
    * Returns the size of the copies on the disk. An operator may remove copies at any time, so each call continues an incremental scan; with
-   * many copies the result lags by a few calls. If the disk cannot be read, the previous result is returned.
+   * many copies, the result lags by a few calls. If the disk cannot be read, the previous result is returned.
    */
   bytes(): Readonly<Sizes> {
     const scan = this.#scan ?? this.#scanAll()

@@ -19,7 +19,7 @@ export interface ThrottledPartition {
   readonly index: number
   readonly image: Pick<PartitionImage, 'isr' | 'leader'>
   readonly rules: { readonly throttle: ThrottleRules }
-  /** Whether the replica is about to join the ISR, as far as this broker knows. Producers may already be waiting for it. */
+  /** Whether the replica is about to join the ISR, according to this broker's state. Producers may already be waiting for that replica. */
   isNearlyInSync(replicaId: number): boolean
 }
 

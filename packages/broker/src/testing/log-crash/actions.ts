@@ -221,7 +221,7 @@ function checkRead(
   const { offset, highWatermark, maxBytes } = request
   const expected = model.from(offset, highWatermark)
   const found = Array.from(batchesIn(content))
-  // Retention may delete segments during the read, but not at or after the requested offset.
+  // Retention may delete segments during the read, but no segment at or after the requested offset.
   assert.equal(
     found.length > 0,
     expected.length > 0,
@@ -311,7 +311,7 @@ async function deleteRecords(scene: Scene, model: LogModel): Promise<string> {
   const { random, process, count } = scene
   const partition = partitionOf(scene, model)
   const { logStartOffset: from, highWatermark } = partition
-  // Usually delete only a few records, so that a later crash still has records to affect.
+  // Usually delete only a few records, so that a later crash can still affect some records.
   const share = random.below(6) === 0 ? 1 : 4
   const offset = from + random.below(Math.floor((highWatermark - from) / share) + 1)
   model.startRequested = Math.max(model.startRequested, offset)

@@ -15,7 +15,7 @@ import {
   readRecords,
 } from '@ottla/protocol/records'
 
-/** The number of batches that a log caches for each producer, which equals the number that a client may have in flight. */
+/** The number of batches that a log caches for each producer, which equals a client's maximum number of in-flight batches. */
 const RETRIES_MAX = 5
 
 export interface ModelRecord {
@@ -53,7 +53,7 @@ export class LogModel {
   batches: ModelBatch[] = []
   durableEnd = 0
   writtenEnd = 0
-  /** The highest log start offset that the log has reported, and the highest that a client has requested. */
+  /** The highest log start offset that the log has reported, and the highest start offset that a client has requested. */
   startReported = 0
   startRequested = 0
   /** The target offset of a truncation in progress. After a crash, the log may or may not have been truncated. */

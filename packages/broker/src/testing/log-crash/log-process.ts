@@ -86,7 +86,7 @@ export class LogMachine {
 
   /**
    * Moves the directory of a partition to the other log directory, as an operator may do while the broker is stopped. Returns false if
-   * there is only one log directory, or if the partition has either no directory or two.
+   * there is only one log directory, or if the partition has either no directory or two directories.
    */
   move({ name }: LogModel): boolean {
     const { disk, paths } = this

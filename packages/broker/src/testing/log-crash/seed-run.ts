@@ -22,7 +22,7 @@ const STEPS_MAX = 70
 /** Upper bounds on the number of disk operations before a crash. A small number crashes the process during startup. */
 const CRASH_AFTER_OPERATIONS_MAX = [40, 150, 400]
 const WEIGHTS = ACTIONS.reduce((sum, { weight }) => sum + weight, 0)
-/** On average, a partition is moved to another log directory after one in this many crashes. */
+/** On average, a partition is moved to another log directory once per this many crashes. */
 const MOVES_PER_MODEL = 2
 /** The number of transcript lines in the error of a failed seed. */
 const TRANSCRIPT_LINES = 40

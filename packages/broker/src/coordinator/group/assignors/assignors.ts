@@ -12,7 +12,7 @@ export interface SubscribedMember {
    * that for speed.
    */
   readonly topicIds: readonly Uuid[]
-  /** The previous assignment. It may contain partitions that the member must not keep. */
+  /** The previous assignment. It may contain partitions that the member may no longer own. */
   readonly assigned: TopicPartitions
 }
 

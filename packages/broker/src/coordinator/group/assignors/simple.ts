@@ -4,8 +4,8 @@
  * where that balance allows it.
  *
  * As in Kafka's assignor of the same name, the partitions of all topics are distributed together if all members subscribe to the same
- * topics. Otherwise each topic is distributed separately among its subscribers. Kafka's assignor may leave a partition one member short; in
- * that case this assignor swaps partitions between two members. The assignor has no side effects.
+ * topics. Otherwise each topic is distributed separately among its subscribers. Kafka's assignor may assign a partition to one member too
+ * few; in that case this assignor swaps partitions between two members. The assignor has no side effects.
  */
 import type { Uuid } from '@ottla/metadata'
 import { addTo, type TopicPartitions } from './topic-partitions.ts'
@@ -13,7 +13,7 @@ import { addTo, type TopicPartitions } from './topic-partitions.ts'
 export interface SharingMember {
   /** The subscribed topics, without duplicates. Members with the same subscription must share one array. */
   readonly topicIds: readonly Uuid[]
-  /** The previous assignment. It may contain partitions that the member must not keep. */
+  /** The previous assignment. It may contain partitions that the member may no longer own. */
   readonly assigned: TopicPartitions
 }
 
@@ -143,8 +143,8 @@ function setQuotas(
 }
 
 /**
- * Handles the case where every member below its quota already has this partition. One such member takes over a partition from a member that
- * lacks this partition, and that member receives this partition instead.
+ * Handles the case where every member below its quota already has this partition. One such member takes over a different partition from a
+ * donor that lacks this partition, and the donor receives this partition in exchange.
  */
 function exchange(place: AssignablePartition, sharers: readonly ShareAssignee[]): void {
   const open = sharers.find(({ isFull }) => !isFull)!

@@ -1,7 +1,7 @@
 /**
  * Assigns the tasks of a Kafka Streams application (Kafka's "sticky" assignor). A task stays on its member, or moves to a member that has
- * its state, as long as the members remain balanced. The remaining tasks go to the process with the fewest tasks per member. The assignor
- * has no side effects.
+ * the task's local state, as long as the members remain balanced. The remaining tasks go to the process with the fewest tasks per member.
+ * The assignor has no side effects.
  *
  * Standby tasks are then assigned in the same way. A process hosts each task at most once, because a standby in the same process as the
  * active task adds no fault tolerance. There may therefore be fewer standby tasks than configured.
@@ -244,7 +244,7 @@ function compare(left: string, right: string): number {
   return left === right ? 0 : left < right ? -1 : 1
 }
 
-/** A binary min-heap of items, ordered by load. The caller reinserts an item with its new load after taking it. */
+/** A binary min-heap of items, ordered by load. The caller reinserts an item with its new load after popping it. */
 class LeastFirst<Item> {
   readonly #items: Item[] = []
   readonly #isLess: (left: Item, right: Item) => boolean

@@ -3,7 +3,7 @@
  *
  * Topics with the same subscribers form a class. First, members retain the partitions that they are allowed to keep. Then each unassigned
  * partition goes to its least loaded subscriber. Then, class by class, the most loaded member that owns a partition of the class transfers
- * one to the least loaded member, until their loads differ by at most one.
+ * a partition to the least loaded member, until their loads differ by at most one.
  *
  * If all members subscribe to the same topics, there is one class, and the result is optimal in both respects. With several classes,
  * balancing one class may unbalance another, so the last step is repeated, at most ROUNDS_MAX times. The running time grows with the number
@@ -113,7 +113,7 @@ class Distribution {
   }
 
   /**
-   * Returns false if the member must not keep the partition: the partition no longer exists, the member does not subscribe to its topic, or
+   * Returns false if the member cannot retain the partition: the partition no longer exists, the member does not subscribe to its topic, or
    * another member owns it.
    */
   #keepOne(member: number, topic: Topic | undefined, partition: number): boolean {

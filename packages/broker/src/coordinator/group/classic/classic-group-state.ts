@@ -48,7 +48,7 @@ export class ClassicGroupState {
    * coordinator failover.
    */
   isRebalanceDue = false
-  /** The callback to run once the record written by the current step is appended. Null if no record is being written. */
+  /** The callback to run once the current step's record is appended. Null if no record is being written. */
   #whenAppended: (() => void) | null = null
 
   /** Creates a group without members. */

@@ -42,8 +42,8 @@ export class ClassicGroup extends ClassicGroupState implements Group {
   loaded(nowMs: number): Step {
     return buildStep(this, nowMs, (context) => {
       for (const member of this.members.all()) startSession(context, member)
-      // If the maximum group size was lowered, the members must rejoin, and the last ones to join are rejected. Until then, all members can
-      // commit their offsets.
+      // If the maximum group size was lowered, the members must rejoin, and the last members to join are rejected. Until then, all members
+      // can commit their offsets.
       const isTooLarge = this.members.count > this.environment.settings(this.groupId).maxSize
       if (isTooLarge || this.isRebalanceDue) beginJoinPhase(context)
     })

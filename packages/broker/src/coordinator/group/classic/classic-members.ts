@@ -1,7 +1,7 @@
 /**
  * The members of a classic group: the coordinator's state for each member, and `Members`, which holds them in join order. `Members`
- * maintains all aggregate counts incrementally, so that a join or sync is no slower in a large group. The fields that it counts must
- * therefore be changed only through its methods. `Members` also tracks pending member ids, which were issued but not used yet (KIP-394),
+ * maintains all aggregate counts incrementally, so that a join or sync is no slower in a large group. The counted fields must therefore be
+ * changed only through the methods of `Members`. `Members` also tracks pending member ids, which were issued but not used yet (KIP-394),
  * and the members that have not sent SyncGroup.
  */
 import { assert } from '@ottla/base'

@@ -81,8 +81,8 @@ function replaceInPlace(
   step.respond(call.ticket, replyInPlace())
 
   /**
-   * Before KIP-814, the response could not instruct a rejoining leader to keep the assignment. The response names the member's old id as
-   * the leader, so that the member does not compute an assignment.
+   * Before KIP-814, the response could not instruct a rejoining leader to keep the assignment. The response therefore reports the member's
+   * old id as the leader, so that the member does not compute an assignment.
    */
   function replyInPlace() {
     const reply = joinReply(group, successor.memberId)

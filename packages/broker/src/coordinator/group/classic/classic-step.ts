@@ -36,8 +36,8 @@ interface Write {
    */
   readonly appended?: () => void
   /**
-   * Called if the log rejects the record. The rest of the event's step is discarded, and this function builds a new step. If null, the step
-   * is executed without its record.
+   * Called if the log rejects the record. The rest of the event's step is then discarded, and this function builds a new step. If null, the
+   * step is executed without its record.
    */
   readonly rejected: ((context: ClassicContext, error: ErrorName) => void) | null
 }

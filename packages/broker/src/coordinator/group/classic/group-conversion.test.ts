@@ -61,7 +61,7 @@ function converted(fixture: ClassicFixture) {
     { groupId: GROUP_ID, environment: fixture.environment, generation: 7, members },
     fixture.nowMs,
   )
-  // Register the group manually, because the state machine knows only groups that were created by a step.
+  // Register the group manually, because the state machine tracks only groups that were created by a step.
   const groups = fixture.transcript.subject.groups as Map<string, AnyGroup>
   groups.set(GROUP_ID, made.group)
   return made

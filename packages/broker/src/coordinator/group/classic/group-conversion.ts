@@ -69,7 +69,7 @@ export interface MadeClassicGroup {
   /** The GroupMetadata record for the whole group. `group` may be used once this record is applied to it. */
   readonly record: CoordinatorRecord
   /**
-   * Starts the session timers, and starts a rebalance because a member that used the consumer protocol has left. Must be called after the
+   * Starts the session timers, and starts a rebalance to account for the consumer protocol member that has left. Must be called after the
    * record is applied.
    */
   startRebalancing(nowMs: number): Step

@@ -30,8 +30,8 @@ export function joinGroup(group: ClassicGroupState, call: JoinCall, nowMs: numbe
 }
 
 /**
- * Handles the first JoinGroup for a group id. The record preserves the group for the next coordinator, but not the issued member id. If the
- * log rejects the record, the group is discarded, and the next join creates a new one.
+ * Handles the first JoinGroup for a group id. The record persists the group across a coordinator failover, but the issued member id is not
+ * persisted. If the log rejects the record, the group is discarded, and the next join creates a new one.
  */
 export function createGroup(group: ClassicGroupState, call: JoinCall, nowMs: number): Step {
   const { caller, ticket } = call

@@ -17,7 +17,7 @@ import { joinReply, rejectWaitingJoin, rejectWaitingSync } from './classic-repli
 import { type ClassicContext, memberTimer, startGroupTimer, stopGroupTimer, stopMemberTimer } from './classic-step.ts'
 import { subscribedTopicsOf } from './classic-subscriptions.ts'
 
-/** How long a join phase waits for a pending member id. A client rejoins as soon as it receives its id. */
+/** How long a join phase waits for a pending member id. A client normally rejoins as soon as it receives its id. */
 const NEW_ID_AWAITED_MS = 5_000
 
 /** Starts a rebalance. Must be called when the members or their protocols differ from those of the current generation. */
@@ -160,7 +160,7 @@ export function removeMember(context: ClassicContext, member: ClassicMember): vo
   stopMemberTimer(context, member.memberId)
 }
 
-/** Starts or restarts the session timer, within which the member must send its next heartbeat. */
+/** Starts or restarts the session timer. The member must send its next heartbeat before the timer expires. */
 export function startSession({ group, step }: ClassicContext, { memberId, terms }: ClassicMember): void {
   step.start(expiryTimer(group, memberId, terms.sessionTimeoutMs))
 }

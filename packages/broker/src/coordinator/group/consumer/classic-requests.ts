@@ -80,7 +80,7 @@ function checkProtocols({ state }: GroupContext, request: JoinCall['request']): 
   if (protocolType !== CONSUMER_PROTOCOL_TYPE || !isCommon) throw notSupported(request)
 }
 
-/** Reads the subscription from the first protocol, because the metadata of every protocol contains the same subscription. */
+/** Reads the subscription from the first protocol, because every protocol's metadata contains the same subscription. */
 function subscriptionIn({ environment }: GroupContext, request: JoinCall['request']): ClassicSubscription {
   const subscription = readSubscription(request.protocols[0]!.metadata, environment.image())
   if (subscription === null) throw notSupported(request)
@@ -206,8 +206,8 @@ function classicMember(
 }
 
 /**
- * Finds the member that a LeaveGroup request removes. The member may use either protocol, because administrators have no other request to
- * remove a member.
+ * Finds the member that a LeaveGroup request removes. The member may use the classic or the consumer protocol, because administrators have
+ * no other request to remove a member.
  */
 function leaver(context: GroupContext, memberId: string, groupInstanceId: string | null): Member {
   if (groupInstanceId === null) return knownMember(context, memberId)
@@ -228,8 +228,8 @@ function protocolError({ classic }: Member, request: SyncCall['request']): Error
 }
 
 /**
- * Whether other members have released all partitions that this member waits for. If the member rejoined when only some were released, it
- * would have to rejoin again for the rest.
+ * Whether other members have released all partitions that this member is waiting for. If the member rejoined when only some were released,
+ * it would have to rejoin again for the rest.
  */
 function areAwaitedPartitionsReleased({ state }: GroupContext, member: Member): boolean {
   if (member.state !== 'unreleased') return false

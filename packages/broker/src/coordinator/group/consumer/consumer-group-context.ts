@@ -26,7 +26,7 @@ export function allTimerKeys(groupId: string, memberId: string): string[] {
 }
 
 export interface SoftState {
-  /** Whether a subscribed topic may have changed since the last epoch. The next heartbeat checks the topics. */
+  /** Whether a subscribed topic may have changed since the last epoch. If so, the topic metadata is rechecked on the next heartbeat. */
   areTopicsStale: boolean
   isResolving: boolean
   /** Classic members that were asked to rejoin and have not done so yet. */

@@ -75,8 +75,8 @@ export class ConsumerGroup implements Group, TopicWatcher {
   }
 
   /**
-   * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` sees the group as if `records`
-   * were applied. Afterwards the group is empty again, and receives its state when the records are actually applied.
+   * Handles an event for a group whose records belong to the same step and are not in the log yet. `handle` runs against the group with
+   * `records` temporarily applied. Afterwards the group is empty again, and receives its state when the records are actually applied.
    */
   static withPendingRecords(
     parts: ConsumerGroupParts,

@@ -75,7 +75,7 @@ test('a second member receives its partitions only after the first has revoked t
     'CurrentMemberAssignment m2: epoch 3, state 2, [], []',
   ])
   assert.deepEqual(scene.exchange('m2', { epoch: 3 }).assignment, null)
-  // The member keeps its epoch while it revokes, and must finish within its rebalance timeout.
+  // The member stays in its epoch while it revokes partitions, and must finish within its rebalance timeout.
   assert.deepEqual(scene.exchange('m1', { epoch: 2 }), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1] } })
   assert.equal(scene.timers.get('["consumer","g","m1","rebalance"]'), 60_000)
   assert.equal(scene.group.state(), 'Reconciling')

@@ -65,8 +65,8 @@ export function heartbeat(
     assignment: sendsAssignment ? { topicPartitions: toList(member.assigned) } : null,
   }
   const responses = [respond(ticket, reply)]
-  // If the log rejects the records, the member receives the error. Its session is still renewed, because the heartbeat shows that it is
-  // alive.
+  // If the log rejects the records, the member receives the error. The member's session is still renewed, because the heartbeat shows that
+  // the member is alive.
   const isKnown = context.state.members.has(member.memberId)
   return step({
     records: draft.records,
@@ -79,8 +79,7 @@ export function heartbeat(
 }
 
 /**
- * Whether the request contains all fields. A consumer sends a full request first, and again whenever it does not know what the coordinator
- * has received.
+ * Whether the request contains all fields. A consumer sends a full request first, and again whenever an earlier request may have been lost.
  */
 function isFullRequest(request: HeartbeatRequest): boolean {
   const { rebalanceTimeoutMs, topicPartitions, subscribedTopicNames, subscribedTopicRegex } = request
@@ -110,7 +109,8 @@ function memberOf(context: GroupContext, draft: GroupDraft, request: HeartbeatRe
   const holder = instanceId === null ? undefined : context.state.staticMember(instanceId)
   if (holder === undefined) return context.state.members.get(memberId) ?? newMember(memberId)
   if (holder.classic === null && holder.epoch !== LEAVE_GROUP_STATIC_MEMBER_EPOCH) {
-    // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
+    // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin, as for a dynamic
+    // member.
     if (holder.memberId === memberId) return holder
     throw instanceInUse(holder, { memberId, instanceId })
   }
@@ -141,7 +141,7 @@ function subscribed(before: Subscription, request: HeartbeatRequest): Subscripti
 }
 
 /**
- * Returns the timers to cancel: those of the member that this member replaces, or the classic protocol's timers if the member has switched
+ * Returns the timers to cancel: the replaced member's timers, or the classic protocol's timers if the member has switched
  * protocols.
  */
 function obsoleteTimers(

@@ -47,7 +47,7 @@ export interface CurrentAssignment {
   readonly state: MemberState
   /** The partitions that the member may consume. */
   readonly assigned: TopicPartitions
-  /** The partitions that the member has to revoke. It owns them until it reports that it has done so. */
+  /** The partitions that the member has to revoke. The member owns them until it acknowledges the revocation. */
   readonly revoking: TopicPartitions
   readonly since: AssignmentEpochs
 }

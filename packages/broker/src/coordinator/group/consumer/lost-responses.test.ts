@@ -13,7 +13,7 @@ test('a member stays in its group no matter how many consecutive heartbeat respo
     scene.setTopics({ t: partitions })
     assert.equal(scene.send('a', retried).error, null, `With ${partitions} partitions`)
   }
-  // The first response that is delivered has the first epoch that the member missed. Later responses advance from that epoch.
+  // The first response that is delivered carries the earliest epoch that the member missed. Later responses advance from that epoch.
   const response = scene.exchange('a', retried)
   assert.deepEqual([response.epoch, response.assignment], [3, { t: [0, 1, 2] }])
   const last = scene.exchange('a', { epoch: 3, owned: response.assignment })

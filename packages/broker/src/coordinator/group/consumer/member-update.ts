@@ -21,9 +21,9 @@ export interface MemberUpdate {
   /** The partitions that the member reports as owned, or null if the request omits them. */
   readonly owned: TopicPartitions | null
   /**
-   * Whether the member has received its current epoch. False if it sends its previous epoch, or if the request is a stale duplicate. The
-   * member's assignment then does not change until it sends its current epoch. As a result, the partitions that it reports are not treated
-   * as proof of a revocation, and a second lost response cannot leave it two epochs behind.
+   * Whether the member has received its current epoch. False if the member sends its previous epoch, or if the request is a stale
+   * duplicate. The member's assignment then does not change until it sends its current epoch. As a result, the partitions that it reports
+   * are not treated as proof of a revocation, and a second lost response cannot leave it two epochs behind.
    */
   readonly isUpToDate: boolean
   readonly caller: Caller
@@ -61,7 +61,7 @@ function writeMetadata(draft: GroupDraft, { before, updated }: MemberUpdate): bo
   return !areSameNames(before.subscription.names, updated.subscription.names)
 }
 
-/** Whether this update changes which assignor most members prefer. */
+/** Whether this update changes the group's preferred assignor. */
 function hasAssignorChanged({ state, settings }: GroupContext, draft: GroupDraft, update: MemberUpdate): boolean {
   if (update.before.serverAssignor === update.updated.serverAssignor) return false
   const { consumerAssignors } = settings()
@@ -115,7 +115,7 @@ function reconcileMember(
   return member
 }
 
-/** Returns the rebalance timer to start or cancel. It restarts with each new revocation. Classic members use other timers. */
+/** Returns the rebalance timer to start or cancel. The timer restarts with each new revocation. Classic members use other timers. */
 function rebalanceDeadline(
   context: GroupContext,
   updated: Member,

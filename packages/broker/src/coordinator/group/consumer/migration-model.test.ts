@@ -53,7 +53,7 @@ class ConsumerMember implements Member {
 
   speakUnheard(): void {
     this.reads = new Set(this.#assigned)
-    // Send all fields, as a member does when it does not know which of its requests the coordinator has received.
+    // Send all fields, as a member does when one of its requests may have been lost.
     const everything = { ...joining(['t']), epoch: this.#epoch, owned: { t: [...this.reads] } }
     this.#heartbeatTicket = this.#scene.send(this.#id, this.#epoch === 0 ? joining(['t']) : everything)
     assert.equal(

@@ -31,7 +31,7 @@ test('a consumer protocol member that joins a classic group upgrades it, and rec
   assert.deepEqual(response, { memberId: 'n', epoch: 2, assignment: {} })
   assert.equal(scene.group.memberCount(), 2)
   assert.equal(scene.heartbeat12(c, 1), 'REBALANCE_IN_PROGRESS')
-  // The member keeps one partition in its current epoch, and revokes the other by rejoining.
+  // The member retains one partition in its current epoch, and revokes the other by rejoining.
   const join = scene.join11(c, ['t'], { owned: { t: [0, 1] } }).reply
   assert.deepEqual(
     [errorName(join.errorCode), join.generationId, join.protocolName, join.leader],

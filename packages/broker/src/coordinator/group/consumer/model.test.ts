@@ -12,13 +12,15 @@ import { timerKey } from './consumer-group-context.ts'
 const SESSION_MS = 45_000
 const EVERYTHING = { t: [0, 1, 2, 3, 4, 5, 6, 7] }
 
-/** A consumer that either follows the protocol, or loses state, misreports it, and fails to revoke partitions. */
+/** A consumer that either follows the protocol, or loses or misreports its state and fails to revoke partitions. */
 class Client {
   readonly id: string
   readonly #scene: Scene
   epoch = 0
   isIn = false
-  /** The partitions that the consumer currently consumes. It revokes partitions one heartbeat after it is asked to. */
+  /**
+   * The partitions that the consumer currently consumes. It revokes partitions one heartbeat after the coordinator requests the revocation.
+   */
   owned: Readonly<Record<string, readonly number[]>> = {}
   #names: readonly string[] = ['t']
   /** Whether a response may have been lost, in which case the consumer sends a full request. */

@@ -76,7 +76,7 @@ function isWanted(target: Target, topicId: Uuid, partition: number): boolean {
   return has(target.assigned, topicId, partition) && target.isSubscribed(topicId)
 }
 
-/** A member that does not report its partitions is assumed to still own all of them. */
+/** A member that does not report its owned partitions is assumed to still own all of them. */
 function stillOwns(owned: TopicPartitions | null, revoking: TopicPartitions): boolean {
   return revoking.size > 0 && (owned === null || haveCommon(owned, revoking))
 }

@@ -17,8 +17,8 @@ import { metadataHashOf } from './metadata-hash.ts'
 /** The minimum interval between two resolutions of a group's regular expressions. */
 const REFRESH_MS_MIN = 10_000
 /**
- * The work limit of one time slice, measured in regular expression matching steps. Most matches have
- * few steps and take microseconds. A match with thousands of steps may take milliseconds, and uses a whole slice.
+ * The work limit of one time slice, measured in regular expression matching steps. Most matches need few steps and take microseconds. A
+ * match with thousands of steps may take milliseconds, and uses a whole slice.
  */
 const STEPS_PER_SLICE = 1000
 /** The minimum cost of a match in steps, even for a very short expression. */

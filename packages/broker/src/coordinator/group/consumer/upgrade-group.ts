@@ -71,7 +71,7 @@ function checkedMembers({ environment, groupId }: ConsumerGroupParts, present: C
 
 /**
  * `owned` contains the partitions that the member owned when it last joined. With a cooperative assignor, the member keeps consuming them
- * until it is asked to revoke them, and that response may not have arrived yet. The member therefore owns these partitions until it
+ * until a response revokes them, and that response may not have arrived yet. The member therefore owns these partitions until it
  * rejoins.
  */
 function convertedMember(
@@ -105,7 +105,10 @@ function convertedMember(
   return { converted, owned: subscription.owned }
 }
 
-/** Removes the partitions that an earlier member already has, because the group leader's assignor may have assigned a partition twice. */
+/**
+ * Removes the partitions that are already assigned to a previously converted member, because the group leader's assignor may have assigned
+ * a partition twice.
+ */
 function withoutDuplicatePartitions(assigned: TopicPartitions, taken: Map<string, Set<number>>): TopicPartitions {
   const own = new Map<string, Set<number>>()
   for (const [topicId, partitions] of assigned) {
@@ -122,7 +125,7 @@ function withoutDuplicatePartitions(assigned: TopicPartitions, taken: Map<string
  * Returns the records that create the consumer group, with the classic generation as its epoch. The records contain the metadata hash of an
  * empty topic set, so the heartbeat always bumps the epoch and computes a new target, even if a static member only replaces itself. A new
  * target is needed because members may have joined or left, and partitions may have been added, since the leader computed its assignment.
- * Without it, partitions that have no owner would never be assigned.
+ * Without a new target, unowned partitions would never be assigned.
  */
 function conversion(
   groupId: string,

@@ -33,7 +33,7 @@ export function targetEpochRecord(groupId: string, assignmentEpoch: number): Coo
 /** The outcome of a heartbeat: the group epoch, the target assignment, and the states that the share coordinator must initialize. */
 export class NextEpoch {
   readonly records: CoordinatorRecord[] = []
-  /** The callbacks that start initializing the share-partition states once the records are committed. */
+  /** The callbacks that start share-partition state initialization once the records are committed. */
   readonly responses: PendingResponse[] = []
   /** Whether some partitions are not assigned yet because their state is not initialized. */
   readonly isWaiting: boolean

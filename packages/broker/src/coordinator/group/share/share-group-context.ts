@@ -31,7 +31,7 @@ export interface ShareContext {
   readonly state: ShareGroupState
   readonly environment: GroupEnvironment
   readonly soft: {
-    /** Whether topics or share-partition states may have changed since the last epoch. The next heartbeat checks them. */
+    /** Whether topics or share-partition states may have changed since the last epoch. If so, they are rechecked on the next heartbeat. */
     isStale: boolean
     /** The share-partition state change in progress, if any. */
     change: StateChange | null

@@ -11,7 +11,7 @@ import { type GroupRecord, groupTombstone } from '../group-records.ts'
 import { assignmentOf, metadataOf, newMember, type ShareMember } from './share-member.ts'
 import { NOTHING_STORED, type StoredPartitions, storedPartitions } from './stored-partitions.ts'
 
-/** Called when the first member subscribes to a topic, and when the last one has unsubscribed. */
+/** Called when the first member subscribes to a topic, and when the last member unsubscribes. */
 export type TopicsListener = (topic: string, isSubscribed: boolean) => void
 
 export class ShareGroupState {
@@ -44,7 +44,7 @@ export class ShareGroupState {
       case 'shareGroupMemberMetadata':
         return this.#put(record.key.memberId, record.value === null ? null : metadataOf(record.value))
       case 'shareGroupCurrentMemberAssignment':
-        // A tombstone is ignored here, because the member's own tombstone follows it.
+        // A tombstone is ignored here, because the member's metadata tombstone follows it.
         if (record.value !== null) this.#put(record.key.memberId, assignmentOf(record.value))
         return
       case 'shareGroupTargetAssignmentMetadata':

@@ -209,10 +209,11 @@ export class ShareOffsets implements Disposable {
         return null
       } catch (error) {
         if (!(error instanceof ProtocolError)) throw error
-        // The state machine that began the change was unloaded. Do not retry, because later changes of the group are waiting for this one.
+        // The state machine that began the change was unloaded. Do not retry, because the group's later changes are queued behind this
+        // change.
         if (error.error === 'FENCED_STATE_EPOCH') return new ProtocolError('NOT_COORDINATOR')
-        // A leader that has lost its broker session also returns NOT_COORDINATOR. If it still leads the partition, its state machine is
-        // still waiting for this completion, so retry.
+        // A leader that has lost its broker session also returns NOT_COORDINATOR. If that broker still leads the partition, its state
+        // machine is still waiting for this completion, so retry.
         const isStillLeader = error.error === 'NOT_COORDINATOR' && groups.topic.ledPartitionOf(groupId) !== undefined
         if (error.error !== 'COORDINATOR_NOT_AVAILABLE' && !isStillLeader) return error
         logger.debug('Failed to record a change to the offsets of a share group; retrying', {

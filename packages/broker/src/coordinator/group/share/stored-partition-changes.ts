@@ -1,6 +1,6 @@
 /**
  * Changes to the stored share-partition states. Each change has a begin step and an end step, with the requests to the share coordinator in
- * between. While a change is in progress, heartbeats do not start another.
+ * between. While a change is in progress, heartbeats do not start another change.
  */
 
 import type { Uuid } from '@ottla/metadata'
@@ -33,7 +33,8 @@ export function beginAlteration(
   checkEmpty(context)
   const stateEpoch = state.groupEpoch + 1
   const { initializing, younger, deleting, initialized } = state.stored
-  // For a topic that the group has not consumed yet, record all partitions, so that the unaltered ones are not later mistaken for new ones.
+  // For a topic that the group has not consumed yet, record all partitions, so that unaltered partitions are not later mistaken for newly
+  // added partitions.
   const unread = [...partitions.keys()].filter((topicId) => !initializing.has(topicId) && !initialized.has(topicId))
   const { topicsById } = context.environment.image()
   const others = new Map(unread.map((topicId) => [topicId, new Set(topicsById.get(topicId)?.partitions.keys())]))
@@ -56,9 +57,9 @@ export function beginAlteration(
 }
 
 /**
- * Completes an initialization. The next heartbeat retries the partitions that failed, unless they already had a state. If the change is no
- * longer in progress, this fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may start
- * another change.
+ * Completes an initialization. The next heartbeat retries the partitions that failed, unless they were already initialized. If the change
+ * is no longer in progress, this fails with FENCED_STATE_EPOCH, which must not be retried: nothing is stored, and the next heartbeat may
+ * start another change.
  */
 export function endInitialization(
   context: ShareContext,

@@ -9,8 +9,8 @@ import { type GroupRecordValue, groupRecord } from '../group-records.ts'
 
 export interface StoredPartitions {
   /**
-   * Partitions of the group's topics that may not be initialized yet. A partition that is neither here nor initialized is newer than the
-   * group.
+   * Partitions of the group's topics that may not be initialized yet. A partition that is neither in this set nor initialized is newer than
+   * the group.
    */
   readonly initializing: TopicPartitions
   /** The partitions in `initializing` that are newer than the group. */

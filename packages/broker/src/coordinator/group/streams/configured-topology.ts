@@ -9,7 +9,7 @@ import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import { largest, partitionCounts, WrongPartitionCount } from './partition-counts.ts'
 import { type InternalTopic, requiredTopics, sourcesOf, type Topology } from './topology.ts'
 
-/** The status codes with which a heartbeat response explains why there are no tasks. */
+/** The status codes with which a heartbeat response explains why no tasks are assigned. */
 export const STATUS = {
   staleTopology: 0,
   missingSourceTopics: 1,
@@ -36,7 +36,7 @@ export interface ConfiguredTopology {
   readonly topology: Topology
   /** The metadata hash of the required topics. */
   readonly metadataHash: bigint
-  /** The status that explains why no tasks can be assigned, or null if they can. */
+  /** The status that explains why no tasks can be assigned, or null if assignment is possible. */
   readonly problem: Status | null
   /** Keyed by subtopology id. Empty if source topics are missing or partition counts are wrong. */
   readonly subtopologies: ReadonlyMap<string, ConfiguredSubtopology>

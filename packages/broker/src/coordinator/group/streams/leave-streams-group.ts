@@ -1,5 +1,5 @@
 /**
- * Removes members from a streams group: when they leave by heartbeat, permanently or temporarily, or when their session or rebalance
+ * Removes members from a streams group: when they send a permanent or temporary leave heartbeat, or when their session or rebalance
  * timeout expires.
  */
 import { errorCode } from '@ottla/protocol'

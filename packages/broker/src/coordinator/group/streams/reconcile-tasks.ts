@@ -28,7 +28,7 @@ import {
 export interface TaskTarget {
   readonly epoch: number
   readonly tasks: Tasks
-  /** Whether the member may take the task in this role now, given the tasks that other members still own. */
+  /** Whether the member may be assigned the task in this role now, given the tasks that other members still own. */
   isFree(role: TaskRole, subtopologyId: string, partition: number): boolean
 }
 

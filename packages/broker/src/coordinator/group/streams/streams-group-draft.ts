@@ -50,8 +50,8 @@ export class StreamsGroupDraft extends MembersDraft<StreamsMember, Tasks> {
   }
 
   /**
-   * Whether the member may take the task in this role. Only one member may own it as an active task, and only one member per process may
-   * own it in any role, because the members of a process share the task's state directory.
+   * Whether the member may be assigned the task in this role. A task has at most one active owner, and at most one owner per process in any
+   * role, because the members of a process share the task's state directory.
    */
   isFree(
     { memberId, processId }: StreamsMember,

@@ -179,7 +179,7 @@ interface TaskHolder {
   readonly role: TaskRole
 }
 
-/** The members that own each task of a group, and in which role. A member owns a task until it reports that it has revoked it. */
+/** The members that own each task of a group, and in which role. A member owns a task until it acknowledges the revocation. */
 class TaskHolders {
   readonly #holders = new Map<string, Map<number, readonly TaskHolder[]>>()
 

@@ -88,7 +88,7 @@ export function ownedTasks({ memberEpoch, activeTasks, standbyTasks, warmupTasks
   }
 }
 
-/** Validates the topology. Kafka checks only the changelog topics, and fails with UNKNOWN_SERVER_ERROR for the other problems. */
+/** Validates the topology. Kafka checks only the changelog topics, and fails with UNKNOWN_SERVER_ERROR on other invalid topologies. */
 function topologyProblem(topology: SentTopology): ProtocolError | null {
   const { epoch, subtopologies } = topology
   if (epoch < 0) return invalid('Topology epoch must be non-negative.')

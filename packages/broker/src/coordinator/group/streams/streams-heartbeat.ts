@@ -155,7 +155,8 @@ function memberOf(context: StreamsContext, draft: StreamsGroupDraft, request: St
     return state.members.get(memberId) ?? newMember(memberId)
   }
   if (holder.epoch === LEAVE_GROUP_STATIC_MEMBER_EPOCH) return draft.replace(holder, memberId)
-  // The same member is joining again, because it did not receive its join response or was fenced. Allow that, as for a dynamic member.
+  // The same member is joining again, because it did not receive its join response or was fenced. Allow the rejoin, as for a dynamic
+  // member.
   if (holder.memberId === memberId) return holder
   throw instanceInUse(holder, { memberId, instanceId })
 }
@@ -213,9 +214,7 @@ function moved(draft: StreamsGroupDraft, { reported, owned }: ReceivedHeartbeat)
   return member
 }
 
-/**
- * Returns the timers to cancel: those of the static member that this member replaces, and the rebalance timer once the tasks are revoked.
- */
+/** Returns the timers to cancel: the replaced static member's timers, and the rebalance timer once the tasks are revoked. */
 function obsoleteTimers(
   { groupId, state }: StreamsContext,
   { reported, request }: ReceivedHeartbeat,

@@ -44,7 +44,7 @@ export interface CurrentTasks {
   readonly previousEpoch: number
   readonly state: StreamsMemberState
   readonly assigned: Tasks
-  /** The tasks pending revocation. The member owns them until it reports that it has revoked them. */
+  /** The tasks pending revocation. The member owns them until it acknowledges the revocation. */
   readonly revoking: Tasks
   /** The assignment epochs of the active tasks. */
   readonly since: AssignmentEpochs

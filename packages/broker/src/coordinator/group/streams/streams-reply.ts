@@ -1,6 +1,6 @@
 /**
- * The StreamsGroupHeartbeat response: the member's tasks, the statuses that explain missing tasks, and the query endpoints of other
- * instances.
+ * The StreamsGroupHeartbeat response: the member's tasks, the statuses that explain why tasks are not assigned, and the query endpoints of
+ * other instances.
  */
 
 import type { MetadataImage } from '@ottla/metadata'
@@ -55,7 +55,7 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, input
   const waitingMs = Math.min(usualMs, Math.max(WAITING_INTERVAL_MS, context.state.members.size))
   const haveTasksChanged = !areSameTasks(member.assigned, before.assigned)
   // Resend the assignment if the member reports different tasks, because the response that revoked them may have been lost. Kafka sends a
-  // change only once, and then removes the member for not acknowledging it.
+  // change only once, and then removes the member for not acknowledging the change.
   const hasOthers = owned !== null && !areSameTasks(owned, member.assigned)
   const sendsTasks = request.memberEpoch === 0 || !isUpToDate || haveTasksChanged || hasOthers
   return {
@@ -120,7 +120,7 @@ type Endpoints = NonNullable<StreamsHeartbeatReply['partitionsByUserEndpoint']>
 type Partitions = Endpoints[number]['activePartitions']
 
 /**
- * Lists which instance holds the state of which partitions, so that the application can route an interactive query for a key to the right
+ * Lists the partitions whose state each instance hosts, so that the application can route an interactive query for a key to the right
  * instance. Members without an endpoint serve no queries.
  */
 function partitionsByEndpoint(

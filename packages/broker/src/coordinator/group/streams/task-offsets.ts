@@ -60,8 +60,7 @@ export function offsetsList(all: OffsetsByTask): { subtopologyId: string; partit
 const FORGOTTEN_MAX = 100
 
 /**
- * Drops the task offsets of clients that are not members. The log may have rejected such a client's join after it reported its
- * offsets.
+ * Drops the task offsets of clients that are not members. The log may have rejected a client's join after the client reported its offsets.
  */
 export function forgetOthers(all: Map<string, TaskOffsets>, members: ReadonlyMap<string, unknown>): void {
   if (all.size <= members.size + FORGOTTEN_MAX) return

@@ -179,8 +179,8 @@ export class ClassicFixture {
   }
 
   /**
-   * Checks that every ticket is either completed or pending for exactly one member. A ticket that is completed twice fails the test by
-   * itself.
+   * Checks that every ticket is either completed or pending for exactly one member. A ticket that is completed twice already fails the test
+   * when it is completed.
    */
   check(): void {
     const waiting: unknown[] = []

@@ -1,6 +1,7 @@
 /**
  * For tests: runs a group machine as the runtime does, over a log that may be only partly committed. Each response is sent when the state
- * that it reflects is committed. At that moment, it is compared with a second machine that has applied only the committed records.
+ * that it reflects is committed. At that moment, the response is compared with a second machine that has applied only the committed
+ * records.
  */
 import type { Random } from '@ottla/base'
 import { ProtocolError } from '@ottla/protocol'
@@ -35,7 +36,7 @@ export class CommittedLog {
   nowMs = START_MS
   /** The current coordinator. */
   machine: GroupMachine
-  /** A reference state machine that has applied the committed batches, each once. */
+  /** A reference state machine that has applied each committed batch exactly once. */
   readonly truth: GroupMachine
   /** Called for each committed batch, after `truth` has applied it. */
   onCommitted: () => void = () => {}

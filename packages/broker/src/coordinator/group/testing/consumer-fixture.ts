@@ -86,7 +86,7 @@ export class Scene {
     return this.exchange(memberId, joining(topics, more))
   }
 
-  /** Runs the action, and returns the records that it wrote as text: the type and the relevant parts of the value. */
+  /** Runs the action, and returns the written records as text: each record's type and the relevant fields of its value. */
   records(act: () => void): string[] {
     const from = this.transcript.log.length
     act()
@@ -107,7 +107,7 @@ export class Scene {
     return Buffer.from(topicId, 'base64url').toString().replaceAll('\0', '')
   }
 
-  /** Simulates a failover. The new coordinator has only the first `surviving` of the uncommitted steps. */
+  /** Simulates a failover. The new coordinator retains only the first `surviving` uncommitted steps. */
   failOver(surviving?: number): void {
     this.transcript.run(this.transcript.restart(surviving).loaded(this.transcript.nowMs))
   }

@@ -130,7 +130,10 @@ export class GroupMachineFixture {
     )
   }
 
-  /** Fetches the offsets of the given partitions, or of all. Returns `topic-partition=offset` strings, with errors in place of offsets. */
+  /**
+   * Fetches the offsets of the given partitions, or of all partitions. Returns `topic-partition=offset` strings, with errors in place of
+   * offsets.
+   */
   fetch(options: { group?: string; partitions?: readonly number[]; topicId?: string; requireStable?: boolean } = {}) {
     const { group = 'g', partitions, topicId = ZERO_UUID, requireStable = false } = options
     const topics = partitions === undefined ? null : [{ name: 't', topicId, partitionIndexes: [...partitions] }]
@@ -196,7 +199,7 @@ export class GroupMachineFixture {
     return ticket.reply
   }
 
-  /** Sends the leader's SyncGroup, with an assignment for the leader itself. */
+  /** Sends the group leader's SyncGroup, with an assignment for the leader itself. */
   sync(memberId: string, generationId: number): TestTicket<SyncReply> {
     const request = {
       groupId: 'g',

@@ -103,7 +103,7 @@ export class StreamsScene {
     this.transcript.run(this.transcript.subject.imageChanged(imageChange(before, this.environment.currentImage)))
   }
 
-  /** Simulates a failover. The new coordinator has only the first `surviving` of the uncommitted steps. */
+  /** Simulates a failover. The new coordinator retains only the first `surviving` uncommitted steps. */
   failOver(surviving?: number): void {
     this.transcript.run(this.transcript.restart(surviving).loaded(this.transcript.nowMs))
   }

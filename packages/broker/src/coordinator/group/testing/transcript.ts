@@ -145,7 +145,7 @@ export class Transcript<S extends Subject> {
     this.#rejectNext = error
   }
 
-  /** Advances the clock. Timers fire in order, each at its own time. */
+  /** Advances the clock. Timers fire in order, each at its scheduled time. */
   advance(ms: number): void {
     const untilMs = this.nowMs + ms
     for (;;) {

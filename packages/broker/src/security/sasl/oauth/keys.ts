@@ -96,12 +96,12 @@ export interface KeyEndpointOptions {
   readonly logger: Pick<Logger, 'warn' | 'info'>
 }
 
-/** Minimum time after a refresh before an unknown key ID triggers another one, because any client can send arbitrary key IDs. */
+/** Minimum time after a refresh before an unknown key ID triggers another refresh, because any client can send arbitrary key IDs. */
 export const UNKNOWN_KEY_MS = 10_000
 /** Limits on the number and length of tracked unknown key IDs. */
 const UNKNOWN_KEYS_MAX = 16
 const KEY_NAME_LENGTH_MAX = 1000
-/** Delay until the next refresh after a failed one, in ms. */
+/** Retry delay after a failed refresh, in ms. */
 const FAILED_REFRESH_MS = 30_000
 
 export class KeyEndpoint implements ProviderKeys {

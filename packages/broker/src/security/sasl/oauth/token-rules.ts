@@ -1,7 +1,4 @@
-/**
- * Validates the claims that a token needs in order to authenticate. The rules are the same as those of Kafka and of the JWT library that
- * Kafka uses.
- */
+/** Validates the token claims that are required for authentication. The rules are the same as in Kafka and its JWT library. */
 import { formatIsoTime } from '@ottla/base/time'
 import { TokenError } from './json-web-token.ts'
 
