@@ -1,6 +1,6 @@
 /**
  * Writes the JSON schemas of the console's API from its TypeScript types (`TYPES`) and their comments. The API includes the schemas in its
- * OpenAPI description. Run it after a change of the types:
+ * OpenAPI description. Run it after changing the types:
  *
  *     scripts/node26 scripts/console-schemas.ts && npx biome check --write packages/console/src/server/api/schemas.json
  */

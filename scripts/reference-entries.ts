@@ -6,7 +6,7 @@ import { type Finding, finding } from './tidy-source.ts'
 export interface Entry {
   readonly text: string
   readonly isType: boolean
-  /** The declarations that lack a comment. */
+  /** The declarations that lack a doc comment. */
   readonly findings: readonly Finding[]
 }
 
@@ -35,7 +35,7 @@ export class EntryWriter {
     const { name, isType, unit, declarations } = this.#exported
     const [first] = declarations
     const parts = isType ? this.#typeParts(first) : this.#valueParts()
-    // A type may be documented by its fields alone. An optional field must document its default.
+    // A type may be documented solely by the comments on its fields. An optional field must document its default.
     const isOptional = (member: Declaration): boolean => name.endsWith('Options') && isLeftOut(member)
     const needing = isType
       ? fieldsOf(first).filter(isOptional)

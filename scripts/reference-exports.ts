@@ -57,7 +57,7 @@ export class Declarations {
     return [...byName.values()].sort((left, right) => left.unit.path.localeCompare(right.unit.path, 'en'))
   }
 
-  /** Resolves a name that the file declares or imports. Returns null if it comes from elsewhere. */
+  /** Resolves a name that the file declares or imports. Returns null if the name has any other origin. */
   find(unit: SourceUnit, name: string): Export | null {
     const own = declared(unit, name)
     if (own !== null && !extendsNamesake(own)) return own

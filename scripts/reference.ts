@@ -4,8 +4,8 @@
  *
  *     npm run reference
  *
- * `npm run check` fails if the pages are not current, or if something has no comment (scripts/tidy.ts). A new export needs nothing
- * else: the folder of its file determines its page.
+ * `npm run check` fails if the pages are stale, or if a declaration has no comment (scripts/tidy.ts). A new export needs no registration:
+ * the folder of its file determines its page.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -129,7 +129,7 @@ const ENTRY_POINTS = [
 ]
 
 interface Reference {
-  /** The text of each page, by the name of its file. */
+  /** The text of each page, by file name. */
   readonly pages: ReadonlyMap<string, string>
   /** The declarations that lack a comment. */
   readonly findings: readonly Finding[]
@@ -166,7 +166,7 @@ async function allPages(api: Reference): Promise<Map<string, string>> {
   ])
 }
 
-/** Reports the problems of the checked-in pages. */
+/** Reports problems in the checked-in pages. */
 export async function referenceFindings(units: readonly SourceUnit[], root: string): Promise<Finding[]> {
   const api = referenceOf(units)
   const stale = [...(await allPages(api))].filter(

@@ -20,7 +20,7 @@ const CHECKS = ['check:types', 'check:tidy', 'check:lint'].map(
   (name): Job => ({ name, command: ['npm', 'run', '--silent', name], cores: 1 }),
 )
 
-/** `--warm` fills Node's compile cache. The tests cannot do this, because most of their brokers are killed before the cache is written. */
+/** `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the cache is written. */
 const BUILD: Job = {
   name: 'build',
   command: ['sh', '-c', 'npm run --silent build && sh scripts/node26 dist/ottla.cjs start --warm'],
@@ -34,7 +34,9 @@ const INSTALL: Job = {
   cores: 1,
 }
 
-/** These tiers run the built package, as users do. The built broker starts with a third of the CPU time that running from source takes. */
+/**
+ * These tiers run the built package, as users do. The built broker starts in a third of the CPU time that a broker run from source needs.
+ */
 const BUILT_PACKAGE = {
   OTTLA: join(ROOT, 'dist/ottla.cjs'),
   PATH: dirname(process.execPath) + delimiter + process.env['PATH'],
@@ -74,7 +76,7 @@ function plan(args: readonly string[]): Tier[] {
     const checks = name === 'unit' && isWhole ? CHECKS : []
     return { name, jobs: [...checks, ...testJobsOf(name, isWhole ? all : wantedFiles)] }
   })
-  // The build and the installation run side by side, after the unit tests, which need neither.
+  // The build and the installation run concurrently, after the unit tests, which need neither.
   const preparations = new Set(tiers.flatMap(({ jobs }) => jobs).flatMap(({ after = [] }) => after))
   const [unit, ...later] = tiers
   return [unit!, { name: 'setup', jobs: [...preparations] }, ...later].filter(({ jobs }) => jobs.length > 0)

@@ -28,7 +28,7 @@ export interface JobResult {
   readonly output: string
   readonly startMs: number
   readonly endMs: number
-  /** The CPU time of the job, including the child processes that it has waited for. It is 0 on systems other than Linux. */
+  /** The CPU time of the job, including the child processes that it has waited for. The value is 0 on systems other than Linux. */
   readonly cpuSeconds: number
 }
 

@@ -1,6 +1,6 @@
 /**
  * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
- * starts it, and decides which files share a process.
+ * starts this script, and decides which files share a process.
  *
  *   test-process.ts [--hermetic] FILE...
  */
@@ -33,8 +33,8 @@ function failRunningTest(error: unknown): void {
 }
 
 /**
- * node:test installs an async hook that sees every promise, only to attribute uncaught errors to tests. The hook costs tests with
- * a fake clock more than a quarter of their CPU time. Here uncaught errors are attributed to the test that started last instead. This must
+ * node:test installs an async hook that sees every promise, only to attribute uncaught errors to tests. The hook accounts for more than a
+ * quarter of the CPU time of tests with a fake clock. Here uncaught errors are attributed to the test that started last instead. This must
  * run before node:test is loaded.
  */
 function disablePromiseTracking(): void {
@@ -58,7 +58,7 @@ function onFail({ name, file = '', details: { error } }: EventData.TestFail): vo
 }
 
 /**
- * node:test ignores the error of a file that throws after it has declared a test, although the remaining tests are missing. A second
+ * node:test ignores the error of a file that throws after it has declared a test, although the file's remaining tests never run. A second
  * import does not evaluate the file again, but rejects with the same error.
  */
 async function reportLoadErrors(files: readonly string[]): Promise<void> {

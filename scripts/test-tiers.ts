@@ -1,11 +1,11 @@
 /**
- * Assigns each `*.test.ts` to a tier, and to a process of that tier. run-tests.ts runs them.
+ * Assigns each `*.test.ts` to a tier, and to a process within that tier. run-tests.ts runs the tiers.
  *
  * An entry that lists a file by its exact path takes precedence over the patterns of other entries. So a new test of a
  * package is a unit test, and a new test in tests/ is an end-to-end test, unless it is listed here.
  *
- * Loading the code takes longer than the tests of most files, so files share processes. The grouping is fixed here and does not depend
- * on the number of cores. Within a tier, processes start in the order of the entries: put long ones first.
+ * For most files, loading the code takes longer than running the tests, so files share processes. The grouping is fixed here and does not
+ * depend on the number of cores. Within a tier, processes start in the order of the entries: list slow entries first.
  */
 import { globSync } from 'node:fs'
 import { dirname, matchesGlob } from 'node:path'
@@ -60,8 +60,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'registry', files: ['packages/registry/src/**/*'] },
     { name: 'protocol', files: ['packages/protocol/src/**/*'] },
     { name: 'base', files: ['packages/{base,ottla}/src/**/*'] },
-    // These tests need their own process because they inspect it: the first counts its timers and sockets, and the second searches its
-    // heap.
+    // These tests need their own process because they inspect that process: the first counts its timers and sockets, and the second
+    // searches its heap.
     { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
     {
       name: 'tools',
@@ -157,7 +157,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'growth/growth'), 'tests/compat/secrets'],
       cores: 0.5,
     },
-    // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with it.
+    // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with the browser tests.
     { name: 'browser, hosts', files: ['tests/compat/console', 'tests/compat/gateway', 'tests/chaos/hosts/hosts'] },
     // These tests share a process because both install the oldest supported Node into the same folder.
     { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },

@@ -1,6 +1,6 @@
 /**
  * Checks which packages, and which folders within a package, may import each other (ARCHITECTURE.md). This includes type imports. The
- * `exports` of each package.json define what a package offers, and the type checker enforces them.
+ * `exports` of each package.json define that package's public entry points, and the type checker enforces them.
  */
 import { type Finding, finding, importsOf, ownPath, type SourceUnit } from './tidy-source.ts'
 
@@ -37,8 +37,8 @@ const TOOLS = ['simulator', 'bench', 'tests', 'examples', 'scripts']
 const SHARED_SUPPORT = 'tests/support/'
 
 /**
- * The layers of a folder, from the lowest to the highest. A subfolder may import lower layers, but not others of its own layer. The
- * files directly in the folder have no layer, and are subject only to the import cycle check.
+ * The layers of a folder, from the lowest to the highest. A subfolder may import lower layers, but not other subfolders of its own layer.
+ * The files directly in the folder have no layer, and are subject only to the import cycle check.
  */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'packages/base/src/': [

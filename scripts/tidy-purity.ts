@@ -1,6 +1,6 @@
 /**
  * Checks that only packages/base uses nondeterministic APIs: time, timers, random numbers, files, sockets, threads and `new Promise`.
- * Contains the lists of banned names, and the exceptions with their reasons.
+ * This file contains the lists of banned names, and the exceptions with their reasons.
  */
 import { isBuiltin } from 'node:module'
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'

@@ -1,5 +1,5 @@
 /**
- * Checks the size of files and functions. Those above the goal are listed, and those above the maximum fail the check. Functions are
+ * Checks the size of files and functions. Sizes above the target are listed, and sizes above the maximum fail the check. Functions are
  * measured in statements, because a long literal with one property per line is easy to read. A file with a single responsibility may be
  * long. The maximum only catches files that have grown without a review.
  */

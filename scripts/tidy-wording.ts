@@ -5,7 +5,9 @@
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
 
-/** Each pattern, with the terms to use instead. Words that are sometimes right, such as "refuse" or "behind", are left to the reviewer. */
+/**
+ * Each pattern, with the terms to use instead. Words that are sometimes correct, such as "refuse" or "behind", are left to the reviewer.
+ */
 const TERMS: Readonly<Record<string, string>> = {
   anew: 'again, recreate, rebuild',
   'for good(?! \\w)|for ever': 'permanently, indefinitely',
@@ -48,8 +50,8 @@ export function termFindings(path: string, text: string): Finding[] {
 }
 
 /**
- * Reports log calls without an `event` field. A call that passes its fields as a variable has received them from a caller, and is not
- * checked.
+ * Reports log calls without an `event` field. A call that passes its fields in a variable is not checked, because the fields come from a
+ * caller.
  */
 function eventFindings(unit: SourceUnit): Finding[] {
   return descendants(unit.source).flatMap((node) => {

@@ -10,6 +10,6 @@ for await (const value of createInterface({ input: createReadStream(process.argv
   await producer.writable()
   producer.send('lines', { value }).catch(() => failed++)
 }
-await kafka.close() // delivers what is left
+await kafka.close() // delivers the buffered records
 console.log('failed', failed)
 process.exitCode = failed === 0 ? 0 : 1

@@ -2,8 +2,8 @@
  * Builds the npm package `ottla` into `dist/`: JavaScript, a declaration file for each entry point, the command, and the licenses of
  * bundled packages. npm runs this script before packing (scripts/prepare).
  *
- * The output is CommonJS, because ES modules can import it by name, while CommonJS code, Jest and bundlers cannot load ES modules without
- * configuration. A second build for ES modules would duplicate each error class in applications that use both.
+ * The output is CommonJS, because ES modules can import its named exports, while CommonJS code, Jest and bundlers cannot load ES modules
+ * without configuration. A second build for ES modules would duplicate each error class in applications that use both.
  *
  * The code is bundled, because a broker starts twice as fast from a few files as from 400. Packages with native code, and packages that are
  * loaded on first use, remain dependencies. Comments are omitted and non-ASCII characters are escaped, because a single such character
@@ -189,17 +189,18 @@ const STARTED = [
 ]
 
 /**
- * The entry module of the thread that each broker starts for its metadata store. It loads only one other file, because loaded code adds to
- * the broker's memory use.
+ * The entry module of the thread that each broker starts for its metadata store. The thread loads only one other file, because loaded code
+ * adds to the broker's memory use.
  */
 const STORE_THREAD = join(SOURCES, 'metadata/src/store/thread/store-thread.ts')
 
 const INSPECTION_JOB = join(BROKER, 'partition/leader/inspection-job.ts')
 
 /**
- * Groups the startup code into five files, because each file adds almost a millisecond to startup. The first file is all that the metadata
- * store's thread loads, and is enough to start that thread, so the thread initializes while the other files load. A process that only
- * starts other brokers does not load the last file. Each file includes the imports of its modules, unless an earlier file already does.
+ * Groups the startup code into five files, because each file adds almost a millisecond to startup. The metadata store's thread loads only
+ * the first file, which also contains the code that starts that thread, so the thread initializes while the other files load. A process
+ * that only starts other brokers does not load the last file. Each file includes the imports of its modules, unless an earlier file already
+ * does.
  */
 const START_FILES = [
   { name: 'store', entries: [STORE_THREAD, COMMAND.start], holds: () => true },

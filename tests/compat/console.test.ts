@@ -45,7 +45,7 @@ describe('the console', available, () => {
 
   before(async () => {
     console = await ConsoleBrowser.start()
-    // The function runs in the page, so it is type-checked with the pages' code.
+    // The function runs in the page, so it is type-checked together with the console's frontend code.
     const file = new URL('../../packages/console/src/pages/testing/low-contrast.ts', import.meta.url)
     const source = stripTypeScriptTypes(await readFile(file, 'utf8'))
     paleTexts = `(${source.slice(source.indexOf('function paleTexts'))})()`
@@ -480,7 +480,7 @@ describe('the console', available, () => {
     ]) {
       const page = await console.open('/access?tab=quotas', { viewport })
       for (const text of ['1 MiB/s', '0.5/s', '20/s']) await page.getByText(text, { exact: true }).waitFor()
-      // A missing limit is shown as a dash in the table. On a phone, each limit has its own label, and missing ones are hidden.
+      // A missing limit is shown as a dash in the table. On a phone, each limit has its own label, and missing limits are hidden.
       const isPhone = viewport.width < 700
       assert.equal(await page.getByText('–', { exact: true }).first().isVisible(), !isPhone)
       await page.context().close()

@@ -47,7 +47,7 @@ test("Testcontainers' apache/kafka module starts the container and detects readi
     ...['KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1', 'KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1'],
     ...['KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807', 'KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0'],
   ]
-  // The client port is known only once the container is running. The module then copies this script into the container.
+  // The client port is known only once the container is running. The Testcontainers module then copies this script into the container.
   const starter = directory.of('testcontainers_start.sh')
   const advertised = `PLAINTEXT://localhost:${port},BROKER://localhost:${innerPort}`
   writeFileSync(starter, `#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=${advertised}\n${SCRIPT} \n`)
@@ -229,7 +229,7 @@ test('startup fails if any parent directory of server.properties is not searchab
   mkdirSync(place, { recursive: true })
   writeFileSync(`${place}/server.properties`, 'listeners=SASL_SSL://:1\n')
   chmodSync(above, 0)
-  // The script is passed as text, because the other user may not be able to read its file either.
+  // The script is passed as text, because the other user may not be able to read the script file.
   const start = ['sh', '-c', readFileSync(SCRIPT, 'utf8')]
   const [command, ...args] = process.getuid!() === 0 ? ['setpriv', '--reuid=65534', '--clear-groups', ...start] : start
   const settings = { ...env, OTTLA_CONFIG: `${place}/server.properties` }

@@ -1,4 +1,4 @@
-/** The manifests in deploy/kubernetes. They have not been tried in a cluster. */
+/** Tests the manifests in deploy/kubernetes. They have not been deployed to a real cluster. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'

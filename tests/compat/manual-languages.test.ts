@@ -11,7 +11,9 @@ interface Language {
   /** A command that succeeds if the language's toolchain is installed. */
   readonly probe: readonly [string, ...string[]]
   readonly command: readonly [string, ...string[]]
-  /** Wraps the code block in a complete program that prints the variable `bootstrap`. The command ends with the program's file name. */
+  /**
+   * Wraps the code block in a complete program that prints the variable `bootstrap`. The command line ends with the program's file name.
+   */
   readonly program: (code: string) => string
 }
 

@@ -1,4 +1,4 @@
-/** Topics created on three machines by clients and commands that specify no replication factor. */
+/** Tests topic creation in a three-machine cluster by clients and commands that specify no replication factor. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Broker } from '@ottla/broker'

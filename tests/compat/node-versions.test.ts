@@ -18,7 +18,7 @@ for (const [name, findNode] of [
     if (node === null) return t.skip(`npm cannot install ${name}`)
     for (const file of FILES) {
       const args = ['--experimental-strip-types', '--test-reporter=tap', file]
-      // If it inherited the test runner's environment variable, the child would report in a binary format.
+      // If the child inherited the test runner's environment variable, it would report in a binary format.
       const { exitCode, output } = await run(node, args, { cwd: REPOSITORY, env: { NODE_TEST_CONTEXT: '' } })
       assert.equal(exitCode, 0, output.toString())
       assert.match(output.toString(), /^ok .* share one read buffer$/m)

@@ -1,6 +1,6 @@
 /**
  * Installs older Node versions that package.json supports. They come from npm, like the repository's own Node, but only on demand, because
- * each is as large as all other dependencies together.
+ * each version is as large as all other dependencies combined.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,7 @@
 /**
  * Tests the package as users receive it: packed, installed into an empty folder, and used by the CLI, a third-party client, and TypeScript
- * and CommonJS applications. The applications run on the Node version of these tests, and one also on the oldest supported version.
+ * and CommonJS applications. The applications run on the Node version of these tests, and one application also runs on the oldest supported
+ * version.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -23,7 +24,7 @@ import { oldestNode } from './older-nodes.ts'
 type Dependencies = Readonly<Record<string, string>>
 
 const TSC = `${REPOSITORY}node_modules/.bin/tsc`
-/** The declarations of the package are checked, but not those that come with the compiler. */
+/** The package's declaration files are type-checked, but the compiler's built-in declarations are not. */
 const CHECK_LIBRARIES = ['--skipLibCheck', 'false', '--skipDefaultLibCheck']
 const MEGABYTE = 1e6
 /** The maximum size of the packed tarball. */
@@ -90,7 +91,10 @@ function load(path) {
 load(require('node:path').resolve(process.argv[2]))
 `
 
-/** Fake timers that never fire, modeled on those of Vitest and Jest: each refers to a clock that retains the originals. */
+/**
+ * Fake timers that never fire, modeled on those of Vitest and Jest: each fake refers to a clock object that retains the original timer
+ * functions.
+ */
 const FAKE_TIMERS_PROGRAM = `
 function useFakeTimers() {
   const clock = {}
@@ -234,7 +238,7 @@ let packed: { filename: string; size: number; files: { path: string }[] }
 
 before(async () => {
   usersEnvironment()
-  // Without this, npm would rebuild the package, and other tests could not use the existing build.
+  // Without this setting, npm would rebuild the package, and other tests could not use the existing build.
   const asBuilt = OTTLA === BUILT_OTTLA ? ['--ignore-scripts'] : []
   const args = ['pack', '--json', ...asBuilt, '--pack-destination', user.path]
   const { output } = await succeed('npm', args, { cwd: REPOSITORY })
@@ -304,7 +308,7 @@ test('the installed command prints its help, starts a broker, and runs as one pr
     assert.equal((await fetch(`${console}${path}`)).status, 200, path)
   }
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
-  // The output has only the broker's own log, and no Node warnings.
+  // The output contains only the broker's own log, and no Node warnings.
   assert.match(broker.logLines.join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 

@@ -1,10 +1,10 @@
 /**
- * Compares the records that were read with the lines that were written. The lines of a file were spread over
- * partitions. So each partition must have its lines in the order of the file, and all partitions together must have
- * each line as often as the file. This also works for lines that occur several times.
+ * Compares the records that were read with the lines that were written. The lines of a file are spread over partitions. Each partition must
+ * contain its lines in file order, and the partitions together must contain each line as many times as the file does. This also works for
+ * lines that occur several times.
  */
 
-/** Describes the first difference, or returns null if there is none. `partitions` have one line for each record. */
+/** Describes the first difference, or returns null if there is none. Each entry of `partitions` has one line per record. */
 export function difference(fileLines: readonly string[], partitions: readonly Buffer[]): string | null {
   const places = placesOf(fileLines)
   const left = new Map([...places].map(([line, at]) => [line, at.length]))

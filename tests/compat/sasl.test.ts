@@ -118,7 +118,7 @@ test('Ottla and third-party clients authenticate with SASL, and report an error 
         openClient({ bootstrap, ssl, sasl: { ...own, mechanism, password: 'x' } }),
         AuthenticationError,
       )
-      // The user is authenticated but may not describe the topic, so none is listed.
+      // The user is authenticated but may not describe the topic, so no topic is listed.
       assert.deepEqual(await listTopics(client), [])
       const kafkajsMechanism = mechanism === 'SCRAM-SHA-256' ? 'scram-sha-256' : 'scram-sha-512'
       const credentials = { ...own, mechanism: kafkajsMechanism } as Extract<

@@ -41,7 +41,7 @@ const SECRETS = {
   provider: 'hush-provider-secret',
   etcd: 'hush-etcd-password',
 }
-/** Used both as a wrong password of clients, and as a secret in invalid broker settings. */
+/** Used both as an invalid client password, and as a secret in invalid broker settings. */
 const GUESS = 'hush-guess'
 
 interface Places {
@@ -172,7 +172,7 @@ async function* httpResponses(url: string): AsyncGenerator<[string, string]> {
   }
 }
 
-/** Authenticates with valid and invalid credentials by each mechanism. Returns the errors. */
+/** Authenticates with valid and invalid credentials with each mechanism. Returns the errors. */
 async function authenticationErrors(
   options: { bootstrap: string; ssl: { ca: string } },
   token: { username: string; password: string },

@@ -1,6 +1,6 @@
 /**
- * Apache Kafka's consumers of share groups against a broker process: the Java client, whose consumers accept, reject and release records,
- * and the console tool. Needs `java`, and the jars of Apache Kafka: tools/run.ts fetches them.
+ * Tests Apache Kafka's share consumers against a broker process: the Java client, whose consumers accept, reject and release records,
+ * and the console tool. Needs `java`, and Apache Kafka's jars, which tools/run.ts fetches.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

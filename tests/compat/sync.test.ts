@@ -18,7 +18,7 @@ import { TRACED_CALLS, type TracedReply, tracedReplies } from './sync-trace.ts'
 const TOPIC = 'traced'
 const PARTITIONS = 3
 const BATCHES = 25
-/** Enough concurrent partitions that the broker uses the journal regardless of the disk's speed. */
+/** The partition count is high enough that the broker uses the journal regardless of the disk's speed. */
 const JOURNALED = 24
 /** The last version in which requests identify topics by name. */
 const VERSION = 12
@@ -89,7 +89,7 @@ interface Run {
   readonly perRequest?: number
 }
 
-/** For each response: how many bytes of its partition's log were written and synced when the response was sent. */
+/** For each response: how many bytes of the partition's log had been written and synced when the response was sent. */
 async function traceOf({ name, acks, args = [], perRequest }: Run): Promise<LogAtReply[]> {
   const tracePath = directory.of(`${name}.trace`)
   const dataDir = directory.of(name)

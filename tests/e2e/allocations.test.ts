@@ -1,5 +1,5 @@
 /**
- * Bounds what the broker allocates for a Produce request, because garbage evicts the partitions' state from the processor's caches.
+ * Limits the broker's allocations per Produce request, because garbage evicts the partitions' state from the processor's caches.
  *
  * The counts do not depend on the machine's load: the optimizing compilers are off, and the heap profiler samples at fixed intervals. The
  * interpreter allocates more than optimized code, so the bounds are higher than the allocations of a production broker.

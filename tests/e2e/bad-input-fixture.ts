@@ -10,7 +10,7 @@ import { int32 } from '../support/raw-frames.ts'
 import { batchOf, connect, createTopic, fetchOnce, produce } from '../support/requests.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
-/** A frame size that no other client sends. The log line that it causes is a barrier after which all earlier lines have arrived. */
+/** A frame size that no other client sends. The resulting log line acts as a barrier: once it appears, all earlier lines have arrived. */
 const MARKER_SIZE = -77
 
 export class BadInputFixture implements AsyncDisposable {
@@ -52,9 +52,7 @@ export class BadInputFixture implements AsyncDisposable {
     assert.equal(await client.frame(), null, 'The connection is closed without a response')
   }
 
-  /**
-   * Sends bytes on a new connection. Returns the frame that comes back, or null if the broker closes the connection.
-   */
+  /** Sends bytes on a new connection. Returns the response frame, or null if the broker closes the connection. */
   async responseTo(bytes: Buffer): Promise<Buffer | null> {
     using client = await RawConnection.open(this.broker)
     client.write(bytes)

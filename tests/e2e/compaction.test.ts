@@ -1,6 +1,6 @@
 /**
- * Compaction in a broker process: it compacts in a separate thread while clients write and read. After a kill it still
- * has the newest value of every key.
+ * Tests compaction in a broker process. The broker compacts in a separate thread while clients write and read. After a kill, it must still
+ * have the newest value of every key.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'
@@ -17,7 +17,7 @@ const SEGMENT_BYTES = 1_048_576
 const BACKOFF = ['--set', 'log.cleaner.backoff.ms=50']
 const OFFSETS = ['--set', 'offsets.topic.num.partitions=1', '--set', `offsets.topic.segment.bytes=${SEGMENT_BYTES}`]
 
-/** Resolves when the broker has logged that it compacted the partition of the topic, up to this offset or further. */
+/** Resolves when the broker has logged that it compacted the topic's partition up to at least this offset. */
 async function untilCompacted(broker: BrokerProcess, topic: string, offset: number): Promise<void> {
   for (let count = 1; ; count++) {
     const line = (await broker.logLinesFrom(0, count))[count - 1]!

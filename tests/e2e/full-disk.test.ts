@@ -17,7 +17,7 @@ const MEBIBYTE = 1_048_576
 const DISK_BYTES = 48 * MEBIBYTE
 const ENLARGED_BYTES = 128 * MEBIBYTE
 const TOPIC = 'filling'
-/** More batches than the disk can hold. If the broker never reports a full disk, the test fails. */
+/** This many batches exceed the disk's capacity. If the broker never reports a full disk, the test fails. */
 const BATCHES_MAX = 100
 const PADDING = 'x'.repeat(900_000)
 

@@ -1,4 +1,4 @@
-/** A directory object store that fills up, on its own file system. */
+/** Tests a directory object store whose dedicated file system fills up. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { listOffsets, openClient } from '@ottla/client'

@@ -1,6 +1,7 @@
 /**
- * Measures the HTTP gateway of one broker process: single and batched POSTs beside the native client, and 1,000 followers. The load comes
- * from this process, so nothing else may run. Linux only, because it reads the broker's CPU time and memory from /proc.
+ * Measures the HTTP gateway of one broker process: single and batched POSTs compared with the native client, and 1,000 streaming readers.
+ * The load comes from this process, so the machine must otherwise be idle. Linux only, because it reads the broker's CPU time and memory
+ * from /proc.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

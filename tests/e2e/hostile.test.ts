@@ -1,6 +1,6 @@
 /**
- * Bad input to a broker process. For each kind, the broker returns Kafka's error or closes the connection, logs one line, and keeps serving
- * another client's connection.
+ * Sends invalid input to a broker process. For each kind of input, the broker returns Kafka's error or closes the connection, logs one
+ * line, and keeps serving another client's connection.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -163,7 +163,7 @@ test('highly compressed batches are validated in a worker thread, and stored or 
 })
 
 /**
- * For an API that is served, the versions just below and above the advertised ones. For other APIs, the first and last
+ * For an API that is served, the versions just below and above the advertised range. For other APIs, the first and last
  * version that Kafka defines.
  */
 function unsupportedVersions([first, last]: readonly [number, number], advertisedLast: number | undefined): number[] {

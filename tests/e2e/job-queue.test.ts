@@ -1,4 +1,4 @@
-/** `kafka.queue` and `ottla queue` with Ottla's broker. */
+/** Tests `kafka.queue` and `ottla queue` with Ottla's broker. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'

@@ -1,7 +1,7 @@
 /**
  * Runs each TypeScript block of the manual to completion, using the built package and a dedicated cluster. A block that consumes
- * gets records until it has handled one, and then receives SIGTERM. It must exit with 0 and leave its groups. A new block is run without
- * being registered; manual-context.ts defines the names that it may use without declaring them.
+ * gets records until it has handled a record, and then receives SIGTERM. It must exit with 0 and leave its groups. New blocks are
+ * discovered automatically; manual-context.ts defines the names that a block may use without declaring them.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

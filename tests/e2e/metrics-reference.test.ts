@@ -1,4 +1,6 @@
-/** Compares what a running broker exposes with docs/reference/metrics.md, after using the features that have metrics of their own. */
+/**
+ * Compares the metrics that a running broker exposes with docs/reference/metrics.md, after using the features that have their own metrics.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

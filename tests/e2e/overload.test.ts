@@ -20,7 +20,7 @@ const LARGE_PRODUCERS = 200
 /** The size of the topic that the slow readers read, and the size of each reader's fetch. */
 const HISTORY_BYTES = 64 * MEBIBYTE
 const FETCH_BYTES = 50 * MEBIBYTE
-/** A batch just below max.message.bytes, and the number of batches in one request of a large producer. */
+/** The size of a batch, just below max.message.bytes, and the number of batches in one request of a large producer. */
 const BATCH_BYTES = 1_000_000
 const LARGE_PARTITIONS = 4
 /** One in this many producers sends its whole request. The others stall in the middle. */

@@ -1,4 +1,4 @@
-/** The settings in docs/operate/production.md. The steps on that page are tested manually. */
+/** Tests the settings in docs/operate/production.md. The steps on that page are tested manually. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
  * Adds a service as packages/server/README.md describes, using that page's example code, to a copy of the packages `server` and
- * `cli`. All other packages, the broker among them, are those of the repository.
+ * `cli`. All other packages, including the broker, are used directly from the repository.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

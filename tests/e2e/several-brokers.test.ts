@@ -1,4 +1,4 @@
-/** `ottla start --brokers 3`: three processes that form one cluster. Any of them may be killed. */
+/** Tests `ottla start --brokers 3`: three processes that form one cluster. Any of them may be killed. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { type Client, openClient } from '@ottla/client'

@@ -1,4 +1,4 @@
-/** Ottla's share consumer with Ottla's broker: a queue of jobs. */
+/** Tests Ottla's share consumer as a job queue against Ottla's broker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
@@ -8,7 +8,7 @@ import { Kafka } from '@ottla/client/kafka'
 
 const JOBS = Array.from({ length: 50 }, (_, i) => `job ${i}`)
 
-/** A broker with a topic of jobs, and a group that starts at the first job. */
+/** A broker with a topic of jobs, and a group that starts at the earliest offset. */
 async function fixture(values: readonly string[] = JOBS, settings: Record<string, string> = {}) {
   const broker = await Broker.start({ storage: 'memory', port: 0, settings })
   const events: ClientEvent[] = []

@@ -1,5 +1,5 @@
 /**
- * Follows docs/start/tutorial.md with real processes: runs each command as it is printed, and compares the output with the page. Only the
+ * Follows docs/start/tutorial.md with real processes: runs each command verbatim, and compares the output with the page. Only the
  * ports and a process ID are replaced. scripts/translations.test.ts checks that the Chinese page has the same blocks.
  */
 import assert from 'node:assert/strict'
@@ -32,7 +32,7 @@ function linesOf(text: string): string[] {
   return text.split('\n').flatMap((line) => line.trim().replaceAll(/ +/g, ' ') || [])
 }
 
-/** Removes what varies between runs: IDs, the placement of replicas, and the order of partitions (but not the order within one). */
+/** Removes what varies between runs: IDs, the placement of replicas, and the order of partitions (but not the order within a partition). */
 function comparable(text: string): string[] {
   const partitionOf = (line: string): number => Number(/^partition (\d),/.exec(line)?.[1] ?? -1)
   return linesOf(text)
@@ -43,7 +43,7 @@ function comparable(text: string): string[] {
     .toSorted((left, right) => partitionOf(left) - partitionOf(right))
 }
 
-/** Polls until the output matches the page's next code block, and returns it. */
+/** Polls until the output matches the page's next code block, and returns the output. */
 async function expectOutput(read: () => string | Promise<string>): Promise<string> {
   const expected = comparable(nextBlock('text'))
   const deadline = performance.now() + WAIT_MS_MAX

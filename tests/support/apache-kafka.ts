@@ -33,9 +33,9 @@ export interface ApacheKafkaOptions {
   readonly controller?: { readonly id: number; readonly port: number } | undefined
   /** The port that the broker advertises, for example of a relay in front of it. Default: its own port. */
   readonly advertisedPort?: number
-  /** The name of one more listener. Its protocol is in the settings, and `morePort` is its port. */
+  /** The name of an additional listener. Its protocol is in the settings, and `morePort` is its port. */
   readonly moreListener?: string
-  /** A directory with more classes, such as plug-ins. */
+  /** A directory with additional classes, such as plug-ins. */
   readonly classes?: string
   /** JVM options. Default: SERVER_JVM. */
   readonly jvm?: readonly string[]
@@ -100,7 +100,7 @@ export async function runKafkaTool(
 }
 
 /**
- * Resolves when the broker lists itself in Metadata. Then it is unfenced, and topics can be created. Default of
+ * Resolves when the broker lists itself in Metadata. At that point the broker is unfenced, and topics can be created. Default of
  * `advertisedPort`: the port of the address.
  */
 export async function untilServing(
@@ -218,7 +218,7 @@ export class ApacheKafka implements AsyncDisposable {
 
   /** Requests a controlled shutdown and waits for the process to exit. Kills the process if that takes too long. */
   async stop(): Promise<void> {
-    // A process that is stopped by SIGSTOP handles a SIGTERM only after SIGCONT.
+    // A process that is suspended by SIGSTOP handles SIGTERM only after SIGCONT.
     this.signal('SIGCONT')
     this.signal('SIGTERM')
     const guard = setTimeout(() => this.signal('SIGKILL'), STOP_MS_MAX)
@@ -226,7 +226,7 @@ export class ApacheKafka implements AsyncDisposable {
     clearTimeout(guard)
   }
 
-  /** Kills the process. Unlike a power failure, this keeps the page cache. */
+  /** Kills the process. Unlike a power failure, this preserves the page cache. */
   async kill(): Promise<void> {
     this.signal('SIGKILL')
     await this.#exited.promise

@@ -20,16 +20,16 @@ interface Member {
 }
 
 export interface ClusterOptions {
-  /** The value of each broker's `metadata.store`. Default: the cluster starts an etcd of its own. */
+  /** The value of each broker's `metadata.store`. Default: the cluster starts its own etcd. */
   readonly store?: (id: number) => string
   readonly brokers: number
   /** The address of each broker. Default: a free port of 127.0.0.1. Null uses the listeners in the settings. */
   readonly listen?: (id: number) => string | null
   /** A prefix for each broker's command line. */
   readonly wrapper?: (id: number) => readonly string[]
-  /** More settings for each broker, as `name=value`. */
+  /** Additional settings for each broker, as `name=value`. */
   readonly settings?: readonly string[]
-  /** More arguments for each start of a broker. */
+  /** Additional arguments for every broker startup. */
   readonly args?: (id: number) => readonly string[]
   /** The `ottla` command of the version to run. Default: this version. */
   readonly ottla?: string

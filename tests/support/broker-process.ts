@@ -11,11 +11,11 @@ export interface BrokerProcessOptions {
   readonly dataDir: string
   /** The listen address. Default: 127.0.0.1:0, a free port. Null uses the listeners in the settings. */
   readonly listen?: string | null
-  /** More arguments: `--set name=value`, `--http HOST:PORT`, a file. */
+  /** Additional arguments, such as `--set name=value`, `--http HOST:PORT` or a settings file. */
   readonly args?: readonly string[]
   /** A prefix for the broker's command line, such as strace. Signals then go to the wrapper process. */
   readonly wrapper?: readonly string[]
-  /** The `ottla` command to start the broker with. Default: that of this version. */
+  /** The `ottla` command to start the broker with. Default: this version's command. */
   readonly ottla?: string
 }
 
@@ -30,7 +30,7 @@ const READY = /^ready kafka:\/\/(.+):(\d+)$/m
  */
 const SETTINGS = (process.env['OTTLA_SET'] ?? '').split(' ').flatMap((one) => (one === '' ? [] : ['--set', one]))
 
-/** The broker exited before it was ready. */
+/** Thrown if the broker exits before it is ready. */
 export class NotReadyError extends Error {
   readonly exitCode: number | null
   readonly errors: string
@@ -124,7 +124,7 @@ export class BrokerProcess implements AsyncDisposable {
     return `${this.host}:${this.port}`
   }
 
-  /** The endpoint with the metrics and the console, if the arguments have `--http`. */
+  /** The endpoint with the metrics and the console, if the arguments include `--http`. */
   get httpUrl(): string {
     return /^admin (\S+)$/m.exec(this.#output)![1]!
   }
@@ -170,7 +170,7 @@ export class BrokerProcess implements AsyncDisposable {
     return await this.#exited
   }
 
-  /** Kills the process. Unlike a power failure, this keeps the page cache. */
+  /** Kills the process. Unlike a power failure, this preserves the page cache. */
   async kill(): Promise<Exit> {
     this.#child.kill('SIGKILL')
     return await this.#exited

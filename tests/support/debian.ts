@@ -1,14 +1,14 @@
 /**
  * The Debian packages that the tests and the benchmark need. As root, installs missing packages with apt-get, one process at a time.
- * Otherwise the tests are skipped, naming the missing package. With CI=true, a missing package is a failure, so that no test is skipped
- * unnoticed.
+ * Otherwise the tests are skipped with a message that names the missing package. With CI=true, a missing package is a failure, so that no
+ * test is skipped unnoticed.
  */
 import { existsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PYTHON, run } from './processes.ts'
 
-/** Chromium without its user interface, which takes most of the CPU time for each new page. */
+/** Chromium without its user interface, because that interface accounts for most of the CPU time of each new page. */
 export const CHROMIUM = '/usr/bin/chromium-headless-shell'
 
 interface Tool {
@@ -58,7 +58,7 @@ const TEST_TOOLS = (Object.keys(TOOLS) as ToolName[]).filter((name) => !NOT_FOR_
 /** The packages that `npm test` installs. The README has the same list. */
 export const TEST_PACKAGES: readonly string[] = packagesOf(TEST_TOOLS).toSorted()
 
-/** How long a test file waits while another one uses apt-get, in seconds. */
+/** How long a test file waits while another test file uses apt-get, in seconds. */
 const LOCK_SECONDS_MAX = 300
 const INSTALL_MS_MAX = 420_000
 

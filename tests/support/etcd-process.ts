@@ -21,7 +21,7 @@ const EPHEMERAL_PORT_MIN = 32_768
 const ETCD_PORTS = { clientPort: 2379, peerPort: 2380, securePort: 2381 }
 
 export interface MemberOptions {
-  /** More arguments for etcd. If an option is repeated, the last one takes precedence. */
+  /** Additional arguments for etcd. If an option is repeated, the last occurrence takes precedence. */
   readonly args?: readonly string[]
   /** The server certificate, and the CA that must have signed client certificates. TLS has its own port. */
   readonly tls?: CertifiedKey & { readonly ca: string }
@@ -216,7 +216,7 @@ async function isHealthy(address: string): Promise<boolean> {
 
 /**
  * Ports for a server that cannot listen on port 0. They lie below the range from which the system assigns ports, so no listener or
- * connection of another test gets one of them before the server has started, or while it restarts.
+ * connection of another test is assigned one of them before the server has started, or while it restarts.
  */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>()

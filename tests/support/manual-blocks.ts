@@ -4,7 +4,7 @@ import { REPOSITORY } from './processes.ts'
 
 export interface CodeBlock {
   readonly page: string
-  /** The page and the line, for the name of a test. */
+  /** The page and the line, for use in a test name. */
   readonly place: string
   readonly language: string
   readonly code: string

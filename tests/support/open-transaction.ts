@@ -15,7 +15,7 @@ import { newProducerId } from '../compat/tools/idempotent-producer.ts'
  */
 const UNVERIFIED_VERSION_MAX = 11
 
-/** The broker needs these settings. */
+/** The broker settings that are required to create a hanging transaction. */
 export const UNVERIFIED_SETTINGS = { 'transaction.partition.verification.enable': 'false' }
 
 /** Writes one record. Returns its offset, which is the start of the transaction, and the id of the producer. */

@@ -16,7 +16,7 @@ export interface Expected {
   readonly file?: string
   /** Whether the client's sleeps return immediately, so that a long wait takes little test time. */
   readonly isHasty?: boolean
-  /** The brokers apply the first change, but the response is lost. */
+  /** Whether to drop the response to the first change after the brokers have applied it. */
   readonly dropsResponse?: boolean
   /** A file that the command can open, by its path. */
   readonly files?: Readonly<Record<string, string | Buffer>>
@@ -24,7 +24,7 @@ export interface Expected {
   readonly onOutput?: (text: string) => void
 }
 
-/** Returns what the command prints, errors included. The command must end with the expected exit code. */
+/** Returns the command's output, including errors. The command must end with the expected exit code. */
 export type OttlaCommand = (args: readonly string[], expected?: Expected) => Promise<string>
 
 /** Creates a command runner for a broker. `bootstrap` is null for commands that need no broker. */

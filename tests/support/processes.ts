@@ -7,18 +7,18 @@ export const REPOSITORY = new URL('../../', import.meta.url).pathname
 
 /** The command that runs the source files. */
 export const OTTLA_OF_SOURCES = `${REPOSITORY}packages/cli/bin/ottla`
-/** The command that `npm run build` makes. */
+/** The command that `npm run build` produces. */
 export const BUILT_OTTLA = `${REPOSITORY}dist/ottla.cjs`
 /** The command under test. `npm test` selects the built command, which starts a broker in a third of the CPU time. */
 export const OTTLA = process.env['OTTLA'] ?? OTTLA_OF_SOURCES
-/** Runs a TypeScript file on the Node of this repository. */
+/** Runs a TypeScript file with this repository's Node version. */
 export const NODE26 = `${REPOSITORY}scripts/node26`
 /** Debian's Python. Other interpreters do not find the package python3-confluent-kafka. */
 export const PYTHON = '/usr/bin/python3'
 
 /** The timeout of a program. It only guards against hangs. */
 const RUN_MS_MAX = 120_000
-/** The output that is kept in memory, for each of the two streams. */
+/** The maximum output that is buffered in memory for each of stdout and stderr. */
 const OUTPUT_BYTES_MAX = 256 * 1024 * 1024
 
 /** The unit of the CPU times in `/proc/PID/stat`. */
@@ -69,7 +69,7 @@ export async function succeed(command: string, args: readonly string[], options:
   throw new Error(`"${command} ${args.join(' ')}" ended with ${how}\n${finished.errors}`)
 }
 
-/** The largest resident memory of a process so far, in bytes. Linux only. */
+/** The peak resident memory of a process so far, in bytes. Linux only. */
 export function peakResidentBytes(pid: number): number {
   return statusBytes(pid, 'VmHWM')
 }

@@ -62,7 +62,7 @@ export class RawConnection implements Disposable {
     this.#socket.write(bytes)
   }
 
-  /** The next frame without its size; null when the broker has closed the connection. */
+  /** The next frame without its size prefix; null when the broker has closed the connection. */
   async frame(): Promise<Buffer | null> {
     while (this.#frames.length === 0 && !this.#isClosed) await this.#changed.promise
     return this.#frames.shift() ?? null

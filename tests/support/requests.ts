@@ -72,7 +72,7 @@ export async function produce(
   return { error: errorName(errorCode), message: errorMessage, baseOffset }
 }
 
-/** A batch of these values, in a buffer of its own. */
+/** A batch of these values, in its own buffer. */
 export function batchOf(values: readonly (string | Buffer)[]): Buffer {
   const builder = new BatchBuilder({ bytesMax: 2 ** 30 })
   for (const value of values) builder.append({ timestampMs: systemClock.wallMs(), key: null, value })
@@ -91,7 +91,7 @@ export async function endOffset(connection: BrokerConnection, topic: string, par
 export interface FetchedPart {
   readonly error: ErrorName
   readonly highWatermark: number
-  /** Whole batches, in the order of the log. */
+  /** The complete batches, in log order. */
   readonly batches: readonly Buffer[]
 }
 

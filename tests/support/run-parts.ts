@@ -1,11 +1,11 @@
 /**
  * Runs named parts one after another, prints a line for each, and writes the transcript. A part fails if it throws.
- * The other parts run nevertheless.
+ * The remaining parts still run.
  */
 import { writeFileSync } from 'node:fs'
 import { type Part, type Step, transcriptText } from './transcript.ts'
 
-/** The part cannot run on this machine, because a tool or a package is missing. */
+/** Thrown if a part cannot run on this machine, because a tool or a package is missing. */
 export class SkipError extends Error {
   override readonly name = 'SkipError'
 }

@@ -1,4 +1,4 @@
-/** Starts brokers with TLS and access control, and writes the files that their settings name. */
+/** Starts brokers with TLS and access control, and writes the files that their settings refer to. */
 import { readFileSync } from 'node:fs'
 import { BrokerProcess } from './broker-process.ts'
 import type { CertificateAuthority, CertifiedKey } from './certificates.ts'
@@ -7,11 +7,11 @@ import type { TempDirectory } from './temp-directory.ts'
 export interface SecuredBrokerOptions {
   /** The directory for the broker's data and all other files. */
   readonly directory: TempDirectory
-  /** Signs the certificate of the broker. */
+  /** The CA that signs the broker's certificate. */
   readonly issuer: CertificateAuthority
   /** The first listener is also the inter-broker listener. Default: one listener on a free port. */
   readonly listeners?: readonly string[]
-  /** More lines of the settings file. */
+  /** Additional lines for the settings file. */
   readonly settings: readonly string[]
   readonly args?: readonly string[]
 }

@@ -1,4 +1,4 @@
-/** A directory for a test. It is removed with all of its content, at the latest when the process ends. */
+/** A directory for a test. It is removed recursively, no later than process exit. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

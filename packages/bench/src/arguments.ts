@@ -17,7 +17,7 @@ export interface BenchOptions {
   readonly json: string | null
   /** The output file for the Markdown report, or null to use results.md. */
   readonly markdown: string | null
-  /** The time budget in minutes, after which no workload starts another repetition. Null means no limit. */
+  /** The time budget in minutes, after which no further repetitions start. Null means no limit. */
   readonly minutes: number | null
   /** How much historical data a full run reads, in GB; null for the plan's default. */
   readonly historyGigabytes: number | null
@@ -52,9 +52,9 @@ bench:page measures the rows of packages/bench/results.md and writes it. With --
   --markdown FILE  writes the page to this file instead`
 
 const REPEAT_DEFAULT = 3
-/** The maximum amount of historical data to read, in GB. With more, the workload would time out. */
+/** The maximum amount of historical data to read, in GB. A larger amount would make the workload time out. */
 const HISTORY_GIGABYTES_MAX = 30
-/** The maximum number of repetitions. More would not make the results more accurate. */
+/** The maximum number of repetitions. Further repetitions would not make the results more accurate. */
 const REPEAT_MAX = 100
 
 /** Parses the command-line arguments. Throws UsageError if they are invalid. */

@@ -71,7 +71,7 @@ export function judge({ name, required, summaries }: MetricLine, peer: SystemNam
   if (ours === undefined || theirs === undefined) return null
   const costs = isCost(name)
   const ratio = costs ? theirs / ours : ours / theirs
-  // An infinite ratio is valid if lower is better. For a throughput metric, it means that the other broker measured nothing.
+  // An infinite ratio is valid if lower is better. For a throughput metric, it means that the other broker's measured throughput was zero.
   if (Number.isNaN(ratio) || (!costs && ratio === Number.POSITIVE_INFINITY)) return null
   if (required === null) return { ratio, isMet: null }
   if (peer !== 'earlier') return { ratio, isMet: ratio >= required }

@@ -2,7 +2,7 @@
 import type { Surroundings } from './row.ts'
 
 /**
- * The disk space that records need, as a multiple of their size, to allow for headers, indexes and new records. The second constant is the
+ * The disk space that records need, as a multiple of their size, to allow for headers, indexes and new records. `RESERVED_BYTES` is the
  * space that must always stay free.
  */
 const SPACE_FACTOR = 1.5

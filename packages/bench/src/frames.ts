@@ -1,6 +1,6 @@
 /**
  * Builds the requests for the raw load generators, and finds the positions of the fields that the generators modify or read. This keeps the
- * protocol description in the message tables only, so the generators need none of their own.
+ * protocol description in the message tables only, so the generators need no knowledge of the protocol.
  *
  * A position is found by encoding a message twice, with 0 and with 1 in the field. The only byte that differs is the last
  * byte of the field.

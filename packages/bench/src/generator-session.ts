@@ -1,6 +1,6 @@
 /**
  * Runs a load generator that keeps its connections or memory allocations across several measurements. It prints one line of JSON when
- * it is ready, and one for each line on its standard input.
+ * it is ready, and another for each line that it reads from standard input.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'

@@ -197,7 +197,7 @@ describe('load generators against an in-memory broker', () => {
 
   test('the C code compiles without warnings', async (context) => {
     if (programOr(context, generators['librdkafka']) === null) return
-    // The tests do not install the headers of OpenSSL and LZ4.
+    // The tests do not install the OpenSSL and LZ4 headers.
     const hasFloorHeaders = ['openssl/ssl.h', 'lz4frame.h'].every((header) => existsSync(`/usr/include/${header}`))
     const sources = disk
       .list(loadDirectory)

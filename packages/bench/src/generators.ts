@@ -1,5 +1,5 @@
 /**
- * Compiles the load generators, which are in C, at the start of a benchmark run. On Debian it installs missing packages if the user
+ * Compiles the load generators, which are written in C, at the start of a benchmark run. On Debian it installs missing packages if the user
  * is root. If a generator cannot be compiled, its workloads are skipped and the reason is reported.
  */
 import { assert } from '@ottla/base'

@@ -75,10 +75,7 @@ export function selectGroups(groups: readonly Group[], { quick, only }: Selectio
     .filter((group) => group.rows.length > 0)
 }
 
-/**
- * The workloads that warm up a new broker: all kinds of load, with small and large batches, writes and reads, with and without
- * syncs.
- */
+/** The workloads that warm up a new broker: small and large batches, writes and reads, with and without fsync. */
 export function warmUpRows(groups: readonly Group[]): Row[] {
   return groups.flatMap(({ rows }) => rows.filter((row) => WARM_UP.has(rowTitle(row))))
 }

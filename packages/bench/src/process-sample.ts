@@ -1,10 +1,10 @@
 /**
- * Reads the CPU time and resident memory of another process from `/proc`. Only Linux has it; elsewhere there is no sample.
+ * Reads the CPU time and resident memory of another process from `/proc`. On systems other than Linux, no sample is available.
  */
 import type { Disk } from '@ottla/base/disk'
 
 export interface ProcessSample {
-  /** User and system time of all threads since the process began. */
+  /** User and system time of all threads since the process started. */
   readonly cpuSeconds: number
   readonly residentBytes: number
 }

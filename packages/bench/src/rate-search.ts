@@ -27,7 +27,7 @@ const RETRY_FACTOR_MAX = 4
 /** The rate is not raised further once the latency exceeds its limit by this factor. */
 const SATURATED_FACTOR = 20
 
-/** Raises the rate until the system is saturated, and then bisects between the highest rate that passed and the next one. */
+/** Raises the rate until the system is saturated, and then bisects between the highest rate that passed and the next higher rate. */
 export async function searchRate<Measured extends Step>(
   measure: (rate: number) => Promise<Measured>,
   { rates, p99MsMax, bisections }: SearchOptions,

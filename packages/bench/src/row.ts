@@ -1,5 +1,6 @@
 /**
- * The benchmark's types. A row is one workload with its metrics, and runs against each system under test in turn. A group contains related rows.
+ * The types of the benchmark harness. A row is one workload with its metrics, and runs against each system under test in turn. A group
+ * contains related rows.
  */
 
 import type { Generator, Generators } from './generators.ts'
@@ -37,7 +38,7 @@ export interface Row {
   readonly systems?: readonly SystemName[]
   /** Whether the workload is part of a quick run. */
   readonly quick: boolean
-  /** Limits the repetitions of a slow workload. */
+  /** The maximum number of repetitions, for slow workloads. */
   readonly repeatMax?: number
   /** Performs setup work that is not measured. */
   prepare?(run: RowRun): Promise<void>

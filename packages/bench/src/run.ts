@@ -19,7 +19,7 @@ export interface RunOptions extends MeasureOptions {
   readonly repeat: number
   /** Called after each run of a workload, with all results so far. */
   readonly save: (results: readonly RowResult[]) => void
-  /** No workload begins a repetition after this time on the monotonic clock. */
+  /** The deadline, on the monotonic clock, after which no further repetitions start. */
   readonly deadlineMs: number
   /** Aborts the run, which then rejects with the signal's reason. */
   readonly signal: AbortSignal

@@ -1,6 +1,6 @@
 /**
  * Measures a broker's startup cost per module. One process records which modules are imported at startup. A second
- * process imports them one at a time, dependencies first. The sum is a little more than a real start, which loads many
+ * process imports them one at a time, dependencies first. The total is slightly higher than the cost of a real startup, which loads many
  * modules at once.
  *
  * Modules are Ottla's own files, Node's modules, and packages. Everything that a package imports counts as part of the
@@ -23,9 +23,9 @@ export interface ModuleCost {
 export interface StartBudget {
   /** The modules, in load order. */
   readonly modules: readonly ModuleCost[]
-  /** Memory of a process before it has loaded anything. */
+  /** The memory usage of a process before it loads any module. */
   readonly bareBytes: number
-  /** The memory of the process once the broker serves requests. */
+  /** The memory usage of the process once the broker serves requests. */
   readonly residentBytes: number
 }
 

@@ -14,9 +14,10 @@
  * | `kafka-synced` | Apache Kafka with flush.messages=1, which fsyncs before it responds, as Ottla does    |
  * | `kafka`        | Apache Kafka's defaults. It does not fsync, so only one fsync latency is measured     |
  *
- * p50 and p99 are measured at `--rate` requests per second, from each request's due time. A broker that cannot sustain twice that rate gets
- * half of its maximum rate, shown in the last column. Throughput is measured on eight connections with one request in flight each. If
- * a request takes more than two seconds, or all eight more than four, requests are sent one at a time and no p99 is reported.
+ * p50 and p99 are measured at `--rate` requests per second, from each request's due time. A broker that cannot sustain twice that rate is
+ * measured at half of its maximum rate, shown in the last column. Throughput is measured on eight connections with one request in flight
+ * each. If a request takes more than two seconds, or eight concurrent requests take more than four seconds, requests are sent one at a time
+ * and no p99 is reported.
  *
  * With `--single RATE` each request has one record for one of the partitions, and there are RATE requests per second across all
  * partitions, so the CPU load is the same for any partition count. Each partition has a connection; there are at least
@@ -27,11 +28,11 @@
  *
  * With `--replicas N` there are N Ottla brokers on the same disk, and the first leads all partitions.
  *
- * `--sync-ms` is added to the disk's own fsync latency. Where it dominates, other processes may run meanwhile. One broker per fsync
- * latency serves all partition counts, with a topic for each. The whole table takes about 20 minutes.
+ * `--sync-ms` is added to the disk's own fsync latency. If this added latency dominates, other load on the machine does not affect the
+ * results. One broker per fsync latency serves all partition counts, with a topic for each. The whole table takes about 20 minutes.
  *
- * Apache Kafka has one open file and two memory-mapped files per partition: for 10,000 partitions `ulimit -Hn` must be above 12,000. It
- * needs minutes to create them.
+ * Apache Kafka has one open file and two memory-mapped files per partition: for 10,000 partitions `ulimit -Hn` must be above 12,000.
+ * Creating that many partitions takes Kafka several minutes.
  */
 import { tmpdir } from 'node:os'
 import { parseArgs } from 'node:util'
@@ -56,7 +57,7 @@ const LEADERS_MS_MAX = 600_000
 const PARTITIONS_PER_REQUEST = 5000
 /** The generator's request timeout (paced-produce.c). */
 const REQUEST_MS_MAX = 30_000
-/** The number of initial requests. Only the last is measured, because the earlier ones include directory fsyncs. */
+/** The number of initial requests. Only the last request is measured, because the earlier ones include directory fsyncs. */
 const FIRST_REQUESTS = 5
 const TIMEOUTS_MAX = 2
 const WARM_UP_SECONDS = 1
@@ -257,8 +258,8 @@ function throwIfRejected([outcome]: readonly Outcome[]): void {
 }
 
 /**
- * Waits until every leader responds to ListOffsets. Kafka creates partitions before its broker has their metadata, and Metadata names a
- * leader before that leader has opened its log. A leader responds to ListOffsets only once its log is open.
+ * Waits until every leader responds to ListOffsets. Kafka creates partitions before the broker receives their metadata, and Metadata names
+ * a leader before that leader has opened its log. A leader responds to ListOffsets only once its log is open.
  */
 async function untilLed(client: Client, topic: string, partitions: number): Promise<void> {
   const listed = async (): Promise<void> => {

@@ -15,7 +15,7 @@ export class ByteSink {
     return this.#at
   }
 
-  /** True when there are enough bytes for one write. */
+  /** Whether enough bytes are buffered for a write. */
   get isFull(): boolean {
     return this.#at >= BLOCK_BYTES / 2
   }

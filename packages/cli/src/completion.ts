@@ -43,8 +43,8 @@ function namesOf([first = '', second]: readonly string[]): Path['names'] {
 
 /**
  * Prints the names that the broker lists, one per line. It extracts them from JSON, because a table does not show where a name with spaces
- * ends. It omits names with characters that JSON escapes, and names that a command would parse as options: any client may name its group
- * `--bootstrap=other:9092`.
+ * ends. It omits names with characters that JSON escapes, and names that a command would parse as options: any client can choose a group id
+ * such as `--bootstrap=other:9092`.
  */
 function listNames(kind: string): string {
   const expression = String.raw`s/^ *"(name|groupId|transactionalId)": "([^\\-][^\\]*)",?$/\2/p`
@@ -57,8 +57,8 @@ const START_OPTIONS = "ottla start --help 2>/dev/null | grep -oE '^  --[a-z-]+'"
 /**
  * Generates the bash script. The words before the first option select the command.
  *
- * Names from the broker are escaped and never passed to `compgen -W`, because `compgen` executes command substitutions, and any client may
- * name its group `$(reboot)`.
+ * Names from the broker are escaped and never passed to `compgen -W`, because `compgen` executes command substitutions, and any client can
+ * choose a group id such as `$(reboot)`.
  *
  * zsh runs the same script through bashcompinit. In zsh, `path` is the executable search path, so the script must not use that variable
  * name.

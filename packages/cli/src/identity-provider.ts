@@ -22,7 +22,7 @@ export interface ProviderSources {
 
 const URL_SETTING = 'sasl.oauthbearer.token.endpoint.url'
 const EXTENSION = 'extension_'
-/** The fraction of a token's lifetime after which it is refreshed. Clients re-authenticate later than this, so they get a new token. */
+/** The fraction of a token's lifetime after which it is refreshed. Clients re-authenticate after this point, so they use the new token. */
 const USED_SHARE = 0.8
 /** The retry backoff after a provider failure, while the last token is still valid. */
 const RETRY_BACKOFF_MS = 10_000
@@ -122,7 +122,7 @@ export interface TokenRequest {
   readonly clientId: string
   readonly clientSecret: string
   readonly scope: string
-  /** Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect it. */
+  /** Whether the client id and secret are URL-encoded before they are joined (RFC 6749, 2.3.1). Not all providers expect this encoding. */
   readonly encodes: boolean
   readonly tls?: ClientTls
 }

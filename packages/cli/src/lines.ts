@@ -5,7 +5,7 @@
 
 /**
  * The maximum line length in bytes. A longer line probably means that the wrong file was given, because the default of message.max.bytes is
- * far lower.
+ * far below this limit.
  */
 export const LINE_BYTES_MAX = 64 * 1024 * 1024
 

@@ -56,7 +56,7 @@ test('rerunning link promote resumes an interrupted promotion of selected mirror
 class Migration {
   readonly #clusters: LinkedClusters
   readonly #random: Random
-  /** Whether the test has made a change that the link cannot mirror or cannot see. */
+  /** Whether the test has made a change that the link cannot mirror or cannot detect. */
   #isObstructed = false
   readonly #history: string[] = []
 
@@ -73,7 +73,7 @@ class Migration {
     const [before, after] = [this.#random.below(CHANGES_MAX / 2), 1 + this.#random.below(CHANGES_MAX)]
     for (let i = 0; i < before; i++) await time.until(this.#change(false))
     await clusters.link('t-*', { ...SECURED_CREDENTIALS, acls: 'true', quotas: 'true' })
-    // Inject at most one fault, because a second fault would make the command fail even if it did not detect the first.
+    // Inject at most one fault, because a second fault would make the command fail even if the first fault went undetected.
     const obstacleAt = this.#random.below(3) > 0 ? this.#random.below(after) : -1
     for (let i = 0; i < after; i++) {
       await time.run(this.#pick([0, 0, 50, 700, 2000]))

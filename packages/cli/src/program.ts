@@ -96,7 +96,7 @@ export function buildProgram(runner: Runner): Command {
   return program
 }
 
-/** Adds the option --version to every command, and makes each command's usage errors point to its own help. */
+/** Adds the --version option to every command, and makes each command's usage errors point to its own help. */
 function completeAll(command: Command, commandPath: string): void {
   command.showHelpAfterError(`(see ${commandPath} --help)`)
   for (const child of command.commands) {

@@ -1,6 +1,6 @@
 /**
- * Retries changes whose outcome is unknown. That happens if a broker got no response from the controller and returned REQUEST_TIMED_OUT, or
- * if the broker's response was lost and the client could not determine the outcome.
+ * Retries changes whose outcome is unknown. That happens if a broker received no response from the controller and returned
+ * REQUEST_TIMED_OUT, or if the broker's response was lost and the client could not determine the outcome.
  *
  * The changes are idempotent, but a retry may return an error, for example that the topic already exists. `mayBeDone` indicates to the
  * caller that an earlier attempt may have caused this error. Once an outcome is unknown, retriable errors such as a missing leader are
@@ -14,7 +14,7 @@ const UNKNOWN = 'REQUEST_TIMED_OUT'
 
 /**
  * `change` may resolve with any value. If it resolves with outcomes (errors, or objects with an optional `error`), they are checked for
- * unknown results too.
+ * unknown outcomes too.
  */
 export async function retryChange<T>(
   client: Pick<Client, 'backoff' | 'ports'>,

@@ -44,7 +44,7 @@ export interface MirrorSummary {
   readonly state: 'starting' | 'copying' | 'waiting' | 'failed' | 'ending' | 'ended'
   /** The number of source records that are not mirrored yet. Null until the source has responded. */
   readonly behind: number | null
-  /** Why mirroring has stopped. */
+  /** The reason why mirroring has stopped. */
   readonly error: string | null
 }
 
@@ -134,7 +134,7 @@ export interface Setting {
   readonly defaultValue: string | null
   readonly readOnly: boolean
   readonly secret: boolean
-  /** The documentation of the setting. */
+  /** The setting's documentation. */
   readonly explanation: string | null
 }
 
@@ -163,7 +163,7 @@ export type Bytes = null | { readonly text: string } | { readonly base64: string
 export interface JobCounts {
   /** The number of unfinished jobs that are neither active nor known to be delayed. */
   readonly waiting: number
-  /** The number of jobs that a member has acquired. They are running, or in the backoff after a failed attempt. */
+  /** The number of jobs that a member has acquired. These jobs are either running or backing off after a failed attempt. */
   readonly active: number
   /** The number of delayed jobs, or null while no member is connected. */
   readonly delayed: number | null

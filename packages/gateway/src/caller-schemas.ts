@@ -98,7 +98,8 @@ export class CallerSchemas {
   async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
-    // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would miss its content.
+    // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would never receive its
+    // content.
     const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
     if (delayed !== undefined)
       throw new HttpError(
@@ -131,7 +132,10 @@ export class CallerSchemas {
   }
 }
 
-/** Whether the text can be embedded as JSON. It is parsed because masking may have changed it, and large values are not yet validated. */
+/**
+ * Whether the text can be embedded as JSON. The text is parsed because masking may have changed it, and because large values have not been
+ * validated yet.
+ */
 function isJson({ as, text, scalar }: Content): boolean {
   if (as === 'null' || as === 'text' || as === 'hex' || scalar === 'string') return false
   try {

@@ -2,7 +2,7 @@ import type { Clock } from '@ottla/base/time'
 
 const ENTRIES_MAX = 1_000
 
-/** Caches the results of lookups for a short time. Concurrent callers share a lookup, and a failure is not cached. */
+/** Caches the results of lookups for a short time. Concurrent callers share a lookup, and failures are not cached. */
 export class RecentResults<T> {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #ageMsMax: number

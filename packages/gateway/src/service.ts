@@ -73,13 +73,13 @@ function patternOf(path: string): string {
   return path.replace('{name}', ':name')
 }
 
-/** Returns the access check. By default it inherits the console's restrictions, because both APIs are served on the same port. */
+/** Returns the access check. By default the gateway inherits the console's restrictions, because both APIs are served on the same port. */
 function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller: Caller) => void {
   const isOwnReadOnly = settings.text('read.only') !== null
   const isReadOnly = settings.boolean(isOwnReadOnly ? 'read.only' : 'console.read.only')
   const isOpened = settings.text('token') !== null || settings.boolean('allow.anonymous')
   // A reverse proxy on the same machine makes remote callers appear local. The console's token protects against that, so the gateway must
-  // not bypass it.
+  // not bypass the token.
   const lacksToken = settings.text('console.token') !== null && !isOpened
   return ({ method }, { user }) => {
     if (lacksToken && user === null)

@@ -32,7 +32,7 @@ const RATE_FORGOTTEN_MS = 60_000
 
 /**
  * The client and the cache that are used to read a view. Each user has a separate cache, because other users may not be authorized to see
- * its content.
+ * the cached data.
  */
 export interface Access {
   readonly client: Client
@@ -100,8 +100,8 @@ export class ClusterMemory {
   }
 
   /**
-   * Called when a broker does not respond. Shortens the TTL of cached results, which may still show the broker as healthy, and may have
-   * been slow to compute only because of that broker.
+   * Called when a broker does not respond. Shortens the TTL of cached results, which may still show the broker as healthy, and may have a
+   * long TTL only because that broker slowed their computation.
    */
   expireSoon(): void {
     this.#unresponsiveMs = this.#clock.monotonicMs()
@@ -158,7 +158,7 @@ async function endsOf(client: Client, led: readonly { topic: string; partition: 
  * recently refreshed. So a poll costs the same with any number of groups.
  */
 class KnownGroups {
-  /** The most recently refreshed groups are last. */
+  /** The groups, ordered from least to most recently refreshed. */
   #groups = new Map<string, GroupSummary>()
 
   /** All known groups. A group whose statistics have not been loaded yet has only a name and a state. */

@@ -80,11 +80,11 @@ export interface TopicGroup {
 }
 
 export interface StoredPart {
-  /** The size in bytes, or null while the leader does not know it yet. */
+  /** The size in bytes, or null if the leader has not determined it yet. */
   readonly bytes: number | null
   /** The bytes in closed segments that are not uploaded yet. */
   readonly waitingBytes: number
-  /** Why the last upload or deletion failed. */
+  /** The reason why the last upload or deletion failed. */
   readonly error: string | null
 }
 
@@ -97,7 +97,7 @@ export interface StoredPart {
  * - `search`: text to find in the key, the value or a header; `key`, `value`, `header`: text to find in that part only
  * - `field`: PATH=VALUE, a field of a JSON value, such as `customer.id=17`; may be repeated
  * - `exactKey`: the whole key. The partition that Java's partitioner chooses is read first. If the key is found there, the cursor of the
- *   end line continues with the other partitions. Otherwise they are read immediately
+ *   end line continues with the other partitions. Otherwise the other partitions are read immediately
  * - `column`: the path of a JSON field to return for each record, even if its value is truncated; may be repeated
  * - `limit`: the maximum number of records (default 50, at most 1,000)
  * - `cursor`: resume from the `end` line of an earlier response
@@ -124,7 +124,7 @@ export interface RecordRow {
   readonly columns?: Readonly<Record<string, string | null>>
 }
 
-/** Bytes rendered for display. `GET /topics/NAME/records/PARTITION/OFFSET` returns all of them; lists return only a prefix. */
+/** Bytes rendered for display. `GET /topics/NAME/records/PARTITION/OFFSET` returns the full content; lists return only a prefix. */
 export interface Content {
   /** `null` is a missing value (a tombstone); an empty value is an empty string. */
   readonly as: 'null' | 'json' | 'text' | 'hex' | 'avro' | 'protobuf' | 'message-pack'
@@ -186,7 +186,10 @@ export interface SearchEnd {
   readonly cursor: string | null
 }
 
-/** `GET /groups`. With more than 100 groups their statistics are null; `GET /group-figures?name=A&name=B` returns them for at most 100. */
+/**
+ * `GET /groups`. If there are more than 100 groups, their statistics are null. `GET /group-figures?name=A&name=B` returns the statistics of
+ * up to 100 groups.
+ */
 export interface GroupSummary {
   readonly name: string
   readonly state: string
@@ -259,8 +262,8 @@ export interface RecordsInFlight {
 }
 
 /**
- * `GET /groups/NAME/lag?minutes=60`: the lag of each partition by minute, ending now. At most an hour. With thousands of partitions the
- * steps are larger.
+ * `GET /groups/NAME/lag?minutes=60`: the lag of each partition by minute, ending now. The history covers at most an hour. With thousands of
+ * partitions, the interval between samples is longer.
  */
 export interface LagHistory {
   readonly timesMs: readonly number[]

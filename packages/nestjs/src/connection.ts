@@ -1,6 +1,6 @@
 /**
- * Manages the cluster connection that the consumer and the producer of a NestJS server or client share. It opens when the first of them
- * connects, and closes when the last disconnects.
+ * Manages the cluster connection that the consumer and the producer of a NestJS server or client share. The connection opens when the first
+ * of the two connects, and closes when both have disconnected.
  */
 import { systemClock } from '@ottla/base/time'
 import type { Client, ClientEvent } from '@ottla/client'

@@ -132,7 +132,7 @@ export class KafkajsConsumer {
     timer.cancel()
   }
 
-  /** Finishes the messages in progress, commits them, and leaves the group. */
+  /** Finishes the messages in progress, commits their offsets, and leaves the group. */
   async stop(): Promise<void> {
     this.#stopping.abort()
     await this.#running
@@ -257,7 +257,10 @@ export interface Subscription {
   readonly fromBeginning?: boolean
 }
 
-/** Requests a topic's metadata, which creates it if the brokers allow that. Returns null if it is still missing after `timeoutMs`. */
+/**
+ * Requests a topic's metadata, which creates the topic if the brokers allow auto-creation. Returns null if the topic is still missing after
+ * `timeoutMs`.
+ */
 export async function createdTopic(
   client: Client,
   name: string,

@@ -1,5 +1,5 @@
 /**
- * Maps the kafkajs options of NestJS applications to those of Ottla's client. Other options are passed through, and Ottla's client rejects
+ * Maps the kafkajs options of NestJS applications to Ottla client options. Other options are passed through, and Ottla's client rejects
  * them if they are unknown.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The V8 code cache for `ottla start` in the installed package. Node's own cache contains only a file's top-level code, because Node writes
- * it before the file runs. This cache is written after the broker has started, so it contains all functions that startup needs. That
+ * the cache before the file runs. This cache is written after the broker has started, so it contains all functions that startup needs. That
  * reduces the startup time by a sixth.
  *
  * A cache file is named after its source file and the Node version. Numbers are big-endian:

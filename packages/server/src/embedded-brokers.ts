@@ -3,7 +3,7 @@ import { Broker as BareBroker, type StartOptions } from '@ottla/broker'
 import { LocalCluster as BareCluster } from '@ottla/broker/local-cluster'
 import { EmbeddedServices } from './embedded-services.ts'
 
-/** A broker in this process. Its listeners also serve the schema registry, which starts a thread at its first request. */
+/** A broker in this process. Its listeners also serve the schema registry, which starts a thread on its first request. */
 export class Broker extends BareBroker {
   /** @internal */
   static override async start(options: StartOptions = {}): Promise<Broker> {

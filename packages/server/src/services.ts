@@ -19,7 +19,7 @@ export interface ServiceEntry {
   readonly settings?: readonly string[]
   /** The resources that the service's own client may use in `ottla start`. If omitted, that client has no identity. */
   readonly owns?: OwnedResources
-  /** The settings of other services that this service also reads. It receives them under their full names. */
+  /** The settings of other services that this service also reads. The service receives them under their full names. */
   readonly sharedSettings?: readonly string[]
   /** Whether producers and consumers depend on the service's latency. If not, its thread has a lower CPU priority than the broker. */
   readonly isOnDataPath?: boolean
@@ -53,7 +53,7 @@ export const SERVICES: readonly ServiceEntry[] = [
     name: 'registry',
     path: '/registry',
     access: { anonymous: 'clients', bodies: REGISTRY_BODIES },
-    // Other schema registry implementations use the group `schema-registry`. This service only checks whether it has members.
+    // Other schema registry implementations use the group `schema-registry`. This service only checks whether that group has members.
     owns: { topic: '_schemas', transactionalId: 'ottla-registry', group: 'schema-registry' },
     isOnDataPath: true,
     load: () => import('@ottla/registry'),

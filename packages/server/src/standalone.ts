@@ -24,7 +24,7 @@ export interface StandaloneOptions {
   readonly logger: Logger
 }
 
-/** The service is unknown, or cannot start with its settings. */
+/** Thrown if the service is unknown, or cannot start with its settings. */
 export class ServiceError extends Error {
   override readonly name = 'ServiceError'
 }

@@ -173,7 +173,7 @@ function requestedBrokers(text: string, options: StartOptions): number {
 
 /**
  * Returns the exit code: 0 if stopped by a signal, 1 if unable to start or continue, 2 for invalid arguments or configuration. A single
- * broker uses `storeThread` for its metadata store; without it the broker starts a thread itself.
+ * broker uses `storeThread` for its metadata store; if `storeThread` is absent, the broker starts its own thread.
  */
 export async function startCommand(argv: readonly string[], storeThread: StoreThread | null): Promise<number> {
   try {

@@ -17,7 +17,7 @@ const EXPECTED = [
   ...[DocumentError, UnsupportedFeatureError, DuplicateBrokerError, UnregisteredBrokerError],
 ]
 
-/** A broker process exited before the broker was ready. */
+/** Thrown if a broker process exits before the broker was ready. */
 export class BrokerProcessError extends Error {
   override readonly name = 'BrokerProcessError'
   readonly explanation: Explanation

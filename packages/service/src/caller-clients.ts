@@ -1,6 +1,6 @@
 /**
- * Owns a service's connections to the cluster: one client for each caller, because each caller has its own ACLs. The brokers verify the
- * password. Idle clients are closed.
+ * Owns a service's connections to the cluster: one client for each caller, because each caller has its own ACLs. The brokers verify each
+ * caller's password. Idle clients are closed.
  */
 import { createHash } from 'node:crypto'
 import { type ConnectOptions, type Network, NodeNetwork } from '@ottla/base/network'
@@ -16,7 +16,7 @@ import type { ClusterAddress, ForwardedCaller, SaslMechanism } from './service-c
 const IDLE_MS_MAX = 10 * 60_000
 /** Credentials are verified again after this time: the user may have been removed, or the password changed. */
 const AUTH_AGE_MS_MAX = 60_000
-/** The maximum number of users with a client. It is limited because each client has connections to all brokers. */
+/** The maximum number of users with a client. The limit is needed because each client has connections to all brokers. */
 export const USERS_MAX = 200
 /** The limit for pending authentications from one address, so that password guessing cannot exhaust the client slots for all users. */
 export const PENDING_AUTHS_MAX = USERS_MAX / 4
@@ -42,7 +42,7 @@ interface Entry {
   idle: Timer | null
   /** The timer that periodically verifies the credentials again while the entry exists. Null on a cluster without SASL. */
   age: Timer | null
-  /** Whether the next request waits until the brokers have accepted the credentials again. */
+  /** Whether the next request must wait until the brokers have accepted the credentials again. */
   needsReauth: boolean
   checking: Promise<void> | null
 }

@@ -5,7 +5,7 @@
  *   no token is set, only local callers are admitted, unless the service's policy admits every client that can reach the listener.
  * - A caller identified by a certificate that a listener has accepted needs no further credentials.
  * - If the brokers require client certificates, callers that did not connect to a client listener are rejected.
- * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, as far as they can be detected.
+ * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, where such requests can be detected.
  * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding. A service that admits all
  *   clients applies this rule only to requests from web pages.
  * - Cross-site requests are rejected, unless the operator has allowed their origin.
@@ -109,7 +109,7 @@ function rejectCrossSite({ headers, method }: ServiceRequest, { name, isForWebAp
   }
 }
 
-/** Rejects undeclared media types. This also defends against CSRF, because browsers send only forms and plain text without a preflight. */
+/** Rejects undeclared media types. This also defends against CSRF, because browsers skip the preflight only for forms and plain text. */
 function rejectMediaType({ headers, body }: ServiceRequest, { bodies = ['application/json'] }: AccessRules): void {
   if (body.length === 0 || bodies === 'any') return
   const type = (headers['content-type'] ?? '').split(/[;,]/, 1)[0]!.trim().toLowerCase()
@@ -159,8 +159,8 @@ function rejectForwarded(headers: ServiceRequest['headers'], service: string): v
 
 /**
  * Detects proxies that put the broker's address into the Host header and add no forwarding header. A browser reveals such a proxy by
- * reporting the origin of its page. Other clients behind the proxy do not, so this check is only an early warning to the operator that a
- * proxy needs the token.
+ * reporting the origin of its page. Other clients behind the proxy send no origin, so this check is only an early warning to the operator
+ * that a token is required behind a proxy.
  */
 function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): void {
   const site = headers['sec-fetch-site']

@@ -1,6 +1,6 @@
 /**
  * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket and
- * no thread. The host passes it complete requests, and bounds their size.
+ * no thread. The host passes complete requests to the runtime, and bounds their size.
  */
 import { getOrInsert } from '@ottla/base'
 import type { HttpClient, HttpReply, HttpResponse } from '@ottla/base/http'
@@ -59,7 +59,7 @@ export class ServiceRuntime implements AsyncDisposable {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
     this.#routes.onError((error) => {
-      // Hono's own middleware throws HTTPException. `answer` handles all other errors.
+      // Hono's own middleware throws HTTPException. All other errors are rethrown, and `handle` converts them to responses.
       if (error instanceof HTTPException) return error.getResponse()
       throw error
     })
@@ -155,7 +155,7 @@ function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access
   // Accept absolute URLs, which some proxies send. Prefix paths with the origin, so that a leading `//` is not parsed as a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
-  // Handle HEAD as GET: the HTTP server drops the response body, but needs it to compute the content-length header.
+  // Handle HEAD as GET: the HTTP server drops the response body, but needs the body to compute the content-length header.
   const hasBody = body.length > 0 && access?.bodies !== 'any'
   const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: hasBody ? body : null }
   return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)

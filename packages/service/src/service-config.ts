@@ -114,7 +114,7 @@ export interface ForwardedCaller {
   readonly signed: Uint8Array
 }
 
-/** The bytes that brokers have received and sent since they started. Kafka's protocol does not report them. */
+/** The bytes that brokers have received and sent since they started. The Kafka protocol does not expose these counts. */
 export interface Traffic {
   /** The number of brokers included in the totals. */
   readonly brokers: number

@@ -19,8 +19,8 @@ export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps
 export type { ServiceSettings, Traffic }
 
 /**
- * Registers the service's routes. It is called when the thread starts, before the first request. The thread can exit at any time, after a
- * failure or when it is idle, so a service must store durable state in topics.
+ * Registers the service's routes. This function is called when the thread starts, before the first request. The thread can exit at any
+ * time, after a failure or when it is idle, so a service must store durable state in topics.
  */
 export type Service = (context: ServiceContext) => void | Promise<void>
 
@@ -42,7 +42,7 @@ export interface ServiceContext {
   /**
    * Returns a client with the service's own identity, for the topics that hold its state. In `ottla start`, the client may use the
    * resources that the service's entry lists in `owns`. In a standalone service, it has the credentials given to the command. The brokers
-   * do not apply the caller's ACLs to this client, so a route must authorize the caller itself. Do not dispose it.
+   * do not apply the caller's ACLs to this client, so a route must authorize the caller itself. Do not dispose of the client.
    */
   readonly ownClient: () => Promise<Client>
 }
@@ -51,19 +51,20 @@ export interface ServiceContext {
 export interface Caller {
   /**
    * A client with the caller's identity, so the brokers apply the caller's ACLs and quotas. All requests of a caller share it: do not
-   * dispose it, and do not use it after `signal` has aborted.
+   * dispose of it, and do not use it after `signal` has aborted.
    */
   readonly client: () => Promise<Client>
   /**
    * Keeps the caller's client open for this time, which must be shorter than the idle timeout of 10 minutes. Otherwise, the client may be
-   * closed between requests to free a slot for a new caller. Use it when the brokers hold state that is tied to the client's connections.
+   * closed between requests to free a slot for a new caller. Call this when the brokers hold state that is tied to the client's
+   * connections.
    */
   readonly retainClient: (durationMs: number) => void
   /** The SASL user, or the principal of the certificate without `User:`. Null if the cluster has no authentication. */
   readonly user: string | null
   /**
-   * Sends a request to another service on the same listener, as this caller. The host of the URL is ignored. It may be used for as long as
-   * the caller's client is open. Null if the service runs standalone.
+   * Sends a request to another service on the same listener, as this caller. The host of the URL is ignored. This function may be used for
+   * as long as the caller's client is open. Null if the service runs standalone.
    */
   readonly callService: HttpClient | null
   /** Whether the host process itself is the caller. `client` then returns the service's own client. */

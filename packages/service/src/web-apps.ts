@@ -1,6 +1,7 @@
 /**
  * Adapts the responses of a service to web applications, if its policy has `isForWebApps`: CORS for the origins that the operator has
- * allowed, and errors in a form that makes an EventSource reconnect. The host applies it to every response, including its own errors.
+ * allowed, and errors in a form that makes an EventSource reconnect. The host applies this adapter to every response, including its own
+ * errors.
  */
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import { HttpError } from './http-error.ts'

@@ -1,6 +1,6 @@
 /**
  * Chooses the cluster and the workloads of a run. Each run has only a few workloads: an omitted workload costs no time and cannot mask a
- * bug that another would expose (swarm testing: Groce et al., ISSTA 2012). Pure.
+ * bug that another workload would expose (swarm testing: Groce et al., ISSTA 2012). Pure.
  */
 import type { JournalLimits } from '@ottla/storage/journal'
 import { LOADS, type LoadName } from './loads.ts'
@@ -15,7 +15,7 @@ export interface Repertoire {
   readonly loadCounts: readonly number[]
   /** The number of brokers. Default: 3, sometimes 4. */
   readonly brokers?: 1
-  /** Whether the journal is always enabled. By default, only some brokers enable it, and only for some of their restarts. */
+  /** Whether the journal is always enabled. By default, only some brokers enable it, and only in some of their incarnations. */
   readonly hasJournal?: true
 }
 
@@ -102,7 +102,7 @@ function loadsOf(trial: Trial, { always = [], loads, loadCounts }: Repertoire): 
   const count = loadCounts[trial.random('load count').below(loadCounts.length)]!
   const byFeature = new Map(loads.map((name) => [`load:${name}`, name]))
   const chosen = [...always, ...trial.some([...byFeature.keys()], count).map((feature) => byFeature.get(feature)!)]
-  // Allow only one workload with a final phase, because it needs exclusive use of the cluster.
+  // Allow only one workload with a final phase, because that phase needs exclusive use of the cluster.
   const finale = chosen.find((name) => LOADS[name].isFinale)
   const selected = chosen.filter((name) => !LOADS[name].isFinale || name === finale)
   const all = new Set(selected.flatMap((name) => [...(LOADS[name].needs ?? []), name]))

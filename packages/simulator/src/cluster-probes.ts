@@ -13,7 +13,7 @@ export const PROBE_TABLES: readonly ProbeTable[] = [CORE_PROBES, REMOTE_PROBES, 
 
 /** The time window within which two states reached by the same broker are counted as a pair. */
 const PAIR_MS = 250
-/** Each rare branch is enabled in one out of this many runs. */
+/** Each rare branch is enabled in one in this many runs. */
 const BRANCH_ONE_IN = 3
 /** The possible values of N, where an enabled branch is taken with probability 1/N. */
 const TAKEN_ONE_IN = [2, 4, 16] as const

@@ -40,7 +40,7 @@ import type { Place, Workload } from './workloads/workload.ts'
 export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions, 'favored' | 'area'> {
   /** The names of the fault kinds that a run may choose. Default: all. */
   readonly faults?: readonly string[]
-  /** Makes the disks skip fsyncs, to test that the checkers detect it. */
+  /** Makes the disks skip fsyncs, to test that the checkers detect the missing fsyncs. */
   readonly lie?: IgnoredSync
   /** For tests of the checkers: topic settings that deliberately break a guarantee. They apply to all topics. */
   readonly topicConfigs?: { readonly [name: string]: string }
@@ -94,7 +94,7 @@ class ClusterRun {
       strictTopics: [STRICT, COMPACTED, BOUNDED, STREAMED, TRANSACTED],
     })
     await this.#runFaults()
-    // Skip the wait if an anomaly was already found: a broken cluster may take long to quiesce.
+    // Skip the wait if an anomaly was already found: a broken cluster may take a long time to quiesce.
     const unrest = this.#watch.anomalies.length > 0 ? null : await this.#comeToRest()
     this.#watch.end()
     const found = [...this.#watch.anomalies, ...(unrest === null ? [] : [`stuck: ${unrest}`])]

@@ -1,7 +1,7 @@
 /**
- * A whole cluster in one process, driven by one seed. The brokers run the production code. Each has its own machine with a disk and a
- * clock, and all share one network and one metadata store. Machines can crash, restart and be partitioned. The code of a killed process has
- * no further effect.
+ * A whole cluster in one process, driven by one seed. The brokers run the production code. Each broker has its own machine with a disk and
+ * a clock, and all share one network and one metadata store. Machines can crash, restart and be partitioned. The code of a killed process
+ * has no further effect.
  */
 import { assert, seededRandom } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
@@ -47,7 +47,7 @@ export interface ClusterOptions {
   readonly journalLimits?: JournalLimits
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
-  /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect it. */
+  /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect the missing fsyncs. */
   readonly lie?: IgnoredSync
   /** The initial version of all brokers. Default: the current version. */
   readonly version?: Version
@@ -185,7 +185,7 @@ export class SimulatedCluster implements AsyncDisposable {
     await this.time.until(this.launchBroker(id))
   }
 
-  /** Resolves when the broker serves, and rejects if it cannot start. Never settles if the process is killed first. */
+  /** Resolves when the broker is serving, and rejects if it cannot start. Never settles if the process is killed first. */
   async launchBroker(id: number): Promise<void> {
     const machine = this.#machineOf(id)
     assert(machine.incarnation === null, `Broker ${id} must not be running`)
@@ -288,7 +288,7 @@ export class SimulatedCluster implements AsyncDisposable {
     if (machine.incarnation === incarnation) machine.incarnation = null
   }
 
-  /** Kills the process (kill -9). With `power`, the machine also loses power, and with it all unsynced data. */
+  /** Kills the process (kill -9). With `power`, the machine also loses power, which discards all unsynced data. */
   crashBroker(id: number, options: { power: boolean }): void {
     const machine = this.#machineOf(id)
     if (!options.power) return this.#kill(machine)
@@ -343,7 +343,7 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).incarnation?.store.goOn()
   }
 
-  /** Stops or restarts the metadata store. While it is down, all requests to it go unanswered. */
+  /** Stops or restarts the metadata store. While it is down, no request receives a response. */
   storeIsDown(isDown: boolean): void {
     this.#storeFaults.isDown = isDown
   }
@@ -477,7 +477,7 @@ export class SimulatedCluster implements AsyncDisposable {
     machine.flipBit(path, bit)
     machine.damaged()
     this.#deaths.push({ id, power: true })
-    // Compare only the bytes just before the bit, because another bit of the file may be flipped or restored meanwhile.
+    // Compare only the bytes just before the bit, because another bit of the file may have been flipped or restored in the meantime.
     const around = (): Buffer => disk.readFile(path).subarray(Math.max(0, (bit >> 3) - 64), (bit >> 3) + 1)
     const damaged = around()
     return () => {
@@ -534,7 +534,7 @@ export class SimulatedCluster implements AsyncDisposable {
   #still(id: number): Machine {
     const machine = this.#machineOf(id)
     assert(machine.incarnation === null, `Broker ${id} must not be running`)
-    // Cancel a scheduled power failure, because the following disk operations are the simulator's and not the broker's.
+    // Cancel a scheduled power failure, because the following disk operations come from the simulator, not the broker.
     machine.keepPower()
     return machine
   }

@@ -1,5 +1,5 @@
 /**
- * A new replica replicates a compacted partition with transactions and tombstones. Replication is interrupted at a random offset for longer
+ * A new replica copies a compacted partition with transactions and tombstones. Replication is interrupted at a random offset for longer
  * than the leader retains tombstones, while keys are updated and deleted and the other replicas restart. Finally, all replicas must have
  * the same keys and no open transaction.
  */

@@ -6,7 +6,7 @@ import { SimulatedCluster } from './cluster.ts'
 
 const PLACE = { topic: 't', partition: 0 }
 
-/** Starts three brokers. The first leads a partition with ten records. */
+/** Starts three brokers. The first broker leads a partition with ten records. */
 async function fixture(seed: string, settings: { readonly [name: string]: string } = {}, replicas = [1, 2, 3]) {
   const cluster = await SimulatedCluster.start({ seed, settings })
   const client = await cluster.client()

@@ -15,7 +15,7 @@ import { storedProducers } from '@ottla/storage'
 import { objectBytes } from '@ottla/storage/remote'
 import { TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
-/** Commits, aborts and commits four records each, and waits until they are merged. */
+/** Writes three transactions of four records each (commit, abort, commit), and waits until the records are merged. */
 async function transact(w: Awaited<ReturnType<typeof tieredFixture>>): Promise<void> {
   const { time } = w.cluster
   const producer = new Producer(w.client, { transactionalId: 'x' })

@@ -1,5 +1,5 @@
 /**
- * Runs the model of takeovers to a given depth, and prints the sequences that violate its invariants. Each level multiplies the time by
+ * Runs the takeover model to a given depth, and prints the sequences that violate its invariants. Each level multiplies the time by
  * about eight. Each sequence starts with the given events.
  * Usage: `scripts/node26 packages/simulator/src/explore-takeovers.ts tiered|diskless DEPTH [EVENT…]`.
  */

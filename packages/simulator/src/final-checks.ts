@@ -26,7 +26,7 @@ const ON_ITS_WAY_MS_MAX = 1_000
 
 export interface Observed {
   readonly workload: ProduceAndRead
-  /** The latest acknowledgement time for which records of the `write.caching` topic are allowed to be lost. */
+  /** The latest acknowledgement time for which records of the `write.caching` topic may be lost. */
   readonly excusedMs: number
 }
 
@@ -36,7 +36,8 @@ export function finalChecks(cluster: SimulatedCluster, observed: Observed): stri
     ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
       differences(cluster, place),
     ),
-    // Allow different log end offsets, because the last broker to shut down may still append requests that this client abandoned.
+    // Allow different log end offsets, because the last broker to shut down may still append batches from requests that the client
+    // abandoned.
     ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
     ...cachedLog(cluster, observed),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, observed), ...directories(cluster)] : []),

@@ -41,7 +41,7 @@ class Fixture implements AsyncDisposable {
     return this.cluster.image.topicsByName.get(TOPIC)!.partitions[0]!
   }
 
-  /** Adds latency between all brokers. It must be called again after a restart, because a process exit resets its network links. */
+  /** Adds latency between all brokers. Call it again after a restart, because a process exit resets its network links. */
   slow(): void {
     const { ids, network } = this.cluster
     for (const id of ids) {
@@ -68,7 +68,7 @@ class Fixture implements AsyncDisposable {
     write()
   }
 
-  /** Kills the broker and waits until the cluster detects it. */
+  /** Kills the broker and waits until the cluster detects the failure. */
   async crash(id: number): Promise<void> {
     this.cluster.crashBroker(id, { power: false })
     await this.cluster.time.untilTrue(() => !this.partition.isr.includes(id))

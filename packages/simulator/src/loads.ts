@@ -106,7 +106,10 @@ export interface Load {
   readonly topics?: readonly string[]
   /** The workloads that this one depends on, directly or transitively. They must precede it in the table. */
   readonly needs?: readonly LoadName[]
-  /** The fault kinds that are most relevant to this workload. Half of the runs that include it prefer them to the scenario's faults. */
+  /**
+   * The fault kinds that are most relevant to this workload. Half of the runs that include the workload prefer these kinds to the
+   * scenario's faults.
+   */
   readonly favored?: readonly string[]
   readonly needsThreeBrokers?: true
   /** Whether the workload's data cannot survive the loss of a disk. */
@@ -122,7 +125,7 @@ const BUSY_MS = 12
 /** The time allowed for retention to delete a few segments one by one, even with slow fsyncs. */
 const DELETION_MS_MAX = 2_500
 const COPIED_RECORDS = 5
-/** The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches by itself during a run. */
+/** The highest leader epoch of an imported log. It exceeds any epoch that a partition reaches through elections during a run. */
 const COPIED_EPOCH_MAX = 200
 /** The number of keys in the compacted topic. */
 const KEYS = 5

@@ -31,7 +31,7 @@ export const SECOND_DIRECTORY = '/data-2'
 const UNMOUNTED = '/away'
 /** Holds the files that a broker wrote to the mount point of the second directory while its disk was unmounted. */
 const HIDDEN = '/hidden'
-/** The size of a broker's cache of recent records. It exceeds what most runs write. */
+/** The size of a broker's cache of recent records. It exceeds the amount of data that most runs write. */
 const TAIL_BYTES_MAX = 4 * 1024 * 1024
 /** The allowed excess over the cache limit, which covers the newest chunk and data that is not written to disk yet. */
 const TAIL_EXCESS_BYTES_MAX = 1.5 * 1024 * 1024
@@ -50,7 +50,7 @@ export function featuresOf(version: Version): readonly SupportedFeature[] {
 /** The state of the second log directory. `replaced` means that the disk is unmounted and the broker writes to the empty mount point. */
 export type SecondDirectory = 'none' | 'there' | 'away' | 'replaced'
 
-/** One incarnation of the broker process. Its code has no effect after it ends. */
+/** One incarnation of the broker process. The process's code has no effect after the incarnation ends. */
 export interface Incarnation {
   /** The broker, or null while it is starting. */
   broker: Broker | null
@@ -263,16 +263,14 @@ export class Machine {
     return this.logDirectories.includes(SECOND_DIRECTORY) ? 'replaced' : 'away'
   }
 
-  /**
-   * Unmounts the disk of the second log directory. `log.dirs` either still lists the directory, which is then empty, or no longer lists it.
-   */
+  /** Unmounts the disk of the second log directory. `log.dirs` either still lists the directory, which is then empty, or omits it. */
   takeDirectory({ isNamed }: { isNamed: boolean }): void {
     this.disk.rename(SECOND_DIRECTORY, UNMOUNTED)
     this.disk.syncAll()
     if (!isNamed) this.logDirectories = [DATA_DIRECTORY]
   }
 
-  /** Adds an empty second log directory, or removes the second one with its files. */
+  /** Adds an empty second log directory, or removes the second directory with its files. */
   toggleDirectory(): void {
     const isThere = this.secondDirectory === 'there'
     if (isThere) this.disk.rename(SECOND_DIRECTORY, `${HIDDEN}-${++this.#hidden}`)

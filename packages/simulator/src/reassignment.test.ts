@@ -102,7 +102,9 @@ class Fixture implements AsyncDisposable {
     )
   }
 
-  /** Asserts that every acknowledged record is on all replicas once and in order, was consumed, and is on no other broker's disk. */
+  /**
+   * Asserts that every acknowledged record is on all replicas exactly once and in order, was consumed, and is on no other broker's disk.
+   */
   async check(): Promise<void> {
     await this.cluster.time.run(LOAD_MS)
     this.#workload.endProducing()

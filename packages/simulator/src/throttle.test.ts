@@ -43,7 +43,7 @@ async function createAll(cluster: SimulatedCluster): Promise<void> {
   await cluster.time.until(client[Symbol.asyncDispose]())
 }
 
-/** Starts two brokers. The second is offline while the first receives several megabytes. */
+/** Starts two brokers. The second broker is offline while the first receives several megabytes. */
 async function fixture(
   seed: string,
   configs: { readonly broker: number; readonly entries: Entries; readonly topic: Entries },
@@ -131,7 +131,7 @@ test('a follower with only throttled partitions still fetches often enough to de
     entries: { 'follower.replication.throttled.rate': '100' },
     topic: { 'follower.replication.throttled.replicas': '*' },
   })
-  // Remove this partition, because it would be in sync and so be fetched regardless of the throttle.
+  // Remove this partition, because it would be in sync, and would therefore be fetched regardless of the throttle.
   await remove(w.cluster, 'other')
   for (let i = 0; i < 30; i++) {
     await w.cluster.time.run(1000)

@@ -1,6 +1,6 @@
 /**
- * Tests the first batches that a new leader of a tiered partition receives. It must never reject one batch and accept the next one in
- * flight.
+ * Tests the first batches that a new leader of a tiered partition receives. The leader must never reject one batch and accept the next one
+ * in flight.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -12,7 +12,7 @@ type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
 
-/** Uploads all records but the last, and deletes the last object. Returns the operator's recovery actions. */
+/** Uploads all records except the last, and deletes the last object. Returns the operator's recovery actions. */
 async function loseLastObject({ cluster, put }: Fixture, records = 6) {
   const { time } = cluster
   await put(records)

@@ -10,7 +10,7 @@ import { createTopics, deleteRecords } from '@ottla/client/admin'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 
-/** The backup ends at offset 2, and the object store at 9. */
+/** The log in the backup ends at offset 2, and the data in the object store ends at offset 9. */
 async function restoreMirror(sourceStartOffset: number): Promise<void> {
   await using clusters = await LinkedClusters.start({}, TIERED_BROKER)
   const { time, network, there } = clusters

@@ -1,6 +1,6 @@
 /**
  * Two restores from one backup use the same leader epochs for different records. The uploads after the first restore must never replace the
- * records written after the second.
+ * records written after the second restore.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -63,7 +63,7 @@ async function assertNewRecords(w: Fixture, count: number): Promise<void> {
 }
 
 for (const replicas of [[2], [2, 3]]) {
-  // The log after the second restore is either shorter or longer than the log after the first.
+  // The log after the second restore is either shorter or longer than the log after the first restore.
   for (const count of [3, 8]) {
     test(`${count} records written after restoring a pre-tiering backup survive a restart (replicas ${replicas})`, async () => {
       await using w = await tieredFixture({ replicas, configs: { 'remote.storage.enable': 'false' } })
@@ -227,7 +227,7 @@ test('a follower keeps its records if the manifest was written in the same leade
   await produceDuringOutage('old')
   await cluster.time.run(20_000)
   await produceDuringOutage('new')
-  // The outage continues for the leader only, until an operator stops it.
+  // The outage continues for the leader only, until an operator stops that broker.
   const { leader } = w.state()
   const { store } = (w.held(leader).remote as RemoteLog).parts
   t.mock.method(store, 'get', () => Promise.reject(new ObjectStoreError('The store is unreachable', 'unavailable')))

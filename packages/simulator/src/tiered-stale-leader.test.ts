@@ -23,7 +23,7 @@ type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
 const SETTINGS = { 'replica.lag.time.max.ms': '2000' }
 
-/** Broker 3 uploads the records below offset 9, and stops. Broker 2, which has two records, is elected. */
+/** Broker 3 uploads the records below offset 9, and stops. Broker 2, which has two records, is then elected leader. */
 async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>): Promise<void> {
   const { cluster, client } = w
   const { time } = cluster

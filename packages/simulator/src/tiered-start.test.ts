@@ -1,4 +1,4 @@
-/** The log start offset of a tiered partition after restarts: no data in the object store may be hidden or deleted. */
+/** Tests the log start offset of a tiered partition after restarts: no data in the object store may be hidden or deleted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {

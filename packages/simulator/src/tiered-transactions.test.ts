@@ -1,4 +1,4 @@
-/** Tests what clients and replicas see of transactions that span lost objects, or the parts of a merged diskless segment. */
+/** Tests how clients and replicas read transactions that span lost objects, or that span the parts of a merged diskless segment. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments } from '@ottla/client/admin'
@@ -133,7 +133,7 @@ test('a lost transaction marker is replaced even if the preceding producer snaps
   const { time } = w.cluster
   const other = new Producer(w.client)
   const interleave = () => other.send(TOPIC, { partition: 0, value: 'x'.repeat(800) })
-  // The segment before the lost one has no batch of the open transaction.
+  // The segment before the lost segment has no batch from the open transaction.
   const uploaded = await transact(w, (letter) => (letter === 'a' ? interleave() : undefined))
   await time.until(other.close())
   const { bucket, segments, keys } = uploaded
@@ -163,6 +163,6 @@ test('producer state from a corrupt snapshot is not uploaded', async () => {
     const [object] = (await cluster.time.until(bucket.copy(keys[at]))).values()
     counts.push(sizes.producers === 0 ? null : [...storedProducers(object!.subarray(-sizes.producers))].length)
   }
-  // The first segment has only the fixture's producer. A later snapshot that lacks this producer is incomplete.
+  // The first segment contains batches only from the fixture's producer. A later snapshot that lacks this producer is incomplete.
   assert.deepEqual(new Set(counts.slice(1)), new Set([null, 2]))
 })

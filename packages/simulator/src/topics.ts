@@ -8,11 +8,11 @@ import type { Place } from './workloads/workload.ts'
 
 /** A topic whose records all use acks=all, so readers see exactly the records of the final log. */
 export const STRICT = 'strict'
-/** A topic where some records use acks=1. These can be lost, even after a reader has seen them. */
+/** A topic where some records use acks=1. Those records can be lost, even after a reader has seen them. */
 export const MIXED = 'mixed'
 /** A compacted topic whose records all use acks=all and have a key. The latest record of each key must survive. */
 export const COMPACTED = 'compacted'
-/** A topic whose records all use acks=all. The oldest are deleted by size-based retention and by DeleteRecords. */
+/** A topic whose records all use acks=all. The oldest records are deleted by size-based retention and by DeleteRecords. */
 export const BOUNDED = 'bounded'
 /** A topic that is compacted often, and whose tombstones are removed quickly. */
 export const NEWEST = 'newest'
@@ -28,7 +28,7 @@ export const TRANSACTED = 'transacted'
 export const STREAMED = 'streamed'
 /** Like `STREAMED`, but with `write.caching`. */
 export const STREAMED_CACHED = 'streamed-cached'
-/** A topic that receives transactional copies of the committed records of `transacted`. */
+/** A topic that receives transactional copies of the committed records of the `transacted` topic. */
 export const COPIED = 'copied'
 /** A topic that receives copies of those records of the `bounded` topic that are consumed before they are deleted. */
 export const REMAINS = 'remains'

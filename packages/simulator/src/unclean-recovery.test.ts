@@ -18,7 +18,10 @@ const SETTINGS = {
   'log.journal': 'false',
 }
 
-/** Starts three brokers that all have every record and then lose power together. Broker 3 also loses a segment, by default its only one. */
+/**
+ * Starts three brokers that all have every record and then lose power together. Broker 3 also loses a segment, which by default is its only
+ * segment.
+ */
 async function crashed({ minInSync = 2, usesElr = true, lostOfSeveral = -1 } = {}) {
   const cluster = await SimulatedCluster.start({ seed: 'unclean recovery', settings: SETTINGS })
   const { time } = cluster

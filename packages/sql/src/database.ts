@@ -18,8 +18,8 @@ const MAJOR_VERSION_MIN = 2
  */
 const THREADS_MAX = 8
 /**
- * The settings that `SET` may change. The others are locked, because some enable downloads, and because a result passes through a table
- * and so keeps its ORDER BY order only with `preserve_insertion_order`.
+ * The settings that `SET` may change. All other settings are locked: some enable downloads, and a result is staged in a table, which
+ * preserves the ORDER BY order only with `preserve_insertion_order`.
  */
 const OPEN_SETTINGS = ['TimeZone', 'Calendar', 'memory_limit', 'threads']
 

@@ -43,7 +43,7 @@ export function removeFile(path: string): void {
 
 /** An output file that is created atomically: it is written next to its target, fsynced, and renamed. */
 export class PendingFile implements Disposable {
-  /** Where the content is written until `commit`. */
+  /** The path to which the content is written until `commit`. */
   readonly path: string
   readonly #target: string
   readonly #directory: PrivateDirectory

@@ -211,7 +211,7 @@ class NotFoundError extends Error {
   override readonly name = 'NotFoundError'
 }
 
-/** Adds a hint to a DuckDB error, using the list of topic names, which DuckDB does not have. */
+/** Adds a hint to a DuckDB error, using the list of topic names, which is unknown to DuckDB. */
 function explained(error: Error, { sql, topics }: { sql: string; topics: readonly string[] }): Error {
   const { message = '' } = error
   if (message.startsWith('Out of Memory Error'))

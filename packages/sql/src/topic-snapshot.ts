@@ -6,7 +6,7 @@ import { RECORD_COLUMNS } from './rows/shape.ts'
 import { Spool } from './rows/spool.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
 
-/** The views through which a topic is exposed. Each has its own database schema, and `topics` is in the search path. */
+/** The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search path. */
 export const VIEWS = ['topics', 'latest', 'raw', 'rejected'] as const
 export type View = (typeof VIEWS)[number]
 

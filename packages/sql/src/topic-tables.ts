@@ -67,7 +67,7 @@ export function hiddenTopicNotices({ path, topic }: TopicReference, topics: read
 
 export class TopicTables {
   readonly #options: TopicTablesOptions
-  /** The last snapshot of each topic, raw or decoded, and a description of what it holds. */
+  /** The last snapshot of each topic, raw or decoded, and a description of its contents. */
   readonly #snapshots = new Map<string, { readonly content: string; readonly snapshot: TopicSnapshot }>()
   #fileCount = 0
 

@@ -1,6 +1,6 @@
 /**
- * A proxy around a client's socket on the broker side, which applies the faults that a test has injected. Responses keep the order of the
- * requests, so a delayed response also delays later responses on its connection. HTTP passes through unchanged.
+ * A proxy around a client's socket on the broker side, which applies the faults that a test has injected. Responses are sent in request
+ * order, so a delayed response also delays later responses on its connection. HTTP passes through unchanged.
  */
 import type { Connection, ConnectionHandlers } from '@ottla/base/network'
 import { systemTimers, type Timer } from '@ottla/base/time'

@@ -19,7 +19,7 @@ export interface FaultOptions extends ConnectionFilter {
 
 /** An injected fault. If several faults match a request, only the oldest applies. */
 export interface Fault {
-  /** How many requests the fault has affected so far. */
+  /** The number of requests that the fault has affected so far. */
   readonly hits: number
   /** Resolves when `count` requests have arrived, or the fault is cleared. */
   readonly done: Promise<void>

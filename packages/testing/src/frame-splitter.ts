@@ -13,7 +13,7 @@ export class FrameSplitter {
     this.#frameBytesMax = frameBytesMax
   }
 
-  /** Returns the frames that are complete now, each with its size field. Throws RangeError for an invalid size. */
+  /** Returns the frames that are now complete, each with its size field. Throws RangeError for an invalid size. */
   push(chunk: Uint8Array): Buffer[] {
     this.#chunks.push(Buffer.from(chunk))
     this.#bytes += chunk.length

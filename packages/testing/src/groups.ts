@@ -20,7 +20,7 @@ import { poll } from './poll.ts'
 const LEAVE_GROUP_MEMBER_EPOCH = -1
 
 interface Progress {
-  /** Why the group has not caught up. */
+  /** The reasons why the group has not caught up. */
   readonly obstacles: readonly string[]
   readonly endOffsets: readonly number[]
 }
@@ -109,7 +109,7 @@ async function hasRecords(
 
 /**
  * Removes all members of the group. Rejects if the group has no members, because a test that expects a rebalance would otherwise pass
- * without one.
+ * without any rebalance.
  */
 export async function removeAllMembers(client: Client, groupId: string): Promise<void> {
   const { error, type, members } = (await describeGroups(client, [groupId]))[0]!

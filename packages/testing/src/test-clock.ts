@@ -2,8 +2,8 @@
 import { type Clock, nextTurn, sleepWith, systemClock, systemTimers, type Timer, type Timers } from '@ottla/base/time'
 
 /**
- * A timer with exactly this delay (24 days) fires on each `advance`, which awaits its callback. The brokers use it as their retention check
- * interval, because with a short interval they would delete records with old timestamps in the middle of any test.
+ * A timer with exactly this delay (24 days) fires on each `advance`, which awaits its callback. The brokers use this delay as their
+ * retention check interval, because with a short interval they would delete records with old timestamps in the middle of any test.
  */
 export const AT_EACH_ADVANCE_MS = 2 ** 31 - 2
 
@@ -75,7 +75,7 @@ export class TestClock implements Clock, Timers {
     )
   }
 
-  /** Resets the wall clock to the real time. The monotonic clock never goes back. */
+  /** Resets the wall clock to the real time. The monotonic clock never moves backwards. */
   resetWall(): void {
     this.#wallSkippedMs = 0
   }

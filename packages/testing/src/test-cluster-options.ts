@@ -8,7 +8,7 @@ import { AT_EACH_ADVANCE_MS } from './test-clock.ts'
 export interface TestClusterOptions {
   /** The number of brokers, 1 to 9. Their ids are 1, 2 and so on. Topics have up to three replicas. Default: 1. */
   readonly brokers?: number
-  /** Topics that exist after `start` and after each `reset`. Others are created on first use, with one partition. */
+  /** Topics that exist after `start` and after each `reset`. Other topics are created on first use, with one partition. */
   readonly topics?: readonly NewTopic[]
   /** Broker settings, using Kafka's configuration names. Listeners, ids and directories cannot be set. */
   readonly settings?: { readonly [name: string]: string }

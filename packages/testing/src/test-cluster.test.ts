@@ -221,7 +221,7 @@ test('a new share group also receives records of a partition that is missing fro
   await (await other.admin()).createPartitions([{ name: 'orders', total: 2 }])
   const producer = await other.producer()
   await producer.send('orders', { partition: 1, value: 'before' })
-  // If the existing member has never fetched, the next member receives its assignment with its first heartbeat.
+  // If the existing member has never fetched, a new member is assigned partitions on its first heartbeat.
   const idle = ShareConsumer.join(await other.client(), { group: 'mails', topics: ['orders'] })
   while (idle.assignment.length < 2) await cluster.records('orders')
   cluster.delayResponses('Metadata', { delayMs: 300, clientId: 'shop', count: 1 })

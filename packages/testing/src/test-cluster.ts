@@ -101,9 +101,9 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Resolves when the groups have committed all records of the topics that they subscribe to, including records that they produce for each
-   * other. Also waits for open transactions in these topics to end, and for a share group to have its start offsets. Only commits count as
-   * progress, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000), rejects with an error that names the
-   * lagging partitions.
+   * other. Also waits for open transactions in these topics to end, and for a share group's start offsets to be initialized. Only commits
+   * count as progress, and clients commit every 5 seconds by default. After `timeoutMs` (default: 30,000), rejects with an error that names
+   * the lagging partitions.
    */
   async caughtUp(groups: string | readonly string[], options: { readonly timeoutMs?: number } = {}): Promise<void> {
     checkNames('caughtUp', options, ['timeoutMs'])
@@ -134,22 +134,22 @@ export class TestCluster implements AsyncDisposable {
     return this.#inject(api, { type: 'drop' }, options)
   }
 
-  /** Closes the open connections of clients. Requests in flight get no response. Clients can connect again at once. */
+  /** Closes the open connections of clients. Requests in flight receive no response. Clients can reconnect immediately. */
   cutConnections(filter: ConnectionFilter = {}): void {
     this.#checkFilter('cutConnections', filter)
     for (const broker of this.#brokers) broker.cutConnections(filter)
   }
 
   /**
-   * Removes all members from a group, as if their sessions had expired, and resolves when their commits would be rejected. They rejoin
-   * after their next heartbeat, and a consumer group then receives all uncommitted records again. Rejects if the group has no members, or
-   * is a streams group.
+   * Removes all members from a group, as if their sessions had expired, and resolves once the coordinator would reject their commits. The
+   * members rejoin after their next heartbeat, and a consumer group then receives all uncommitted records again. Rejects if the group has
+   * no members, or is a streams group.
    */
   async rebalance(group: string): Promise<void> {
     await this.#withClient((client) => removeAllMembers(client, group))
   }
 
-  /** Shuts a broker down cleanly: other replicas take over its partitions first. It keeps its records. Idempotent. */
+  /** Shuts a broker down cleanly: other replicas take over its partitions first. The broker retains its records. Idempotent. */
   async stopBroker(id: number): Promise<void> {
     await this.#broker(id).stop()
   }
@@ -163,7 +163,7 @@ export class TestCluster implements AsyncDisposable {
   /**
    * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and retention is applied.
    * The clients' clocks do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
-   * Members of classic groups do not send heartbeats often enough for that, and rejoin.
+   * Members of classic groups send heartbeats too infrequently, so they lose their sessions and rejoin.
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
@@ -174,9 +174,9 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
-   * and groups, and creates the topics of `start` again. Clients may stay connected, and their requests wait meanwhile. A group with
-   * members remains, without its offsets. ACLs, quotas and dynamic broker settings remain, too. So do registered schemas,
-   * because clients cache their ids.
+   * and groups, and recreates the topics that were passed to `start`. Clients may stay connected, and their requests are held during the
+   * reset. A group with members is retained, but loses its offsets. ACLs, quotas and dynamic broker settings are retained. Registered
+   * schemas are retained too, because clients cache their ids.
    */
   async reset(): Promise<void> {
     this.#parts.faults.clear()
@@ -191,7 +191,7 @@ export class TestCluster implements AsyncDisposable {
     })
   }
 
-  /** Stops the brokers. Close clients first, or they wait for their timeouts. Idempotent. */
+  /** Stops the brokers. Close clients first, or their requests block until they time out. Idempotent. */
   async close(): Promise<void> {
     this.#parts.faults.clear()
     await this.#stack.disposeAsync()
@@ -255,7 +255,7 @@ async function createAll(client: Client, topics: readonly NewTopic[]): Promise<v
   if (topics.length > 0) throwFirst(await createTopics(client, topics))
 }
 
-/** Waits until all transaction markers are written. A producer's commit returns before they are written. */
+/** Waits until all transaction markers are written. A producer's commit returns before its markers are written. */
 async function markersWritten(client: Client): Promise<void> {
   const ending = async (): Promise<string[]> => {
     const found = await listTransactions(client, { states: ['PrepareCommit', 'PrepareAbort'] })

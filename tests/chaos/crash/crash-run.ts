@@ -1,5 +1,5 @@
 /**
- * A crash test: idempotent producers load a broker, which is killed with SIGKILL at random times, sometimes again during startup. After
+ * A crash test: idempotent producers write to a broker, which is killed with SIGKILL at random times, sometimes again during startup. After
  * each restart, every acknowledged record must be present.
  *
  * The kill times come from a seed, but machine speed varies, so two runs with the same seed are not identical.
@@ -34,7 +34,7 @@ export interface CrashRunOptions {
   readonly partitions?: number
   /** The maximum uptime of a broker after it is ready. Default: `UP_MS_MAX_DEFAULT`. */
   readonly upMsMax?: number
-  /** Settings of the broker: `name=value`. */
+  /** The broker settings, as `name=value`. */
   readonly settings?: readonly string[]
   /** Whether each kill also discards unsynced data, as a power failure would. */
   readonly losesPower?: boolean

@@ -5,8 +5,8 @@
  * Usage: npm run interop -- crash [--kills N] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power]
  *                                 [--set NAME=VALUE …] [--keep]
  * The exit code is 0 if all guarantees held. Each producer writes to --partitions partitions, and each broker runs for at most --up-ms. To
- * exercise the journal on any disk, use many partitions and an uptime of several seconds, so that its files fill up. With --power, each
- * kill also drops unsynced data; this needs a C compiler. --keep preserves the data directory.
+ * exercise the journal on any disk, use many partitions and an uptime of several seconds, so that the journal files fill up. With --power,
+ * each kill also drops unsynced data; this needs a C compiler. --keep preserves the data directory.
  */
 import { parseArgs } from 'node:util'
 import { needs } from '../../support/debian.ts'

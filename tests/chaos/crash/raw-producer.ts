@@ -1,6 +1,6 @@
 /**
  * A simple idempotent producer without a client library. It has up to five batches in flight for each partition. When
- * its connection breaks, it sends them again on a new one, in the same order and with the same sequence numbers.
+ * its connection breaks, it resends them on a new connection, in the same order and with the same sequence numbers.
  */
 import { type Deferred, deferred, type Random } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'

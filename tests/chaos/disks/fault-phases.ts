@@ -14,7 +14,7 @@ const LOUD = /"level":"(warn|error)"/
 
 export interface DiskFault {
   readonly broker: BrokerProcess
-  /** The load on the affected partition, and on an unaffected one. */
+  /** The load on the affected partition, and on an unaffected partition. */
   readonly hit: SteadyLoad
   readonly spared: SteadyLoad
   readonly begin: () => Promise<void>

@@ -1,7 +1,7 @@
 /**
- * Makes one of two log directories temporarily read-only. A file system with open writers cannot be remounted, so a read-only bind mount
- * covers it. Opening a file for writing then fails with EROFS, as after a remount by the kernel; only files that were already open remain
- * writable.
+ * Makes one of two log directories temporarily read-only. A file system with open writers cannot be remounted, so the directory is covered
+ * with a read-only bind mount instead. Opening a file for writing then fails with EROFS, as after a remount by the kernel; only files that
+ * were already open remain writable.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -17,7 +17,7 @@ import type { Step } from '../../support/transcript.ts'
 import { checkDurable, goThrough } from './fault-phases.ts'
 import { SteadyLoad } from './steady-load.ts'
 
-/** Set by run.ts for a process that has a mount namespace of its own. */
+/** Set by run.ts for a process that has its own mount namespace. */
 export const OWN_MOUNTS = 'OTTLA_OWN_MOUNTS'
 
 const DISK_BYTES = 512 * 1024 * 1024

@@ -20,7 +20,7 @@ import { SteadyLoad } from './steady-load.ts'
 const HIT = 'rolling'
 const SPARED = 'one-file'
 const SEGMENT_BYTES = 1024 * 1024
-/** An open file limit below what Node itself uses, so that the broker cannot open a file even after it has closed others. */
+/** An open file limit below what Node itself uses, so that the broker cannot open a file even after it has closed other files. */
 const FILES_WHILE_SHORT = 16
 
 const { values, positionals } = parseArgs({ allowPositionals: true, options: { transcript: { type: 'string' } } })
@@ -60,7 +60,7 @@ async function runHere(): Promise<number> {
 
 /**
  * Lowers the open file limit below the broker's current usage, so that it cannot open files or accept connections. This stops a partition
- * that must create files, but not one whose segment is already open.
+ * that must create files, but not a partition whose segment is already open.
  */
 async function tooManyOpenFiles(steps: Step[]): Promise<string> {
   if ((await run('prlimit', ['--version'])).exitCode !== 0) throw new SkipError('needs prlimit')

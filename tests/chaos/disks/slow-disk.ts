@@ -1,6 +1,6 @@
 /**
- * An embedded broker whose fsyncs take seconds, on its whole disk or in one of two log directories. No producer may be acknowledged before
- * the fsync. Requests that need no fsync, or an fsync only on the other disk, must not wait.
+ * An embedded broker whose fsyncs take seconds, on its whole disk or in one of two log directories. No produce request may be acknowledged
+ * before the fsync. Requests that need no fsync, or an fsync only on the other disk, must not wait.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -18,7 +18,7 @@ const SYNC_MS = 2_000
 const HEALTHY_MS = 2_000
 const SLOW_MS = 10_000
 const TOPIC = 'slow'
-/** More than the number of syncs that the broker runs at the same time. */
+/** The partition count exceeds the number of fsyncs that the broker runs concurrently. */
 const PARTITIONS = 32
 /** The maximum latency of requests that do not wait for the slow disk. It allows for a busy machine. */
 const PROMPT_MS_MAX = 1_000

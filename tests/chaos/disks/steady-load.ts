@@ -1,6 +1,6 @@
 /**
- * A client that writes one batch after another to a partition, and continues after errors. For each phase it records
- * the acknowledged batches, the errors, and the times.
+ * A client that writes batches sequentially to a partition, and continues after errors. For each phase it records
+ * the acknowledged batches, the errors, and the timings.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -20,7 +20,7 @@ export interface Target {
   readonly partition: number
 }
 
-/** The outcome of the batches whose responses came in this phase. */
+/** The outcome of the batches whose responses arrived during this phase. */
 export class Phase {
   acknowledged = 0
   readonly rejected = new Map<ErrorName, number>()
@@ -42,7 +42,7 @@ export class SteadyLoad implements AsyncDisposable {
   #isStopped = false
   #sent = 0
 
-  /** Opens its own long-lived connection, because a broker without free file descriptors accepts no new ones. */
+  /** Opens its own long-lived connection, because a broker without free file descriptors accepts no new connections. */
   static async start(address: BrokerAddress, target: Target): Promise<SteadyLoad> {
     return new SteadyLoad(await connect(address), target)
   }

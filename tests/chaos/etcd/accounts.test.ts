@@ -67,7 +67,10 @@ test(
   },
 )
 
-/** Opens a store whose calls to the given etcd methods are denied. The denial is simulated, because the installed etcd may allow them. */
+/**
+ * Opens a store whose calls to the given etcd methods are denied. The denial is simulated, because the installed etcd may allow these
+ * calls.
+ */
 async function openWithDenied(
   t: TestContext,
   options: StoreOptions,
@@ -202,7 +205,7 @@ test('reauthenticates when its token expires, even if only a watch is active', o
   assert.equal((await watching).at(-1), '2')
   assert.ok(lease.epoch > start)
   await etcd.restart()
-  // Only the watch is open, so it must detect the expired token.
+  // Only the watch is active, so the watch itself must detect the expired token.
   const watchingAlone = valuesUntil(store, start, '3')
   await using other = await openStore({ addresses: [etcd.address], account })
   await committedInTheEnd(other, 'a', '3')

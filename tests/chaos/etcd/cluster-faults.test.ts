@@ -24,7 +24,7 @@ const DEFRAGMENT = new GrpcSchema(
 const TOPIC = 'kept'
 const ALL = [1, 2, 3]
 const SESSION_MS = 2_000
-/** Longer than the session timeout plus the time that brokers need to detect the expiry. */
+/** The outage lasts longer than the session timeout plus the time that brokers need to detect the expiry. */
 const OUTAGE_MS = 3 * SESSION_MS
 /** A session timeout that outlasts an etcd restart, which takes seconds on a busy machine. */
 const LONG_SESSION_MS = 15_000
@@ -41,7 +41,7 @@ interface Fixture {
   readonly load: Load
 }
 
-/** Calls `run` under load. Afterwards, the cluster must be healthy and contain every acknowledged record once and in order. */
+/** Calls `run` under load. Afterwards, the cluster must be healthy and contain every acknowledged record exactly once and in order. */
 async function underLoad(
   t: TestContext,
   { store, sessionMs = SESSION_MS }: ClusterSetup,
@@ -184,7 +184,7 @@ test('a broker reloads all metadata if etcd has compacted its watch revision', o
   })
 })
 
-/** Sends the request to a specific broker, because another one may be partitioned. */
+/** Sends the request to a specific broker, because another broker may be partitioned. */
 async function createAt(client: Client, nodeId: number, name: string): Promise<void> {
   const assignments = [{ partitionIndex: 0, brokerIds: [nodeId] }]
   const request = { topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }] }

@@ -19,7 +19,7 @@ interface Fixture {
   readonly load: Load
 }
 
-/** Stops the leader. Resolves when records are acknowledged again, and the old leader is back in sync. */
+/** Stops the leader. Resolves when records are acknowledged again, and the old leader has rejoined the ISR. */
 async function replaceLeader({ t, cluster, client, load }: Fixture, how: 'kill' | 'stop'): Promise<void> {
   const { leader, leaderEpoch } = await stateOf(client, TOPIC)
   load.takeLongestGapMs()

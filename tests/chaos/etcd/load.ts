@@ -4,13 +4,13 @@ import type { Client } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import { waitUntil } from '../../support/wait-until.ts'
 
-/** After `more`, this many records are sent without a pause, so that an injected fault hits a record in flight. */
+/** After `more`, this many records are sent without a pause, so that an injected fault affects an in-flight record. */
 const BURST_RECORDS = 30
 const PAUSE_MS = 40
 
 /**
- * Produces one record after the other with acks=all, until it is stopped. It pauses between records while the caller waits for something
- * else: at full speed three brokers would take more than a core.
+ * Produces records sequentially with acks=all, until it is stopped. It pauses between records while the caller is waiting for another
+ * event, because at full speed three brokers would use more than one core.
  */
 export class Load implements AsyncDisposable {
   readonly acknowledged: string[] = []
@@ -31,7 +31,7 @@ export class Load implements AsyncDisposable {
     this.#running.catch(() => {})
   }
 
-  /** Resolves when this many more records are acknowledged. */
+  /** Resolves when this many additional records have been acknowledged. */
   async more(count: number): Promise<void> {
     const wanted = this.acknowledged.length + count
     this.#burstEnd = Number.POSITIVE_INFINITY

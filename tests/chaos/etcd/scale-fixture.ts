@@ -90,7 +90,7 @@ export class ScaleFixture implements AsyncDisposable {
     return ''
   }
 
-  /** Creates the partitions. One broker leads the given number of them, and the controller places the rest. */
+  /** Creates the partitions. One broker leads the given number of partitions, and the controller assigns the rest. */
   async createPartitions(wanted: { partitions: number; heavy: { id: number; partitions: number } }): Promise<string> {
     const { partitions, heavy } = wanted
     const ids = [...this.#disks.keys()]
@@ -113,7 +113,10 @@ export class ScaleFixture implements AsyncDisposable {
     return await this.#publishedEverywhere()
   }
 
-  /** Stops a broker and ends its session. Measures the time until every partition has a leader, and until all brokers see it. */
+  /**
+   * Stops a broker and ends its session. Measures the time until every partition has a leader, and until all brokers have seen the new
+   * leaders.
+   */
   async failOver(id: number): Promise<string> {
     const startMs = systemClock.monotonicMs()
     await this.#kill(id)

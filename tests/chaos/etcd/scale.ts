@@ -1,7 +1,7 @@
 /**
  * Manual scale test of a large cluster on a real etcd: `npm run interop -- etcd-scale [--brokers 20] [--partitions 10000] [--heavy 2000]`.
- * The brokers are complete, but run in this process, with in-memory logs and one etcd connection each. They share one core, so the results
- * are worse than on separate machines. Prints a table.
+ * The brokers are full brokers, but run in this process, with in-memory logs and one etcd connection each. They share one core, so the
+ * results are worse than on separate machines. Prints a table.
  */
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'

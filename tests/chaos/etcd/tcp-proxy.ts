@@ -30,19 +30,19 @@ export class TcpProxy implements AsyncDisposable {
     return `127.0.0.1:${(this.#server.address() as { port: number }).port}`
   }
 
-  /** Stops forwarding in both directions. Connections stay open, and new ones are accepted. */
+  /** Stops forwarding in both directions. Connections stay open, and new connections are accepted. */
   stall(): void {
     this.#mode = 'stalled'
     for (const socket of this.#sockets) socket.pause()
   }
 
-  /** Closes all connections, and closes new ones immediately. */
+  /** Closes all connections, and closes new connections immediately. */
   disconnect(): void {
     this.#mode = 'cut'
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** Closes all connections, and forwards new ones to another port. */
+  /** Closes all connections, and forwards new connections to another port. */
   redirect(port: number): void {
     this.#port = port
     for (const socket of this.#sockets) socket.destroy()

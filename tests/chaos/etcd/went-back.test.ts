@@ -1,4 +1,4 @@
-/** Tests the metadata store when etcd returns older data than before: one stale response, or a restored backup. */
+/** Tests the metadata store when etcd returns older data than it returned before, because of a stale response or a restored backup. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'

@@ -17,7 +17,7 @@ interface Fault {
   readonly act: (scene: Scene) => Promise<void>
 }
 
-/** Longer than the broker session timeout, so that leadership moves. */
+/** The pause lasts longer than the broker session timeout, so that leadership moves. */
 const STOPPED_MS = 12_000
 const STOPPED_SHORTLY_MS = 2_000
 const UNSTEADY_MS = 5_000

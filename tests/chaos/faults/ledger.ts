@@ -25,12 +25,13 @@ export class Ledger {
   /** Redelivered records, with the member that first received them. */
   readonly #redelivered: (Handled & { readonly value: string })[] = []
   /**
-   * When each member last lost partitions or failed to commit. Other members then receive its records again, possibly before it notices.
+   * The last time at which each member lost partitions or failed to commit. Its records are then redelivered to other members, possibly
+   * before the member detects the loss.
    */
   readonly #excusedMs = new Map<string, number>()
   /** For each partition, the number of unhandled records, and the time since which they have been waiting without progress. */
   readonly #waiting = new Map<number, { count: number; sinceMs: number }>()
-  /** The longest time in which a partition had pending records and none was handled. */
+  /** The longest period during which a partition had pending records and none of them was handled. */
   longestStallMs = 0
   failedSends = 0
 
@@ -66,7 +67,7 @@ export class Ledger {
     else waiting.count++
   }
 
-  /** Allows redelivery of what the member has processed since its last commit. */
+  /** Allows redelivery of the records that the member has processed since its last commit. */
   excuse(member: string): void {
     this.#excusedMs.set(member, this.#nowMs())
   }

@@ -24,7 +24,7 @@ assert(gc !== undefined, 'Run with --expose-gc')
 
 /**
  * The memory used by objects and their buffers. The producer and consumer are both busy, so some batches are always live. Native modules
- * free their memory one event loop turn after the collection.
+ * free their memory one event loop turn after garbage collection.
  */
 async function inUse(): Promise<number> {
   gc!()

@@ -19,7 +19,7 @@ import { systemTimers } from '@ottla/base/time'
 export class UnsteadyNetwork implements Network {
   readonly #network = new NodeNetwork()
   readonly #random: Random
-  /** The connection is dropped in the middle of one in this many chunks. 0 disables this. */
+  /** The connection is dropped in the middle of one in this many chunks. A value of 0 disables drops. */
   dropOneIn = 0
   /** The delay of each chunk, in ms. */
   delayMs = 0

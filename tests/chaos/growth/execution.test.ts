@@ -33,7 +33,7 @@ const SILENT = {
   onThrottleLeft: ignore,
 }
 
-/** Three brokers. The only partition of each topic is on the first one. */
+/** Starts three brokers. Each topic has a single partition, which is on the first broker. */
 async function fixture(topics: readonly string[]) {
   const stack = new AsyncDisposableStack()
   const cluster = stack.use(await LocalCluster.start({ brokers: 3, storage: 'memory', port: 0 }))

@@ -1,4 +1,7 @@
-/** A load on all partitions of a topic: one producer for each partition, a consumer, and the records that they produced and consumed. */
+/**
+ * Generates load on all partitions of a topic, with one producer per partition and one consumer, and tracks the produced and consumed
+ * records.
+ */
 import { systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
@@ -41,7 +44,7 @@ export class SpreadLoad implements AsyncDisposable {
     for (const one of [this.#producing, this.#consuming]) one.catch(() => {})
   }
 
-  /** Resolves when this many more records are acknowledged in every partition. */
+  /** Resolves when this many additional records have been acknowledged in every partition. */
   async more(count: number): Promise<void> {
     const wanted = this.acknowledged.map(({ length }) => length + count)
     await waitUntil('more acknowledgements', async () => {

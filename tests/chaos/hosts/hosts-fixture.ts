@@ -11,7 +11,7 @@ import { Hosts } from './hosts.ts'
 import { BROKER_PORT, type NetworkPartition, rulesOf } from './network-partitions.ts'
 
 const ETCD_MEMBERS = 3
-/** etcd's defaults. Other tests use shorter times. */
+/** etcd's default timeouts. Other tests use shorter timeouts. */
 const ETCD_TIMING = ['--heartbeat-interval', '100', '--election-timeout', '1000']
 const PREFIX = '/hosts'
 

@@ -18,7 +18,7 @@ const CONNECT = `const [host] = process.argv.slice(1)
 const socket = require('node:net').connect({ host, port: ${BROKER_PORT}, timeout: ${CONNECT_MS} })
 socket.on('connect', () => process.exit(0)).on('timeout', () => process.exit(1)).on('error', () => process.exit(1))`
 
-/** Two hosts. The first listens on the broker port. */
+/** Creates two hosts. The first host listens on the broker port. */
 async function fixture() {
   const stack = new DisposableStack()
   const hosts = stack.use(new Hosts(2))

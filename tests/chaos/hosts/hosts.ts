@@ -1,9 +1,9 @@
 /**
  * Emulates hosts with network namespaces: a bridge with its own subnet, and one namespace per host with an interface on that bridge. This
- * process, and thus the clients, reach the hosts from the bridge's address.
+ * process, including its clients, reaches the hosts from the bridge's address.
  *
- * Packets are dropped only by rules inside a host's namespace, so the machine's own network is unaffected. The created resources, and only
- * those, are removed at the latest when the process exits; their names contain its pid.
+ * Packets are dropped only by rules inside a host's namespace, so the machine's own network is unaffected. Cleanup removes only the
+ * resources that this process created, whose names contain its pid, and runs no later than process exit.
  */
 import { spawnSync } from 'node:child_process'
 
@@ -12,7 +12,7 @@ const SUBNETS = 250
 
 export interface Host {
   readonly address: string
-  /** The prefix that runs a command on this host. `ip` execs the command, so signals reach it. */
+  /** The prefix that runs a command on this host. `ip` execs the command, so signals reach the command. */
   readonly wrapper: readonly string[]
 }
 
@@ -54,7 +54,7 @@ export class Hosts implements Disposable {
     }
   }
 
-  /** Atomically adds drop rules to a host's existing ones. */
+  /** Atomically adds drop rules to a host's existing rules. */
   drop(index: number, rules: readonly DropRule[]): void {
     const input = `*filter\n${rules.join('\n')}\nCOMMIT\n`
     run('ip', ['netns', 'exec', namespaceName(index), 'iptables-restore', '--noflush'], input)

@@ -1,4 +1,4 @@
-/** The packets that a partitioned host drops: those from or to certain hosts or ports, in one or both directions. */
+/** The packets that a partitioned host drops: packets to or from certain hosts or ports, in one or both directions. */
 import type { DropRule, Host } from './hosts.ts'
 
 export const BROKER_PORT = 9092
@@ -10,7 +10,7 @@ export type PartitionDirection = 'both' | 'in' | 'out'
 
 export interface NetworkPartition {
   readonly from: PartitionedFrom
-  /** From the partitioned host's point of view. Default: both. */
+  /** The direction, from the partitioned host's point of view. Default: both. */
   readonly direction?: PartitionDirection
 }
 
@@ -36,7 +36,7 @@ function matchesOf(from: PartitionedFrom, { others, clientAddress }: PartitionAd
     case 'clients':
       return [[`-s ${clientAddress}`], [`-d ${clientAddress}`]]
     case 'etcd':
-      // Only the requests of this host's broker are dropped. The etcd member on this host still serves the others.
+      // Only the requests of this host's broker are dropped. The etcd member on this host still serves the other brokers.
       return [[`-p tcp --sport ${ETCD_PORT}`], [`-p tcp --dport ${ETCD_PORT}`]]
     case 'peers': {
       const ports = ['--sport', '--dport'].map((side) => `-p tcp ${side} ${BROKER_PORT}`)

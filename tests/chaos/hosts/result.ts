@@ -17,10 +17,10 @@ export interface ClientResult extends PartitionTally {
   readonly kind: SteadyKind
   /** The longest time without an acknowledgement on any partition. */
   readonly gapMs: number
-  /** The longest time in which the group member received no record. */
+  /** The longest period during which the group member received no record. */
   readonly groupGapMs: number
   readonly acknowledged: number
-  /** Records that the assigned consumer did not receive in sequence, or that the group never received. */
+  /** Records that the manually assigned consumer did not receive in sequence, or that the group never received. */
   readonly unread: number
   readonly failures: readonly string[]
 }
@@ -94,7 +94,7 @@ async function unreadOf(
   return unread
 }
 
-/** A member may have to wait for a session to expire, or for its own timeouts if a leader was unresponsive. */
+/** A member may have to wait for a session to expire, or for its own requests to time out if a leader was unresponsive. */
 const READERS_MS_MAX = 90_000
 
 function deliveredTo(member: MemberProcess, partition: number): Seen[] {
@@ -119,7 +119,7 @@ async function sameAs(
   if (String(output) !== expected) throw new Error(`Two readers read different records from "${topic}-${partition}"`)
 }
 
-/** All records of a partition, as our client reads them. */
+/** All records of a partition, as Ottla's client reads them. */
 export async function storedIn(
   client: Client,
   { topic, partition }: { readonly topic: string; readonly partition: number },

@@ -30,11 +30,11 @@ export interface Scenario {
   /** The maximum time that a producer may go without an acknowledgement. */
   readonly gapMsMax: number
   /**
-   * The leader does not respond, but its connections stay open. Third-party clients detect this only by their request timeout, so that
-   * timeout is added to their deadline. Ottla's client detects it earlier, by querying other brokers.
+   * Whether the leader stops responding while its connections stay open. Third-party clients detect this only through their request
+   * timeout, so that timeout is added to their deadline. Ottla's client detects it earlier, by querying other brokers.
    */
   readonly isUnresponsive?: true
-  /** Producers resume only after the fault is healed. */
+  /** Whether producers resume only after the fault is healed. */
   readonly isMendedUnresumed?: true
   readonly strike: (scene: Scene) => Promise<void> | void
   /** The minimum duration of the fault. */
@@ -100,7 +100,7 @@ export const SCENARIOS: readonly Scenario[] = [
   },
   {
     name: 'all of etcd paused, longer than a session',
-    // Followers continue to fetch from their leaders. When etcd is back, brokers start new sessions.
+    // Followers continue to fetch from their leaders. When etcd recovers, brokers start new sessions.
     victim: 'neither',
     gapMsMax: KILL_MS_MAX,
     leftMs: 2 * SESSION_MS,
@@ -158,8 +158,8 @@ function unresponsiveLeader(name: string, partition: NetworkPartition): Scenario
 }
 
 /**
- * The leader stays leader, because the other brokers can still reach it. Producers resume when the partition heals. The kernel then
- * retransmits the in-flight requests, with a delay no longer than the network partition lasted.
+ * The leader retains leadership, because the other brokers can still reach it. Producers resume when the partition heals. The kernel then
+ * retransmits the in-flight requests, after a delay that does not exceed the duration of the network partition.
  */
 function unreachable(): Pick<Scenario, 'gapMsMax' | 'isUnresponsive' | 'isMendedUnresumed' | 'leftMs'> {
   return { isMendedUnresumed: true, gapMsMax: SESSION_MS + FAILOVER_MS_MAX, isUnresponsive: true, leftMs: SESSION_MS }

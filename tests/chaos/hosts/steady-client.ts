@@ -1,4 +1,4 @@
-/** One client of a trial: its process, which produces and consumes continuously, and what it has reported so far. */
+/** One client of a trial: its process, which produces and consumes continuously, and its reports so far. */
 import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
 import { deferred } from '@ottla/base'
@@ -10,9 +10,11 @@ export interface SteadyKind {
   readonly command: readonly string[]
   /** Whether the client can consume assigned partitions without a group. */
   readonly readsAssigned: boolean
-  /** The client's default request timeout in ms, after which it tries another broker. Ottla's client queries others meanwhile. */
+  /**
+   * The client's default request timeout in ms, after which it tries another broker. Ottla's client queries other brokers in the meantime.
+   */
   readonly requestTimeoutMs?: number
-  /** The client keeps retrying the cached leader while the connection is open, however long the leader is unresponsive. */
+  /** Whether the client keeps retrying the cached leader while the connection is open, however long the leader is unresponsive. */
   readonly isFaithful?: true
 }
 
@@ -64,7 +66,7 @@ export class SteadyClient implements AsyncDisposable {
   /** The client's standard error, mostly about lost connections. */
   #complaints = ''
 
-  /** `credentials` is the path of a file with SteadyCredentials. The kafkajs client takes none. */
+  /** `credentials` is the path of a file with SteadyCredentials. The kafkajs client takes no credentials. */
   constructor(
     kind: SteadyKind,
     fixture: { bootstrap: string; topic: string; partitions: number; credentials?: string },

@@ -1,11 +1,11 @@
 /**
  * The protocol between a trial and its continuous clients (steady-….ts, steady_….py). Clients take arguments and report on standard output.
- * The end of standard input means: stop producing.
+ * A client stops producing when its standard input ends.
  */
 import { readFileSync } from 'node:fs'
 import { systemClock, systemTimers } from '@ottla/base/time'
 
-/** Each producer numbers the records of a partition from 0 on; a record's value is its number. All times are wall-clock times. */
+/** Each producer numbers the records of a partition from 0; a record's value is its number. All times are wall-clock times. */
 export type SteadyReport =
   | { readonly acked: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
   | { readonly read: readonly [partition: number, offset: number, number: number]; readonly atMs: number }
@@ -13,7 +13,10 @@ export type SteadyReport =
   /** Every produced record has been acknowledged or has failed. */
   | { readonly finished: true }
 
-/** The interval between the records of a partition: short enough that some are always in flight, and long enough for a small machine. */
+/**
+ * The interval between the records of a partition: short enough that some records are always in flight, and long enough for a small
+ * machine.
+ */
 export const ROUND_MS = 20
 /** The maximum number of in-flight records per partition, so that a blocked client stops producing. */
 export const UNDER_WAY_MAX = 200

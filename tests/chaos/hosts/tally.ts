@@ -1,8 +1,8 @@
 /**
- * Tallies one client's records: compares the acknowledged and delivered records with what two readers find in the final log. Pure.
+ * Tallies one client's records: compares the acknowledged and delivered records with the final log, as read by two consumers. Pure.
  *
- * A producer numbers the records of a partition from 0, and each is either acknowledged or rejected. So each acknowledged number must occur
- * exactly once, at the acknowledged offset, after all smaller numbers.
+ * A producer numbers the records of a partition from 0, and each record is either acknowledged or rejected. So each acknowledged number
+ * must occur exactly once, at the acknowledged offset, after all smaller numbers.
  */
 export interface Placed {
   readonly offset: number

@@ -1,6 +1,6 @@
 /**
  * One trial: a cluster on emulated hosts under load from every kind of client, one fault, and the results. Each client has a topic with two
- * partitions, one of which the victim leads.
+ * partitions, one of which is led by the victim broker.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -31,7 +31,7 @@ const MEMBERS: Readonly<Record<string, GroupClient>> = {
 const MEMBER_TIMES = { sessionTimeoutMs: 10_000, heartbeatMs: 3_000, metadataAgeMs: 300_000 }
 /** A client whose last acknowledgement is older than this is considered stalled. */
 const FLOWING_MS = 500
-/** A client that has not resumed by then is considered permanently stalled. */
+/** A client that has not resumed within this time is considered permanently stalled. */
 const RESUME_MS_MAX = 90_000
 const CALM_MS = 2_000
 
@@ -130,7 +130,7 @@ class Trial {
     })
   }
 
-  /** Returns one group per kind of client, all coordinated by the victim or all by other brokers. */
+  /** Returns one group per kind of client, coordinated either all by the victim or all by other brokers. */
   async #groups({ victim }: Scene): Promise<string[]> {
     const isVictims = this.#scenario.victim === 'controller and coordinator'
     const coordinatorKeys = Array.from({ length: GROUP_NAMES }, (_, i) => `group-${i}`)

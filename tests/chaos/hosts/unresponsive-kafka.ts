@@ -12,7 +12,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 import { STEADY_KINDS, SteadyClient } from './steady-client.ts'
 import { longestGapMs } from './tally.ts'
 
-/** Longer than librdkafka's `socket.timeout.ms`. */
+/** The pause lasts longer than librdkafka's `socket.timeout.ms`. */
 const PAUSE_MS = 75_000
 const RESUME_MS_MAX = 120_000
 const FLOWING_MS = 1_000

@@ -29,7 +29,7 @@ export interface DisasterOptions {
   /** The value of the `object.store` setting. */
   readonly store: string
   readonly replicas: number
-  /** When the cluster is lost: after the documented recovery point objective, or as soon as all uploads are complete. */
+  /** The time at which the cluster is lost: after the documented recovery point objective, or as soon as all uploads are complete. */
   readonly lostAfter: 'stated time' | 'uploads'
   /** Starts a cluster with `name=value` settings. Disposing it kills the brokers, and removes their disks and metadata. */
   start(settings: readonly string[]): Promise<DisasterCluster>
@@ -147,14 +147,14 @@ async function untilUploaded(client: Client, { store, ledger }: { store: string;
     )
     const lagging = copied.find(({ topic, partition, offset }) => {
       const last = Number.parseInt(ledger.get(`${topic}-${partition}`)!.at(-1)!, 10)
-      // The last record begins the active segment of the tiered topic.
+      // The last record is the first in the active segment of the tiered topic.
       return offset < (topic === 'tiered' ? last - 1 : last)
     })
     if (lagging !== undefined) return { missing: JSON.stringify(lagging) }
     const listed = await ottlaAt(null)(['bucket', 'list', store, '--json'])
-    // The descriptor of the recreated topic is written after those of the deleted ones.
+    // The descriptor of the recreated topic is written after the descriptors of the deleted topics.
     const isDescribed = listed.includes('"max.message.bytes"') && listed.split('"diskless.enable"').length === 3
-    // A topic that was deleted before its descriptor was written has no name, until the controller has deleted its objects.
+    // A topic that was deleted before its descriptor was written is listed without a name until the controller has deleted its objects.
     const areNamed = (JSON.parse(listed) as { name: string | null }[]).every(({ name }) => name !== null)
     return isDescribed && areNamed ? { found: true } : { missing: listed }
   })

@@ -1,11 +1,11 @@
 /**
  * Manual test of a topic that is much larger than its local retention. Two brokers with etcd write 10 GB to a directory object store, and
  * retain about 1 GB each. A consumer then reads and verifies all of it in order while a producer keeps writing. Finally, one broker
- * restarts with an empty disk and serves everything alone.
+ * restarts with an empty disk and serves all records on its own.
  *
  *   npm run interop -- tiered [--gigabytes 10] [--local-megabytes 1000]
  *
- * Needs 1.5 times that much free space in the temporary directory.
+ * Needs free space of 1.5 times the data size in the temporary directory.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statfsSync } from 'node:fs'

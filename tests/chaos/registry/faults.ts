@@ -1,6 +1,7 @@
 /**
- * Manual test: clients register schemas concurrently at three brokers, while brokers are killed and paused. No id may map to two schemas,
- * no version may map to two ids, and every acknowledged schema must be readable immediately on another broker, and eventually on all.
+ * Manual test: clients register schemas concurrently on three brokers, while brokers are killed and paused. No id may map to two schemas,
+ * no version may map to two ids, and every acknowledged schema must be readable immediately on another broker, and eventually on all
+ * brokers.
  * Usage: `npm run interop -- registry-faults [--seconds 60] [--seed TEXT]`.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -45,7 +46,7 @@ const counts = { kills: 0, pauses: 0, unknownOutcomes: 0, readsElsewhere: 0 }
 const failures = new Map<string, number>()
 let isOver = false
 
-// The first change creates the topic with a replica on each running broker.
+// The first registration creates the topic with a replica on each running broker.
 await register(0, 'first')
 const clients = urls.flatMap((_, broker) => Array.from({ length: CLIENTS_PER_BROKER }, (_, n) => runClient(broker, n)))
 await injectFaults(performance.now() + 1000 * Number(values.seconds))

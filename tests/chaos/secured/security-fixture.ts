@@ -14,7 +14,7 @@ import { ADMIN, ClusterFiles, MECHANISM, read } from './cluster-files.ts'
 export const BROKER_IDS: readonly number[] = [1, 2, 3]
 
 export interface SecurityFixtureOptions {
-  /** Settings that override or extend those of each secured broker. */
+  /** Settings that override or extend the settings of each secured broker. */
   readonly settings?: readonly string[]
   /** Returns an additional listener for the given broker. */
   readonly inside?: (id: number) => string
@@ -84,7 +84,7 @@ export class SecurityFixture implements AsyncDisposable {
     return await openClient({ bootstrap: this.bootstrap, ...this.superuserOptions(authorities) })
   }
 
-  /** Creates a topic, and a user who may only write and read it. Returns the path of the user's credentials. */
+  /** Creates a topic, and a user who may only produce to and consume from that topic. Returns the path of the user's credentials. */
   async admit(
     client: Client,
     { user, topic, trusted }: { user: string; topic: string; trusted: readonly CertificateAuthority[] },

@@ -46,7 +46,7 @@ export class SteadyLoad implements AsyncDisposable {
     this.#clients = clients
   }
 
-  /** Resolves when every partition is in sync and is receiving writes. */
+  /** Resolves when every partition has a full ISR and is receiving writes. */
   async flows(): Promise<void> {
     for (const { topic } of this.#clients) await untilIsr(this.#client, topic, BROKER_IDS)
     await waitUntil('acknowledgements to every client in every partition', async () => {

@@ -1,7 +1,7 @@
 /**
- * Runs three instances of a stream processing application as processes, under load. The instances are killed, paused, stopped, upgraded to
- * a changed topology, and lose their state directories. The broker is paused, and is also killed if it is an Ottla broker. The committed
- * output must equal that of an undisturbed run.
+ * Runs three instances of a stream processing application as processes, under load. The instances are killed, paused, stopped or upgraded
+ * to a changed topology, or lose their state directories. The broker is paused, and is also killed if it is an Ottla broker. The committed
+ * output must equal the output of a fault-free run.
  *
  *     npm run interop -- streams [--kafka] [--seconds 60] [--seed 1]
  */
@@ -33,7 +33,7 @@ const USER_COUNT = 1_000
 const BURST_RECORDS = 50
 const BURST_PAUSE_MS = 50
 const FAULT_PAUSE_MS = 3_000
-/** Longer than the instances' session timeout. */
+/** The pause lasts longer than the instances' session timeout. */
 const PAUSE_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
 /** Retention is disabled because output records inherit the input timestamps, which are years old. */

@@ -1,7 +1,7 @@
 /**
  * Three brokers of any version on one etcd, and two continuous producers with acks=all: librdkafka's idempotent producer in its own
- * process, and Ottla's. The run fails if a client receives a fatal error, or if an acknowledged record is not stored exactly once and in
- * order.
+ * process, and Ottla's producer. The run fails if a client receives a fatal error, or if an acknowledged record is not stored exactly once
+ * and in order.
  */
 import assert from 'node:assert/strict'
 import { type Client, openClient } from '@ottla/client'
@@ -98,7 +98,7 @@ export class UpgradeFixture implements AsyncDisposable {
     await this.load.more(RECORDS)
   }
 
-  /** Sends each broker requests that must be forwarded to the controller, regardless of its version. */
+  /** Sends each broker requests that must be forwarded to the controller, regardless of the controller's version. */
   async administrate(): Promise<void> {
     this.#steps++
     for (const id of IDS) {
@@ -131,7 +131,7 @@ export class UpgradeFixture implements AsyncDisposable {
     return (await this.cluster.image()).features.levels.get(METADATA_FEATURE) ?? null
   }
 
-  /** Stops the load. Checks that every acknowledged record is stored once and in order. Returns the record count. */
+  /** Stops the load. Checks that every acknowledged record is stored exactly once and in order. Returns the record count. */
   async finish(): Promise<number> {
     await this.load.stop()
     await this.#producer.finish()

@@ -59,7 +59,7 @@ export function rounds(): Round[] {
   }))
 }
 
-/** Returns `1` for each allowed request, and `0` for each denied one. */
+/** Returns `1` for each allowed request, and `0` for each denied request. */
 export function ottlaDecisions({ acls, superUsers, allowsUnlisted, questions }: Round): string {
   const rules = new AclRules(acls, { superUsers: new Set(superUsers), allowsUnlisted })
   const decisions = questions.map(({ client, type, name, operation }) => {

@@ -1,4 +1,7 @@
-/** Parses the result line of a third-party test program: what it used, how many records it produced and consumed, and what failed. Pure. */
+/**
+ * Parses the result line of a third-party test program: the client that it used, the numbers of produced and consumed records, and any
+ * failures. Pure.
+ */
 
 export interface ClientResult {
   readonly client: string
@@ -11,7 +14,10 @@ export interface ClientResult {
   readonly error: string
 }
 
-/** Parses the last JSON line, because some clients also log to standard output. Throws if there is none, or if it is not a result. */
+/**
+ * Parses the last JSON line, because some clients also log to standard output. Throws if there is no such line, or if the line is not a
+ * result.
+ */
 export function parseResult(output: string): ClientResult {
   const line = output.split('\n').findLast((text) => text.startsWith('{'))
   if (line === undefined) throw new Error(`The program printed no result line:\n${output}`)

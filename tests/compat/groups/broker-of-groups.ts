@@ -16,7 +16,7 @@ const SETTINGS = {
   'group.consumer.heartbeat.interval.ms': HEARTBEAT_MS,
 }
 
-/** `listen` is the address of a broker that was killed. The new broker takes its place. */
+/** `listen` is the address of a broker that was killed. The new broker reuses that address. */
 export async function startBrokerOfGroups(options: { dataDir: string; listen?: string }): Promise<BrokerProcess> {
   const args = Object.entries(SETTINGS).flatMap(([name, value]) => ['--set', `${name}=${value}`])
   return await BrokerProcess.start({ ...options, args })

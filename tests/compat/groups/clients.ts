@@ -17,7 +17,7 @@ export interface GroupClient {
   readonly followsPatterns: boolean
   /** Whether the client detects new partitions. Version 2.12 of @platformatic/kafka either misses them or exits with an error. */
   readonly seesPartitions: boolean
-  /** Whether members rewind to the committed offsets at each rebalance, even in partitions that they keep. Eager members always do. */
+  /** Whether members rewind to the committed offsets at each rebalance, even in partitions that they retain. Eager members always do. */
   readonly rereads: boolean
   /**
    * Whether the client commits records before it prints them, so that a record may be lost when it exits. Such clients are tested without

@@ -1,7 +1,7 @@
 /**
  * Reads the records that the coordinator writes about groups, and returns them as events in the order of the log. The
- * brokers of these tests keep all groups in one partition of `__consumer_offsets`. Only this log shows which member
- * owned a partition at which time, and what was committed then.
+ * brokers of these tests store all groups in one partition of `__consumer_offsets`. Only this log shows which member
+ * owned a partition at which time, and which offsets were committed at that time.
  */
 import type { BrokerConnection } from '@ottla/client/connection'
 import { ConsumerProtocolAssignment, decodeKey, decodeVersioned, keyTypeOf } from '@ottla/protocol'
@@ -34,7 +34,7 @@ export type GroupEvent = { readonly group: string; readonly timestampMs: number 
 
 type Content = GroupEvent extends infer Event ? (Event extends GroupEvent ? Omit<Event, 'timestampMs'> : never) : never
 
-/** Metadata has topic ids from this version on. */
+/** The first Metadata version that includes topic ids. */
 const TOPIC_IDS_MIN = 10
 const OFFSETS_TOPIC = '__consumer_offsets'
 const NEWER = { newer: 'clamped' } as const

@@ -14,7 +14,7 @@ export interface MemberView {
 
 export interface GroupView {
   readonly state: string
-  /** The generation of a classic group, or the group epoch of KIP-848. */
+  /** The generation of a classic group, or the epoch of a KIP-848 group. */
   readonly round: number
   readonly members: readonly MemberView[]
 }
@@ -23,7 +23,7 @@ export interface GroupView {
 const NAMED_TOPICS_MAX = 9
 
 /**
- * Follows the groups of one broker. It reads the completed generations of a classic group from the coordinator's
+ * Monitors the groups on one broker. It reads the completed generations of a classic group from the coordinator's
  * records, because DescribeGroups does not return them.
  */
 export class GroupObserver implements AsyncDisposable {
@@ -40,7 +40,7 @@ export class GroupObserver implements AsyncDisposable {
     return this.#connection
   }
 
-  /** Connects to the broker again after its restart. */
+  /** Reconnects after a broker restart. */
   async reconnect(connection: BrokerConnection): Promise<void> {
     await this.#connection[Symbol.asyncDispose]()
     this.#connection = connection
@@ -67,9 +67,7 @@ export class GroupObserver implements AsyncDisposable {
     await this.#connection[Symbol.asyncDispose]()
   }
 
-  /**
-   * The members and the generation come from two requests. If the group rebalances between them, both are sent again.
-   */
+  /** The members and the generation come from two requests. If the group rebalances between them, both requests are retried. */
   async #viewClassic(group: string): Promise<GroupView> {
     for (;;) {
       const round = await this.#generation(group)
@@ -113,7 +111,7 @@ export class GroupObserver implements AsyncDisposable {
   }
 }
 
-/** The offsets by `topic-partition`, without the partitions that have no committed offset. */
+/** The offsets by `topic-partition`, excluding partitions that have no committed offset. */
 export async function committedOffsets(connection: BrokerConnection, group: string): Promise<Map<string, number>> {
   const request = { groups: [{ groupId: group, topics: null }], requireStable: false }
   const response = await connection.request(OffsetFetch, request, { versionMin: 8, versionMax: NAMED_TOPICS_MAX })

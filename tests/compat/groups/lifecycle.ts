@@ -1,7 +1,7 @@
 /**
  * The lifecycle of one client's group under continuous load: members join, leave, change their subscriptions and are killed, and partitions
- * are added. After each change, the group must stabilize in the minimum number of rounds. It must receive every record, and no record may
- * be redelivered after it was committed.
+ * are added. After each change, the group must stabilize in the minimum number of rounds. The group must receive every record, and no
+ * record may be redelivered after it was committed.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { createTopic } from '../../support/requests.ts'
@@ -31,9 +31,9 @@ const BEFORE_MS = 200
 /**
  * The minimum and maximum number of rounds for each change, by rebalance protocol. A round is a generation, or a KIP-848 group epoch.
  * Moving a partition between members takes a second generation in a cooperative group, but no second epoch with KIP-848. When two members
- * are killed together, a classic group detects both at once, or detects the second during the rebalance, whereas KIP-848 uses one epoch for
- * each. Members of classic groups discover new partitions themselves, so a member that refreshes its metadata later causes another
- * rebalance.
+ * are killed together, a classic group detects both failures at once, or detects the second during the rebalance, whereas KIP-848 uses one
+ * epoch per failure. Members of classic groups discover new partitions themselves, so a member that refreshes its metadata later causes
+ * another rebalance.
  */
 const ONE = { least: 1, most: 1 }
 const ONE_OR_TWO = { least: 1, most: 2 }
@@ -50,7 +50,7 @@ const ROUNDS = {
   },
   consumer: { join: ONE, leave: ONE, subscribe: ONE, unsubscribe: ONE, partitions: ONE, die: TWO },
 } as const
-/** If a member must leave to change its subscription, the group may first stabilize without it. */
+/** If a member must leave to change its subscription, the group may first stabilize without that member. */
 const LEAVE_AND_JOIN = { eager: ONE_OR_TWO, cooperative: { least: 1, most: 3 }, consumer: TWO } as const
 export type Change = keyof (typeof ROUNDS)['eager']
 
@@ -85,7 +85,7 @@ export class GroupLifecycle implements AsyncDisposable {
     return this.#testGroup.redelivered
   }
 
-  /** Runs all changes. At the end one process with two idle members is left. */
+  /** Runs all changes. At the end, one process with two idle members remains. */
   async live(): Promise<void> {
     const { client, observer, bootstrap, group } = this.#options
     const topics = [`${group}.main`, `${group}.other`]
@@ -121,7 +121,7 @@ export class GroupLifecycle implements AsyncDisposable {
     await this.#testGroup.rests()
   }
 
-  /** Checks the group after a restart of the broker: it receives new records, and has the same members. */
+  /** Checks the group after a broker restart: the group must receive new records and have the same members. */
   async checkResumed(): Promise<void> {
     await this.getsRecords()
     if (this.#options.client.outlivesBroker) await this.#testGroup.rests()

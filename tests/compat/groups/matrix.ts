@@ -37,7 +37,7 @@ interface Kind {
 
 interface Row {
   readonly kind: Kind
-  /** The smallest and largest number of partitions per member, when twenty members share them. */
+  /** The smallest and largest number of partitions per member, in a group of twenty members. */
   readonly shares: string
   readonly changes: readonly LivedChange[]
   readonly redelivered: number

@@ -26,7 +26,7 @@ export class Ownership {
   /** The generations or epochs, with their timestamps from the coordinator's log. */
   readonly rounds: { readonly round: number; readonly timestampMs: number }[] = []
 
-  /** If `rereads` is set, members rewind to the committed offsets at each rebalance, even in partitions that they keep. */
+  /** If `rereads` is set, members rewind to the committed offsets at each rebalance, even in partitions that they retain. */
   constructor(options: { rereads: boolean }) {
     this.#rereads = options.rereads
   }
@@ -51,7 +51,7 @@ export class Ownership {
     }
   }
 
-  /** The number of times that a member may receive a record. */
+  /** The maximum number of times that a member may receive a record. */
   deliveriesMax(clientId: string, { partition, offset }: { partition: string; offset: number }): number {
     const spans = this.#spans.get(partition) ?? []
     return spans.filter((span) => span.clientId === clientId && span.fromOffset <= offset).length

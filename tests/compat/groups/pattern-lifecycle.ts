@@ -19,7 +19,7 @@ const PARTITIONS = 2
 const ROUNDS_MAX: Readonly<Record<Rebalance, number>> = { eager: 2, cooperative: 3, consumer: 1 }
 /**
  * With KIP-848, deleting a topic changes the group's metadata immediately. The topic is removed from the resolved pattern only when the
- * broker resolves the pattern again, which it does after any topic was created, at most every 10 s. That removal takes a second epoch.
+ * broker resolves the pattern again, which happens after any topic creation, at most every 10 s. That removal takes a second epoch.
  */
 export const DELETION_EPOCHS_MAX = 2
 

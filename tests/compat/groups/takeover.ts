@@ -1,8 +1,8 @@
 /**
  * Shows the offset from which @platformatic/kafka consumes a newly assigned partition: `npm run interop -- groups-takeover [ottla|kafka]
- * [consumer|classic] [LIVES]`. The groups run their lifecycles (lifecycle.ts) through a proxy. If a member receives a record that it must not
- * receive, the program prints all frames that the member and the broker exchanged about the partition, and exits with 1. Running against
- * Apache Kafka needs `java` and Kafka's jars.
+ * [consumer|classic] [LIVES]`. The groups run their lifecycles (lifecycle.ts) through a proxy. If a member receives a record that it should
+ * not have received, the program prints all frames that the member and the broker exchanged about the partition, and exits with 1. Running
+ * against Apache Kafka needs `java` and Kafka's jars.
  */
 
 import type { RequestOf, ResponseOf } from '@ottla/protocol'
@@ -44,7 +44,7 @@ async function start(directory: TempDirectory, port: number): Promise<Running> {
   }
   const settings = { ...SETTINGS, 'advertised.listeners': `PLAINTEXT://127.0.0.1:${port}` }
   const args = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  // The broker prints only its advertised address, which is the proxy's. So the program must choose the
+  // The broker prints only its advertised address, which is the proxy's address. So the program must choose the
   // broker's own port.
   const own = { host: '127.0.0.1', port: await freePort() }
   const ottla = await BrokerProcess.start({ dataDir: directory.of('data'), listen: `${own.host}:${own.port}`, args })

@@ -11,7 +11,7 @@ import { type Delivery, MemberProcess, type Program } from './member-process.ts'
 import type { Ownership } from './ownership.ts'
 import type { TopicFeed } from './topic-feed.ts'
 
-/** Long enough that a busy machine does not cause session timeouts, and short enough to keep the test fast. */
+/** The session timeout is long enough that a busy machine does not cause session timeouts, and short enough to keep the test fast. */
 export const SESSION_MS = 6000
 export const HEARTBEAT_MS = 200
 const METADATA_AGE_MS = 200
@@ -47,7 +47,7 @@ export interface Settled {
   readonly roundsMax?: number
   /** The client ids of all members. Default: the members that joined through this object. */
   readonly clients?: readonly string[]
-  /** The timeout. Default: the same as for other waits. */
+  /** The timeout. Default: the standard wait timeout. */
   readonly waitMs?: number
 }
 
@@ -154,8 +154,8 @@ export class TestGroup implements AsyncDisposable {
 
   /**
    * Resolves when every record written so far has been delivered and committed. Throws if a partition had two owners, if a record was
-   * delivered to a member that did not own its partition, or if it was redelivered after its commit. An uncommitted record may be
-   * redelivered after a rebalance.
+   * delivered to a member that did not own its partition, or if a record was redelivered after its offset was committed. An uncommitted
+   * record may be redelivered after a rebalance.
    */
   async hasAll(feeds: readonly TopicFeed[]): Promise<void> {
     const values = feeds.flatMap((feed) => feed.values)
@@ -232,8 +232,8 @@ interface Account {
 }
 
 /**
- * Records what the members of a group received, and detects violations: missing records, and records that were delivered although the
- * member did not own the partition or the record was already committed.
+ * Tracks the records that the members of a group received, and detects violations: missing records, and records that were delivered
+ * although the member did not own the partition or the record was already committed.
  */
 class Deliveries {
   readonly #taken = new Map<MemberProcess, number>()

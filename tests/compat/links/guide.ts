@@ -1,9 +1,9 @@
 /**
- * Runs the commands of docs/operate/migration.md as they are printed: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
+ * Runs the commands of docs/operate/migration.md verbatim: `npm run interop -- links-guide`. Both clusters have three brokers, TLS, SCRAM
  * and ACLs. A Kafka Streams application with a join moves from Apache Kafka to Ottla and back. It starts without local state each time,
- * and half of the orders are paid only after the next move.
+ * and half of the orders are paid only after the next migration.
  *
- * Passes if each paid order is in the result exactly once, and the totals of each customer increase without a gap or a duplicate.
+ * Passes if each paid order appears in the result exactly once, and the totals of each customer increase without a gap or a duplicate.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

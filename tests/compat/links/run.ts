@@ -4,7 +4,7 @@
  * records are mirrored under load while groups of several clients consume them. Then the mirrors are promoted, and producers and groups
  * continue on the new cluster.
  *
- * Passes if both logs are byte-identical, each group received each record, and read_committed consumers read exactly what was committed.
+ * Passes if both logs are byte-identical, each group received each record, and read_committed consumers read exactly the committed records.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
@@ -29,7 +29,7 @@ const TOPICS = [
   { name: 'ledger', partitions: PARTITIONS },
   { name: 'state', partitions: PARTITIONS, configs: { 'cleanup.policy': 'compact' } },
 ]
-/** The number of records of one partition that DeleteRecords removes in the source. */
+/** The number of records that DeleteRecords removes from one source partition. */
 const DELETED = 3
 const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
 const WAIT_MS = 120_000

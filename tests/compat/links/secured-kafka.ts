@@ -34,7 +34,7 @@ export class SecuredKafka implements AsyncDisposable {
     return this.#brokers.map(({ dataDirectory }) => dataDirectory)
   }
 
-  /** After a shutdown, the brokers restart with their data on new ports. */
+  /** After a shutdown, the brokers restart on new ports, with their existing data. */
   async start(): Promise<void> {
     const first = await this.#start(1)
     const controller = { id: 1, port: first.controllerPort }

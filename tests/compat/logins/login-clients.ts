@@ -1,4 +1,4 @@
-/** The clients under authentication test: how each produces and consumes a record, and how it reports an authentication failure. */
+/** The clients in the authentication tests: how each produces and consumes a record, and how it reports an authentication failure. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

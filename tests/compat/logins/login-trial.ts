@@ -34,7 +34,7 @@ export const nameOf = ({ client, mechanism, hasTls }: Trial): string =>
 
 export async function runTrial({ client, mechanism, hasTls }: Trial, broker: SaslFixture): Promise<TrialResult> {
   const faults: string[] = []
-  // Try the invalid credentials first, because kafkajs keeps using a password that was valid.
+  // Try the invalid credentials first, because kafkajs keeps using a password that was once accepted.
   const before = broker.broker.logLines.length
   const wrong = broker.credentials(mechanism, { hasTls, isRight: false })
   const wrongMs = performance.now()

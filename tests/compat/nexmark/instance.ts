@@ -1,4 +1,4 @@
-/** Starts and observes the process of an application, in either system. */
+/** Starts and observes the process of an application, for either `ottla/streams` or Kafka Streams. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'

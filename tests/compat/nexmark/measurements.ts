@@ -14,7 +14,7 @@ const BATCH_RECORDS = 10_000
 const DIGEST_MODULUS = 2 ** 48
 const STATE_COMMIT_MS = 100
 const ROLE_POLL_MS = 200
-/** Longer than the session timeout, so that the group no longer waits for a killed instance. */
+/** This delay exceeds the session timeout, so that the group no longer waits for a killed instance. */
 const EXPIRY_MS = 7_000
 
 export interface Setting {
@@ -27,7 +27,7 @@ export interface Measured extends Usage {
   readonly wallSeconds: number
 }
 
-/** Creates a topic with these records, unless an earlier invocation has completed it. */
+/** Creates a topic with these records, unless an earlier invocation has already populated it. */
 export async function provideTopic(
   kafka: Kafka,
   { name, count, records }: { name: string; count: number; records: Iterable<ProducerRecord> },

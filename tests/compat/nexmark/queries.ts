@@ -25,7 +25,7 @@ function q1(events: Events): Results {
     .map((bid) => ({ ...bid, price: Math.floor((bid.price * 908) / 1000) }))
 }
 
-/** Finds the sellers of one category in three states, by a foreign-key join. */
+/** Finds the sellers of one category in three states, using a foreign-key join. */
 function q3(events: Events): Results {
   const sellers = events
     .filter(({ person }) => person !== undefined && STATES.has(person.state))
@@ -67,7 +67,7 @@ function q7(events: Events): Results {
   return winners(scores, WINDOW_MS)
 }
 
-/** Finds the persons who opened an auction in the window in which they registered, by a join of two streams. */
+/** Finds the persons who opened an auction in the window in which they registered, using a stream-stream join. */
 function q8(events: Events): Results {
   const entries = events
     .filter(({ bid }) => bid === undefined)

@@ -40,7 +40,7 @@ function formatStats({ wallSeconds, cpuSeconds, peakBytes }: Measured): string {
   return `${seconds(wallSeconds)} s ${seconds(cpuSeconds)} CPU s ${String(Math.round(peakBytes / 2 ** 20)).padStart(5)} MiB`
 }
 
-/** Prints and saves a result, and compares it with the earlier ones for its query and input. */
+/** Prints and saves a result, and compares it with earlier results for the same query and input. */
 function report(result: QueryResult): void {
   const file = join(directory, 'results.jsonl')
   const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean) : []

@@ -19,7 +19,9 @@ import {
 
 /** The base timestamp of scenario records: 2024-01-01. */
 export const TIME_MS = 1_704_067_200_000
-/** The timestamps of scenario records are less than this far after the base timestamp. A broker's clock is always later. */
+/**
+ * The timestamps of scenario records lie within this interval after the base timestamp. A broker's clock is always beyond that interval.
+ */
 const YEAR_MS = 31_536_000_000
 
 export interface BatchText extends BatchFields {
@@ -45,7 +47,7 @@ export function batch(text: BatchText = {}): Buffer {
   return built
 }
 
-/** The offsets of the fields of a batch, for scenarios that modify a field. */
+/** The byte positions of the batch header fields, for scenarios that modify a field. */
 export const AT = {
   baseOffset: 0,
   length: 8,

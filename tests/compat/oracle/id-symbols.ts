@@ -2,7 +2,7 @@
 import type { At } from './scenario.ts'
 
 const TOPIC_OF_A_RUN = /^o-\d+-/
-/** The random member ids that brokers generate. They have two formats, and the first is often prefixed with a name. */
+/** The random member ids that brokers generate. There are two formats, and ids of the first format are often prefixed with a name. */
 const MADE_ID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g
 const MADE_SHORT_ID = /^[\w-]{22}$/
 /** An id that is unknown to every broker. */
@@ -98,7 +98,7 @@ export class SymbolTable implements At {
     // Lists of tokens have no fixed order.
     const isCreated = 'maxTimestampMs' in fields
     if (isCreated && Buffer.isBuffer(hmac) && hmac.length > 0) this.#token = { id: String(tokenId), hmac }
-    // Versions with topic ids do not always have topic names.
+    // API versions with topic ids do not always include topic names.
     const isNamed = typeof name === 'string' && name !== ''
     if (isNamed && typeof topicId === 'string' && !/^A+$/.test(topicId)) this.#ids.set(name, topicId)
     if (typeof sessionId === 'number' && sessionId > 0) positionIn(this.#sessions, sessionId)

@@ -1,6 +1,6 @@
 /**
- * The intended differences from Apache Kafka. docs/reference/kafka-differences.md explains each under its `reason`. The test fails if
- * it finds a difference that is not here, and if an entry here no longer occurs.
+ * The intended differences from Apache Kafka. docs/reference/kafka-differences.md explains each difference under its `reason`. The test
+ * fails if it finds a difference that is not listed here, or if a listed difference no longer occurs.
  */
 import type { Difference } from './compare.ts'
 
@@ -12,7 +12,7 @@ export interface IntendedDifference {
   readonly scenario?: RegExp
   /** The path as compare.ts writes it: `step 3: topics[@a].errorCode`. */
   readonly path: RegExp
-  /** The values of Kafka and of Ottla. Default: any values. */
+  /** The values that Kafka and Ottla return. Default: any values. */
   readonly kafka?: readonly unknown[]
   readonly ottla?: readonly unknown[]
   /** Whether the difference depends on the timing of a background task, and so may not occur. */

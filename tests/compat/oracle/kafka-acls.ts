@@ -1,6 +1,6 @@
 /**
- * The permissions that Apache Kafka 4.4's request handlers require, by API. For APIs that Ottla serves, each is denied once in a scenario
- * (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without permissions serves every authenticated client.
+ * The permissions that Apache Kafka 4.4's request handlers require, by API. For APIs that Ottla serves, each permission is denied once in a
+ * scenario (scenarios/rights-table.ts, scenarios/38-delegation-tokens.ts). An API without permissions serves every authenticated client.
  */
 import type { AclOperationName, AclResourceType } from '@ottla/protocol'
 
@@ -48,7 +48,7 @@ export const KAFKA_PERMISSIONS: Readonly<Record<string, Permissions>> = {
   SaslAuthenticate: NONE,
   CreatePartitions: { topic: ['alter'] },
   CreateDelegationToken: { user: ['createTokens'] },
-  // Only the owner and the renewers of a token may renew it or let it expire.
+  // Only the owner and the renewers of a token may renew it or expire it.
   RenewDelegationToken: NONE,
   ExpireDelegationToken: NONE,
   DescribeDelegationToken: { delegationToken: ['describe'], user: ['describeTokens'] },

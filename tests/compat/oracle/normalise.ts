@@ -7,7 +7,7 @@ import { shownBatches, TIME_MS } from './batches.ts'
 import type { SymbolTable } from './id-symbols.ts'
 import { SASL_SESSION_MS } from './profiles.ts'
 
-/** Lists without a fixed order in Kafka, by API, as paths of field names. */
+/** The field paths of the lists that have no fixed order in Kafka, by API. */
 const UNORDERED: Readonly<Record<string, readonly string[]>> = {
   SaslHandshake: ['mechanisms'],
   DescribeDelegationToken: ['tokens'],
@@ -64,7 +64,7 @@ const OF_ALL_TOPICS: Readonly<Record<string, string>> = {
   DescribeLogDirs: 'results.topics',
 }
 
-/** Scenarios use times within this distance of the base timestamp. */
+/** Scenarios use timestamps within this interval of the base timestamp. */
 const OWN_TIMES_MS = 1_000_000
 
 type Rule = (value: unknown, symbols: SymbolTable) => unknown
@@ -156,7 +156,7 @@ function normalisedValue(value: unknown, place: Place): unknown {
   if (typeof value === 'bigint') return String(value)
   if (typeof value === 'string') return place.learnt.shown(value)
   if (Buffer.isBuffer(value)) {
-    // The data that group members exchange are opaque to the broker. Scenarios use text.
+    // The data that group members exchange is opaque to the broker. Scenarios use text.
     if (!place.path.endsWith('records')) return place.learnt.shown(value.toString('latin1'))
     return normalisedValue(shownBatches(value), place)
   }

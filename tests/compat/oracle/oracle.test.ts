@@ -24,7 +24,7 @@ const DIFFERENCES = new URL('../../../docs/reference/kafka-differences.md', impo
 const HANDLERS = new URL('../../../packages/broker/src/handlers/', import.meta.url)
 /** This case cannot be tested on a single broker, because Kafka would unregister the broker that handles the request. */
 const UNTESTABLE = ['UnregisterBroker v0 well']
-/** The limit on rules without a scenario. It may only be lowered. */
+/** The limit on rules without a scenario. This limit must never be raised. */
 const UNCOVERED_MAX = 32
 /** The maximum number of differences shown per scenario, to keep failures readable. */
 const SHOWN_MAX = 12
@@ -173,7 +173,7 @@ async function unexplained(
 
 const nameOf = ({ name }: AnyApi): string => name
 
-/** Returns the value after a JSON round trip, which drops undefined fields, for example. */
+/** Returns the value after a JSON round trip, which among other things drops undefined fields. */
 function asRecorded(outcomes: readonly unknown[]): readonly unknown[] {
   return JSON.parse(JSON.stringify(outcomes)) as readonly unknown[]
 }
@@ -183,9 +183,9 @@ function lineOf({ path, kafka, ottla }: { path: string; kafka: unknown; ottla: u
 }
 
 /**
- * Chooses the versions in which Ottla is tested; Kafka was recorded in all. These are the first and last version, and each version in which
- * Kafka's response changes. The remaining versions are distributed round-robin over the scenarios of an API. `turn` is the scenario's index
- * among them.
+ * Chooses the versions in which Ottla is tested; Kafka's responses were recorded in all versions. The chosen versions are the first and
+ * last version, and each version in which Kafka's response changes. The remaining versions are distributed round-robin over the scenarios
+ * of an API. `turn` is the scenario's index among those scenarios.
  */
 function chosenVersions(scenario: Scenario, recording: Recording, turn: number): number[] {
   const versions = versionsOf(scenario)

@@ -1,5 +1,5 @@
 /**
- * The settings of the brokers, the same for Apache Kafka and Ottla. Most scenarios use the profile `plain`. Scenarios
+ * The broker settings, which are the same for Apache Kafka and Ottla. Most scenarios use the profile `plain`. Scenarios
  * that need other settings have other profiles. Kafka is started once for each profile.
  */
 export const NODE_ID = 1
@@ -100,11 +100,11 @@ export const PROFILES = {
     'allow.everyone.if.no.acl.found': 'true',
   },
   /**
-   * For limits on connections. Kafka also counts connections on which it will never respond, so no other scenario may use
+   * For connection limits. Kafka also counts connections on which it will never respond, so no other scenario may use
    * this profile.
    */
   crowded: { ...SHARED },
-  /** For topics with tiered storage. Each broker gets a store of its own: see kafka.ts and ottla.ts. */
+  /** For topics with tiered storage. Each broker gets its own object store: see kafka.ts and ottla.ts. */
   tiered: {
     ...SHARED,
     'remote.log.storage.system.enable': 'true',

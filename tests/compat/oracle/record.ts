@@ -38,7 +38,7 @@ function writeInOrder(api: AnyApi, recorded: readonly Recorded[]): void {
   )
 }
 
-/** A scenario counts as recorded only if all of its versions are. A scenario that failed has no outcomes. */
+/** A scenario is treated as recorded only if all of its versions are recorded. A scenario that failed has no outcomes. */
 function alreadyRecorded(scenario: Scenario): Recorded[] {
   const recording = Recording.of(scenario.api)
   if (recording.kafkaVersion !== KAFKA_VERSION) return []

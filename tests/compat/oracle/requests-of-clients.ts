@@ -18,7 +18,7 @@ export interface WriteText {
   readonly transactionalId?: string | null
 }
 
-/** Returns the topic id to use in a request. Only the scenario's own topics have one. */
+/** Returns the topic id to use in a request. Only the scenario's own topics have an id. */
 export function idOf(topic: string): string {
   return topic.startsWith('@') ? topic : ZERO_UUID
 }

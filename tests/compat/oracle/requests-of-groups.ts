@@ -23,7 +23,8 @@ const LONG_MS = 30_000
 
 export interface JoinText extends Partial<Omit<RequestInputOf<typeof JoinGroup>, 'protocols'>> {
   /**
-   * The protocol names and their metadata. For consumers, string metadata is wrapped in a subscription, because Kafka hangs without one.
+   * The protocol names and their metadata. For consumers, string metadata is wrapped in a subscription, because Kafka hangs without a
+   * subscription.
    */
   readonly protocols?: readonly (readonly [name: string, metadata: string | ((at: At) => Buffer)])[]
 }
@@ -80,7 +81,7 @@ export function sync(text: SyncText = {}, options: StepOptions = {}): RequestSte
   return call(SyncGroup, request, options)
 }
 
-/** The steps that create a group with a single member that has its assignment in the first generation. */
+/** The steps that create a group whose single member has received its assignment in the first generation. */
 export function settled(text: JoinText = {}): RequestStep[] {
   const { groupId = '@g', protocolType = 'consumer', protocols } = text
   const protocolName = protocols?.[0]?.[0] ?? 'range'

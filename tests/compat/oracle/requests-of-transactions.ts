@@ -34,7 +34,7 @@ export interface ProducerText {
 const GIVEN_MAX = 1000
 /**
  * The settings of topics with transactions. A marker has the broker's timestamp, years after the records' fixed timestamp. Kafka would roll
- * a segment there, and a fetch does not cross segment boundaries.
+ * a new segment at the marker, and a fetch does not cross segment boundaries.
  */
 export const ONE_SEGMENT = { 'segment.ms': '3153600000000' }
 

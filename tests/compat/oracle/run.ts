@@ -1,6 +1,6 @@
 /**
  * Runs one scenario in one version against one broker. Returns the outcome of each step. If the broker closes a
- * connection, the next step on it opens a new one.
+ * connection, the next step on that connection reconnects.
  */
 
 import { type AnyApi, correlationIdOf, decodeResponse } from '@ottla/protocol'
@@ -30,7 +30,10 @@ export interface Target {
 const AUXILIARY_VERSIONS: Readonly<Record<string, number>> = { Produce: 12, Fetch: 12 }
 /** After these requests, the broker may need up to `propagationMs` to apply the change. */
 const CHANGES = [19, 20, 30, 31, 33, 37, 38, 39, 40, 44, 51]
-/** The timeout for a broker to respond or close the connection. It guards against hangs; only incomplete frames wait for it to expire. */
+/**
+ * The timeout for a broker to respond or close the connection. It guards against hangs; it is expected to expire only for incomplete
+ * frames.
+ */
 const WAIT_MS_MAX = 5_000
 const RAW_WAIT_MS_MAX = 2_000
 const RETRIES_MAX = 100
@@ -44,7 +47,7 @@ const TAKEN_IN_MS = 8
 /** The connection for requests that are not steps of the scenario, such as creating topics. */
 const SETUP = 'setup'
 
-/** The connection used to check that the broker has read what was sent on the other connections. */
+/** The connection used to check that the broker has read the data that was sent on the other connections. */
 const PROBE = 'probe'
 
 /** The connection whose source address differs from that of all other connections. */
@@ -114,7 +117,7 @@ class Run implements Disposable {
     await this.#request(
       call(ListOffsets, { replicaId: -1, topics: ends }, { on, version: 7, until: allFound as never }),
     )
-    // New topics propagate to the coordinators last, and no request reveals when they have arrived.
+    // New topics propagate to the coordinators last, and no request reveals when that propagation is complete.
     if (['groups', 'shares', 'transactions', 'guarded'].includes(this.#scenario.profile ?? 'plain'))
       await wait(this.#target.propagationMs)
   }
@@ -136,7 +139,7 @@ class Run implements Disposable {
         const reply = outcome.decode()
         this.#symbols.learn(reply)
         if (CHANGES.includes(api.key) && options.on !== SETUP) await wait(this.#target.propagationMs)
-        // Kafka first creates the token's credentials.
+        // Wait longer here, because Kafka must first create the token's credentials.
         if (api === CreateDelegationToken) await wait(4 * this.#target.propagationMs)
         if (options.until === undefined || options.until(reply as never) || tries === RETRIES_MAX) {
           return normalised(api, reply, this.#symbols)

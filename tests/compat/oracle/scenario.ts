@@ -1,7 +1,7 @@
 /**
  * The scenario DSL. A scenario is a list of steps. A step is one request, or raw bytes, on a connection.
- * Apache Kafka and Ottla get the same steps, for every version of the scenario's API. Steps for other APIs, which
- * prepare something or check it, use one version.
+ * Apache Kafka and Ottla get the same steps, for every version of the scenario's API. Steps for other APIs, which perform setup or
+ * verification, use a fixed version.
  *
  * In requests, a string that begins with '@' is a topic of the scenario: `@a` becomes its name, or its id in fields for
  * ids. Groups and their members are named in the same way. `#0` is the first member id that the broker generated. Every run
@@ -34,18 +34,16 @@ export interface StepOptions {
   /** The name of the connection to send the request on. Default: the first connection. */
   readonly on?: string
   readonly clientId?: string | null
-  /** The version of the request. Default: that of the scenario. */
+  /** The version of the request. Default: the scenario's version. */
   readonly version?: number
   /**
-   * Kafka sends no response to this request. The test compares whether a response came, and whether the connection stays
+   * Kafka sends no response to this request. The test compares whether a response arrived, and whether the connection stays
    * open.
    */
   readonly silent?: boolean
   /** With `later`, the step does not wait for the response. With `earlier`, it sends nothing and receives that pending response. */
   readonly reply?: 'later' | 'earlier'
-  /**
-   * Repeats the request, up to a limit, until this returns true. Used for changes that become visible a moment later.
-   */
+  /** Retries the request, up to a limit, until this predicate returns true. Used for changes that become visible a moment later. */
   readonly until?: (reply: never) => boolean
 }
 
@@ -115,7 +113,7 @@ export function awaitResponse(api: AnyApi, on: string): RequestStep {
   return { kind: 'requestObject', api, request: {}, options: { on, reply: 'earlier' } }
 }
 
-/** Sends these bytes. The outcome is the responses, or that the connection is closed. */
+/** Sends these bytes. The outcome is either the responses or a closed connection. */
 export function raw(bytes: Buffer | ((at: At) => Buffer), options: RawOptions = {}): RawStep {
   return { kind: 'raw', bytes: typeof bytes === 'function' ? bytes : () => bytes, options }
 }

@@ -1,6 +1,6 @@
 /**
- * Determines whether each version of an API got a valid and an invalid request, from Apache Kafka's responses. A response
- * without an error means a valid request. An error or a closed connection means an invalid one.
+ * Determines whether each version of an API was tested with both a valid and an invalid request, based on Apache Kafka's responses. A
+ * response without an error means a valid request. An error or a closed connection means an invalid request.
  */
 import type { AnyApi } from '@ottla/protocol'
 import { everyApi } from '@ottla/protocol/testing/every-api.ts'
@@ -12,7 +12,7 @@ interface Advertised {
   readonly apiKeys: readonly { readonly apiKey: number; readonly minVersion: number; readonly maxVersion: number }[]
 }
 
-/** The APIs in both responses to ApiVersions, with the versions that both brokers serve. */
+/** The APIs in both brokers' ApiVersions responses, with the versions that both brokers serve. */
 export function servedByBoth(left: Advertised, right: Advertised): ServedVersions[] {
   const ranges = new Map(right.apiKeys.map((range) => [range.apiKey, range]))
   const served: ServedVersions[] = []

@@ -27,7 +27,7 @@ interface BullMq {
   ) => { close(): Promise<void> }
 }
 
-/** If `synced` is set, Redis fsyncs before each response. Otherwise it takes a snapshot every few minutes, which is its default. */
+/** If `synced` is set, Redis fsyncs before each response. Otherwise Redis takes a snapshot every few minutes, as it does by default. */
 export async function startBullMq(directory: string, { synced }: { synced: boolean }): Promise<JobServer> {
   const { Queue, Worker } = await installedModule<BullMq>('bullmq', { version: BULLMQ_VERSION, peers: [IOREDIS] })
   const [port] = await freePorts(1)

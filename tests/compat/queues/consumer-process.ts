@@ -20,7 +20,7 @@ const HANGS_ONE_IN = 300
 /** How long a consumer hangs, as a multiple of the lock duration. */
 const HANGS_FOR = 1.5
 /**
- * A commit that takes longer than this fraction of the lock duration may lose locks. The client renews them after a third of the lock
+ * A commit that takes longer than this fraction of the lock duration may lose locks. The client renews locks after a third of the lock
  * duration.
  */
 const LATE_AFTER = 1 / 3

@@ -1,11 +1,12 @@
 /**
- * Delayed jobs with random due times in one partition: the broker's memory, how late jobs start, and how long delivery pauses after SIGKILL.
+ * Benchmarks delayed jobs with random due times in one partition. It measures the broker's memory, how late jobs start, and how long
+ * delivery pauses after SIGKILL.
  *
  *   npm run interop -- queues-delayed [--jobs 10000000] [--hours 168] [--bytes 100] [--seconds 40]
  *
- * The due times are spread evenly over the next `--hours`. One worker runs all the time, in the process of the producer. Once all jobs are
+ * The due times are spread evenly over the next `--hours`. One worker runs throughout, in the producer's process. Once all jobs are
  * added and indexed, lateness is measured for `--seconds`; then the broker is killed and restarted. The run fails if a job starts early, or
- * if a due one does not start. Linux only.
+ * if a due job does not start. Linux only.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -48,7 +49,7 @@ console.log(`empty: ${memoryOf(first)}`)
 const beginMs = Date.now()
 const random = seededRandom('due times')
 const dueMs = new Float64Array(jobs).map(() => Math.ceil(beginMs + random.float() * Number(values.hours) * 3_600_000))
-/** When each job first started, by its offset. */
+/** The time at which each job first started, by offset. */
 const startMs = new Map<number, number>()
 let redelivered = 0
 const consumer = await kafka.shareConsumer({ group: NAME, topics: [NAME] })

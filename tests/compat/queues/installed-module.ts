@@ -1,4 +1,4 @@
-/** Installs the client of another queue into a cache outside the repository, and loads it. */
+/** Installs the client library of a third-party queue into a cache outside the repository, and loads it. */
 import { existsSync, mkdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { homedir } from 'node:os'

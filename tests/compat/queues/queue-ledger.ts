@@ -2,8 +2,8 @@
  * Tracks the deliveries and acknowledgements of a share group's consumers, and detects violations: a record that is lost, finished twice,
  * redelivered after it was finished, or held by two consumers at once.
  *
- * Only the partition leader knows which consumer holds a record. A new leader therefore redelivers it, so deliveries are compared only
- * while the leader does not change.
+ * Only the partition leader knows which consumer holds a record. A new leader therefore redelivers held records, so deliveries are compared
+ * only while the leader does not change.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Decision, QueueEvent, QueuePlace } from './queue-events.ts'
@@ -16,7 +16,7 @@ interface Delivery {
   readonly untilMs: number
   decision: Decision | null
   acknowledgedMs: number
-  /** When the broker's confirmation of the acknowledgement reached the consumer, or Infinity if it never did. */
+  /** The time at which the broker's confirmation of the acknowledgement reached the consumer, or Infinity if it never did. */
   storedMs: number
 }
 

@@ -3,8 +3,9 @@
  *
  *   npm run interop -- queues-compare [--jobs 200000] [--bytes 1000] [--workers 1,10,100] [NAME …]
  *
- * For each number of workers there is a new queue. All jobs are added, and then processed. Each worker has one job at a time, does nothing
- * with it, and acknowledges it. The workers and the producer share one Node process. A run fails if a job runs twice or never.
+ * A new queue is created for each worker count. All jobs are added, and then processed. Each worker takes one job at a time, and
+ * acknowledges it without doing any work. The workers and the producer share one Node process. A run fails if a job runs twice or not at
+ * all.
  */
 import { parseArgs } from 'node:util'
 import { deferred, seededRandom } from '@ottla/base'

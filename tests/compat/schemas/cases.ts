@@ -91,7 +91,7 @@ export const SCHEMA_CASES: readonly SchemaCase[] = [
   },
 ]
 
-/** Cases with references and well-known imports. They are not recorded, because they need more than one response of a registry. */
+/** Cases with references and well-known imports. They are not recorded, because they need more than one registry response. */
 export const REFERRING_CASES: readonly SchemaCase[] = [
   {
     name: 'avro-reference',

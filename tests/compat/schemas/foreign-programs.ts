@@ -26,7 +26,7 @@ export interface ForeignResult {
 export interface ForeignSerializer {
   readonly name: string
   readonly ready: (steps: Step[]) => Promise<Command>
-  /** Confluent's packages also support a schema id in a header, and their bytes are recorded. */
+  /** Whether this is a Confluent package. Such packages also support a schema id in a header, and their bytes are recorded. */
   readonly isConfluent: boolean
   /** The cases that the package does not support with any registry. */
   readonly skips?: readonly string[]

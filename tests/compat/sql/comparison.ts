@@ -1,6 +1,6 @@
 /**
  * Compares `ottla sql` on JSON, Avro and Protobuf topics with DuckDB on a file of the same orders. The queries for each format run
- * in one interactive session, so the first query scans the topic and the others reuse its scan.
+ * in one interactive session, so the first query scans the topic and later queries reuse its scan.
  */
 import assert from 'node:assert/strict'
 import { type DuckDBConnection, DuckDBInstance } from '@duckdb/node-api'

@@ -50,7 +50,7 @@ function orderOf(id: number) {
   }
 }
 
-/** Order N is at offset N / 8 of partition N % 8, and has its customer as its key and a timestamp N × 10 ms after the start. */
+/** Order N is at offset N / 8 of partition N % 8, is keyed by its customer, and has a timestamp N × 10 ms after the start. */
 export async function writeOrders(
   client: Client,
   { count, file, registry }: { count: number; file: string; registry: string },

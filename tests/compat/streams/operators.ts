@@ -22,7 +22,7 @@ export interface Operator {
   readonly name: string
   /**
    * - `sequence`: the same records with the same timestamps, in the same order.
-   * - `table`: the same last value for each key. Kafka Streams repeats tombstones, and orders the updates of windows differently.
+   * - `table`: the same last value for each key. Kafka Streams emits duplicate tombstones, and orders window updates differently.
    * - `final`: the same records in any order, whose timestamps differ by design.
    * - `pairs`: the same records with the same timestamps, in any order.
    */

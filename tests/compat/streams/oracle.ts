@@ -57,7 +57,9 @@ function randomCase(operator: Operator, random: Random): Case {
   return { operator, sizes, inputs: [...usable, ...flushes] }
 }
 
-/** Allowance: if a record's own sliding window is closed but later ones are open, Kafka Streams adds it only to existing windows. */
+/**
+ * Allowance: if a record's own sliding window is closed but later windows are open, Kafka Streams adds the record only to existing windows.
+ */
 function withoutPartlyLate(inputs: readonly Input[], { size, grace }: Sizes): Input[] {
   let highestMs = 0
   return inputs.filter(({ value, timestampMs }) => {
@@ -68,7 +70,7 @@ function withoutPartlyLate(inputs: readonly Input[], { size, grace }: Sizes): In
 }
 
 /**
- * Allowance: a join of two streams has its own rule for late records, so Kafka Streams receives only the records that are not late, and
+ * Allowance: a stream-stream join has its own rule for late records, so Kafka Streams receives only the records that are not late, and
  * drops none of them.
  */
 function forKafka(one: Case): Case {

@@ -1,6 +1,6 @@
 /**
  * Ottla and Apache Kafka share a compacted log. Kafka's tool reads the files that Ottla compacted. Kafka serves them,
- * and continues the compaction where Ottla's checkpoint ends. Then Ottla serves the files that Kafka compacted.
+ * and continues the compaction from Ottla's cleaner checkpoint. Then Ottla serves the files that Kafka compacted.
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
@@ -73,7 +73,7 @@ async function compactedByOttla(session: ToolSession, dataDir: string): Promise<
   return compacted
 }
 
-/** Writes each key once with each codec, with random letters that compress badly. Every tenth key is deleted. */
+/** Writes each key once with each codec, with random letters that compress poorly. Every tenth key is deleted. */
 async function write(connection: BrokerConnection): Promise<void> {
   for (const codec of CODECS) {
     for (let first = 0; first < KEYS; first += 20) {

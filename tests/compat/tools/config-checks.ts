@@ -1,4 +1,4 @@
-/** kafka-configs shows, sets and resets the settings of topics, of a broker, of all brokers and of client metrics, and quotas. */
+/** kafka-configs shows, sets and resets the settings of topics, individual brokers, all brokers and client metrics, as well as quotas. */
 import assert from 'node:assert/strict'
 import { connect, createTopic } from '../../support/requests.ts'
 import type { ToolCheck } from './tool-check.ts'

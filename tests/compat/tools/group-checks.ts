@@ -28,7 +28,7 @@ export const GROUP_CHECKS: readonly ToolCheck[] = [
   { name: 'kafka-groups', run: kinds },
 ]
 
-/** While a member is active, the tools show it, and cannot change or delete its group. */
+/** While a member is active, the tools show that member, and cannot change or delete its group. */
 async function withMember(session: ToolSession, protocol: GroupProtocol): Promise<void> {
   const group = `groups-tool-${protocol}`
   await filled(session, group)
@@ -152,7 +152,7 @@ async function rejections(session: ToolSession): Promise<void> {
   assert.match(await session.fail(TOOL, offsets, EXIT_OK), /The group id does not exist\./)
 }
 
-/** A group with offsets that never had a member has the type classic, and is also listed as a consumer group. */
+/** A group that has offsets but never had a member has the type classic, and is also listed as a consumer group. */
 async function kinds(session: ToolSession): Promise<void> {
   const group = 'groups-listed'
   await filled(session, group)
@@ -166,7 +166,7 @@ async function kinds(session: ToolSession): Promise<void> {
   assert.doesNotMatch(await list('--share'), new RegExp(group))
 }
 
-/** A consumer that reads all records that exist, and exits after one more record, which `add` writes. */
+/** A consumer that reads all existing records, and exits after one more record, which `add` writes. */
 async function startMember(session: ToolSession, member: { group: string; protocol: GroupProtocol }): Promise<void> {
   const { group } = member
   const count = String(VALUES.length * PARTITIONS + 1)

@@ -1,6 +1,6 @@
 /**
  * An idempotent producer that keeps its producer id and sequence numbers when its broker is replaced: it resumes on
- * the broker that now has the log. It writes to partition 0.
+ * the broker that now hosts the log. It writes to partition 0.
  */
 import assert from 'node:assert/strict'
 import { deferred } from '@ottla/base'
@@ -35,7 +35,7 @@ export class IdempotentProducer {
     this.#producerId = await newProducerId(connection)
   }
 
-  /** Sends all batches without waiting for responses. The broker must append them in their order. */
+  /** Sends all batches without waiting for responses. The broker must append them in order. */
   async send(connection: BrokerConnection, count: number): Promise<void> {
     const batches = Array.from({ length: count }, () => this.#batch())
     const responses = await Promise.all(batches.map((batch) => this.#produce(connection, batch)))
@@ -72,7 +72,7 @@ export class IdempotentProducer {
 
 /**
  * Skips the producer ids that a log copied from another cluster already contains. Each cluster assigns ids from 0, so a new producer could
- * otherwise be mistaken for an old one, and its batches would be out of sequence.
+ * otherwise be mistaken for an old producer, and its batches would be out of sequence.
  */
 export async function passForeignIds(connection: BrokerConnection, count: number): Promise<void> {
   for (let passed = 0; passed < count; passed++) await newProducerId(connection)

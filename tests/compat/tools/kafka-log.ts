@@ -1,6 +1,6 @@
 /**
- * Makes Apache Kafka write a log file. The Maven jars have a logging facade without a backend, so one is fetched, prepended to the class
- * path, and configured to write to a file. Also extracts warnings and errors from that log.
+ * Makes Apache Kafka write a log file. The Maven jars have a logging facade without a backend, so a backend is fetched, prepended to the
+ * class path, and configured to write to a file. Also extracts warnings and errors from that log.
  */
 import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -21,7 +21,7 @@ export async function loggerArgs(path: string): Promise<string[]> {
   ]
 }
 
-/** Lines of level WARN and above about the log of a topic, or about the loading of logs. */
+/** Lines of level WARN and above that concern a topic's log, or log loading. */
 export function complaints(log: string, topic: string): string[] {
   const about = new RegExp(`${topic}|snapshot|index|segment|recover|LogManager|LogLoader|UnifiedLog`, 'i')
   return log.split('\n').filter((line) => /^\[[^\]]*\] (WARN|ERROR) /.test(line) && about.test(line))

@@ -33,7 +33,7 @@ async function dumpLog(session: ToolSession): Promise<void> {
 }
 
 /**
- * An idempotent producer writes with each codec, with several requests in flight. Random letters compress badly, so
+ * An idempotent producer writes with each codec, with several requests in flight. Random letters compress poorly, so
  * that several segments are filled.
  */
 async function fill(session: ToolSession): Promise<void> {

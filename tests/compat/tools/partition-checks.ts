@@ -14,8 +14,8 @@ export const PARTITION_CHECKS: readonly ToolCheck[] = [
 ]
 
 /**
- * The result of kafka-get-offsets for each time. The records of partition 0 have the timestamps 1,000, 9,000 and 5,000 ms.
- * Partition 1 is empty: it has a start and an end, but timestamp lookups find no record.
+ * The result of kafka-get-offsets for each timestamp. The records of partition 0 have the timestamps 1,000, 9,000 and 5,000 ms.
+ * Partition 1 is empty: it has start and end offsets, but timestamp lookups find no record.
  */
 const OFFSETS_AT: readonly (readonly [time: string, ...offsets: number[]])[] = [
   ['-1', 3, 0],
@@ -26,7 +26,7 @@ const OFFSETS_AT: readonly (readonly [time: string, ...offsets: number[]])[] = [
   ['max-timestamp', 1],
   ['-4', 0, 0],
   ['earliest-local', 0, 0],
-  // The topic is not tiered, so these timestamps find no offset.
+  // The topic is not tiered, so lookups of these special timestamps return no offset.
   ['-5'],
   ['latest-tiered'],
   ['-6'],

@@ -32,7 +32,7 @@ async function reassign(session: ToolSession): Promise<void> {
   const plan = ['--reassignment-json-file', fileOf(session, 'plan.json', JSON.parse(proposal!))]
   const executed = await session.succeed(TOOL, ['--execute', ...plan])
   assert.match(executed, /Successfully started partition reassignments for reassigned-0,reassigned-1/)
-  // The plan for a rollback names the log directory of each replica.
+  // The rollback plan names the log directory of each replica.
   const rollback = ['--reassignment-json-file', fileOf(session, 'rollback.json', JSON.parse(current!))]
   assert.match(
     await session.succeed(TOOL, ['--execute', ...rollback]),

@@ -1,5 +1,6 @@
 /**
- * Old records are deleted by age, by size and with their topic. Kafka's tools change the settings and show the result.
+ * Old records are deleted by time-based retention, by size-based retention and by topic deletion. Kafka's tools change the settings and
+ * show the result.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -14,7 +15,7 @@ import type { ToolSession } from './tool-session.ts'
 
 const TOPIC = 'retention-tool'
 const HOUR_MS = 3_600_000
-/** The broker checks retention several times per second, and deletes files soon. */
+/** The broker checks retention several times per second, and deletes files promptly. */
 const QUICK = ['log.initial.task.delay.ms', 'log.retention.check.interval.ms', 'log.segment.delete.delay.ms']
 const QUICK_ARGS = QUICK.flatMap((name) => ['--set', `${name}=200`])
 /** The timeout for a deleted topic's files to be removed, which happens asynchronously. */

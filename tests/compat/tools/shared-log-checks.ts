@@ -77,7 +77,7 @@ async function writtenByOttla(
   return { batches }
 }
 
-/** Kafka creates a topic of the same name and size. Its files are then replaced. */
+/** Kafka creates a topic of the same name and partition count. Its files are then replaced. */
 async function emptyKafkaTopic(session: ToolSession, directory: string): Promise<void> {
   mkdirSync(directory)
   await using kafka = await ApacheKafka.start({ directory })

@@ -20,7 +20,7 @@ async function streams(session: ToolSession): Promise<void> {
   const { host, port } = session.address
   await using client = await openClient({ bootstrap: `${host}:${port}` })
   const ofGroup = (...args: string[]) => session.succeed(TOOL, [...args, '--group', GROUP])
-  // The tool shows the offsets of groups with members, and resets only those that were committed before.
+  // The tool shows the offsets of groups with members, and resets only offsets that were previously committed.
   await alterGroupOffsets(client, GROUP, { offsets: [{ topic: GROUP, partition: 0, offset: 2 }] })
   {
     await using _ = await StreamsMember.join(client, { groupId: GROUP, topic: GROUP })

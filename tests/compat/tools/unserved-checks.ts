@@ -1,6 +1,6 @@
 /**
- * Kafka's tools fail immediately, naming the API, for APIs that Ottla does not advertise. When Ottla starts serving an API, move its row
- * from here to its own check.
+ * Kafka's tools fail immediately, naming the API, for APIs that Ottla does not advertise. When Ottla starts serving an API, replace its row
+ * here with a dedicated check.
  */
 import assert from 'node:assert/strict'
 import type { KafkaTool } from './kafka-tools.ts'

@@ -11,7 +11,7 @@ const SOURCES = join(REPOSITORY, 'tests/compat/transactions')
 
 export interface CopierProgram {
   readonly name: string
-  /** The command-line arguments before and after bootstrap, source, target and the copier's name. */
+  /** The command-line arguments that precede and follow the standard arguments: bootstrap, source, target and the copier's name. */
   readonly ready: () => Promise<{ readonly before: Command; readonly after?: readonly string[] }>
 }
 

@@ -1,6 +1,6 @@
 /**
  * Runs rounds of transactional copying while processes are killed. In each round, records are written to a topic that an application
- * copies, and one or two of these are killed at random times: the application, a partition leader, the group coordinator, or the
+ * copies, and one or two of the following are killed at random times: the application, a partition leader, the group coordinator, or the
  * transaction coordinator. The committed output must then equal the input, in order.
  */
 import assert from 'node:assert/strict'
@@ -193,16 +193,16 @@ async function write(producer: Producer, { round, records }: { round: number; re
 
 /** The times of a transaction, in ms since the Unix epoch, according to the coordinators' clocks. */
 interface TransactionTimes {
-  /** When the first partition was added to the transaction. */
+  /** The time at which the first partition was added to the transaction. */
   readonly startMs: number
-  /** When the decision to end the transaction was stored. */
+  /** The time at which the decision to end the transaction was stored. */
   readonly endMs: number
   readonly isCommitted: boolean
 }
 
 /**
- * Reads the start, end and outcome of transactions from the coordinator's log. Each transaction has a record of the decision to end it, but
- * its start and completion may have none. Returns the ended transactions of one transactional id, in order.
+ * Reads the start, end and outcome of transactions from the coordinator's log. The log has a record of each transaction's commit or abort
+ * decision, but may lack records of its start and completion. Returns the ended transactions of one transactional id, in order.
  */
 async function transactionTimes(client: Client, transactionalId: string): Promise<TransactionTimes[]> {
   const ended: TransactionTimes[] = []

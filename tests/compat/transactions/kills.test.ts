@@ -20,7 +20,7 @@ test(
   `a topic is copied exactly once by ${clients.join(' and then ')} while clients, leaders and coordinators are killed`,
   options,
   async (t) => {
-    // If the test fails, any child process that still runs is killed when this process exits.
+    // If the test fails, any child process that is still running is killed when this process exits.
     process.setMaxListeners(0)
     const programs = clients.map((wanted) => COPIERS.find(({ name }) => name === wanted)!)
     const result = await copyUnderKills(programs, {

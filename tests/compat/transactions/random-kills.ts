@@ -8,7 +8,7 @@ import type { Copier } from './copiers.ts'
 
 /** Kills occur within this time from the start of a round. */
 const KILLS_WITHIN_MS = 700
-/** Longer than the delivery timeout of the applications' producers (`DELIVERY_MS` in their programs). */
+/** The outage lasts longer than the delivery timeout of the applications' producers (`DELIVERY_MS` in their programs). */
 const OUTAGE_MS = 9_000
 /**
  * For the victim `newer application`, nothing is killed: a second process takes over from the first. In an outage, all brokers but one are
@@ -79,7 +79,7 @@ export class RandomKills {
     return this.#inRound.splice(0).join(', ')
   }
 
-  /** All random choices are made before the first kill, so that they depend on the seed only. */
+  /** All random choices are made before the first kill, so that they depend only on the seed. */
   #plan(): Plan {
     const { random, only, applications, topics, partitions } = this.#options
     const victims = VICTIMS.filter((victim) => only.length === 0 || only.includes(victim))
@@ -102,7 +102,7 @@ export class RandomKills {
     if (victim === 'outage') return await this.#outage(plan)
     const { cluster } = this.#options
     const broker = await this.#brokerOf(victim, plan)
-    // After another kill there may be no leader or coordinator for a moment.
+    // After an earlier kill, there may briefly be no leader or coordinator.
     if (broker === null || this.#restarting.has(broker)) return
     this.#restarting.add(broker)
     this.#note(victim, broker)

@@ -1,4 +1,4 @@
-/** Collects what read_committed consumers have read from a topic, for comparison with another topic. */
+/** Collects the records that read_committed consumers have read from a topic, for comparison with another topic. */
 import assert from 'node:assert/strict'
 import type { Client } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'

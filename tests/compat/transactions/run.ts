@@ -26,7 +26,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
 }
 const ARGS = Object.entries(SETTINGS).flatMap(([name, value]) => ['--set', `${name}=${value}`])
 
-/** A cluster for the clients. Each part starts a new, empty one. */
+/** A cluster for the clients. Each part starts a new, empty cluster. */
 interface Place {
   readonly name: string
   readonly replicas: number

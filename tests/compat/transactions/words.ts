@@ -1,6 +1,6 @@
 /**
  * The Kafka Streams test: application instances count words and join lines with names under `exactly_once_v2`, while lines are produced.
- * One instance is killed and restarted. Another joins later, and stops.
+ * One instance is killed and restarted. Another instance joins later, and then stops.
  */
 import assert from 'node:assert/strict'
 import { systemTimers } from '@ottla/base/time'
@@ -19,7 +19,7 @@ const LINES = 600
 const WORDS = ['ein', 'zwei', 'drei', 'vier', 'fünf', 'sechs', 'sieben']
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 const PAUSE_MS = 10
-/** The fractions of the input at which one instance is killed, and at which another joins and leaves. */
+/** The fractions of the input at which one instance is killed, and at which another instance joins and leaves. */
 const KILLED_AT = [0.3, 0.6]
 const [JOINS_AT, LEAVES_AT] = [0.2, 0.5]
 const WAIT_MS_MAX = 120_000

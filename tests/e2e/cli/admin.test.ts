@@ -10,7 +10,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 
 const RECORDS = 10
 const OLD_MS = Date.parse('2026-01-01T00:00:00Z')
-// The records of these tests are old. On a slow machine retention would delete them during the tests.
+// The test records have old timestamps. On a slow machine, retention would delete them during the tests.
 const settings = { 'log.retention.ms': '-1' }
 const cluster = await LocalCluster.start({ brokers: 2, storage: 'memory', port: 0, settings })
 const { bootstrap } = cluster

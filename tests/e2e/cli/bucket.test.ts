@@ -1,4 +1,4 @@
-/** `ottla bucket` with a directory as the object store: its output, its exit codes, and what it rejects. */
+/** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -115,7 +115,7 @@ test('retrying bucket attach restores the start offset of an empty partition, an
   const [start] = await listOffsets(client, [{ topic: 'empty', partition: 0, at: 'beginning' }])
   assert.equal(start!.offset, 4)
 
-  // Simulate that the topic was deleted before the controller wrote its descriptor, and the sweep had not run yet.
+  // Simulate a topic that was deleted before the controller wrote its descriptor, and whose objects have not been swept yet.
   const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]
   const content = readFileSync(origin)
   await deleteTopics(client, ['empty'])

@@ -53,7 +53,7 @@ async function fixture() {
   return { client, bootstrap, produce, [Symbol.asyncDispose]: () => stack[Symbol.asyncDispose]() }
 }
 
-/** A member that records what it reads. `nextAssignment` resolves when it gets partitions. */
+/** A member that collects the records that it consumes. `nextAssignment` resolves when the member is assigned partitions. */
 async function member(client: Client, options: Partial<GroupConsumerOptions>, seen: string[]) {
   let assigned = deferred<void>()
   const consumer = await GroupConsumer.join(client, {

@@ -1,4 +1,4 @@
-/** `ottla produce` when its input ends early: the lines that it has read are stored, and their number is printed. */
+/** Tests `ottla produce` when its input ends early: the lines already read are stored, and their count is printed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'

@@ -46,7 +46,7 @@ async function fixture() {
 
 test('a share group can be reset to the earliest offset, consumed from, and deleted', { timeout: 60_000 }, async () => {
   await using it = await fixture()
-  // The first member to join initializes the group's offsets, which makes it a share group.
+  // The first member to join initializes the group's offsets, which makes the group a share group.
   assert.equal((await it.run('consume', 't', '--share', 'work', '--count', '0')).code, 0)
   const first = it.run('consume', 't', '--share', 'work', '--count', '1')
   await using producer = new Producer(it.client)

@@ -1,4 +1,4 @@
-/** Compares narrowed scans with full ones, for random queries on a topic whose records have different fields in different orders. */
+/** Compares narrowed scans with full scans, for random queries on a topic whose records have different fields in different orders. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { LocalCluster } from '@ottla/broker/local-cluster'
@@ -20,7 +20,7 @@ after(async () => {
   await cluster[Symbol.asyncDispose]()
 })
 
-/** Only the first record of partition 0 has the fields that are also the names of aliases, functions and the table. */
+/** Only the first record of partition 0 has fields whose names collide with aliases, functions and the table name. */
 function valueAt(n: number): object | null {
   if (n === 0) return { m: 0, n, x: 5, user: 'ada', current_date: '2001-01-01', t: { n: 7, z: 1 }, s: { b: 1 } }
   if (n % 97 === 0) return null

@@ -416,7 +416,7 @@ test('predicate pushdown reduces the scanned range of single-topic queries, and 
     fetched = 0
     assert.deepEqual(await rowsOf(narrow, query), await rowsOf(full, query), from)
     if (narrowing.includes(from)) assert.ok(fetched > 0 && fetched <= 3_000, `${from} fetched ${fetched} records`)
-    // A new record keeps the next statement from reusing this scan.
+    // A new record prevents the next statement from reusing this scan.
     await producer.send('events', { partition: 0, key: 'new', value: '{"n":-1}', timestampMs: START_MS })
   }
   assert.equal((await rowsOf(narrow, 'from events limit 5')).length, 5)
@@ -432,7 +432,7 @@ test('records that are deleted during a scan are reported', async () => {
   const id = registry.register('big-value', { schemaType: 'JSON', schema: '{}' })
   const value = withId(id, Buffer.alloc(0), Buffer.from(JSON.stringify({ text: 'x'.repeat(500_000) })))
   await fill('big', new Array(120).fill(value))
-  // The scan waits for its first schema, and meanwhile prefetches at most 32 MiB and one response.
+  // The scan waits for its first schema, and meanwhile prefetches at most 32 MiB plus one response.
   const { intercept } = registry
   registry.intercept = async () => {
     await deleteRecords(client, [{ topic: 'big', partition: 0, beforeOffset: 118 }])

@@ -1,6 +1,6 @@
 /**
  * Runs any number of kafkajs group members in one process. Argument: bootstrap. tests/compat/groups/member-process.ts
- * describes commands and output. kafkajs must leave the group to change its subscription.
+ * describes the commands and the output. kafkajs must leave the group to change its subscription.
  */
 import kafkajs, { type Consumer } from 'kafkajs'
 import { type Command, commandsOfInput, printReport } from './member-commands.ts'

@@ -1,7 +1,6 @@
 /**
  * Runs kcat group members, one kcat process per member. Argument: bootstrap. tests/compat/groups/member-process.ts
- * describes commands and output. To change its subscription, a member leaves and joins again. Values must need no
- * escapes in JSON.
+ * describes commands and output. To change its subscription, a member leaves and joins again. Record values must not require JSON escaping.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

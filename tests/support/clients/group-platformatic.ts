@@ -1,6 +1,6 @@
 /**
  * Runs any number of @platformatic/kafka group members in one process. Arguments: bootstrap, protocol (classic, or
- * consumer for KIP-848), and `fresh-metadata` if members must refresh metadata at the interval of the command.
+ * consumer for KIP-848), and `fresh-metadata` if members must refresh metadata at the interval that the command specifies.
  * tests/compat/groups/member-process.ts describes commands and output.
  */
 import { Consumer, cooperativeStickyAssigner, roundRobinAssigner } from '@platformatic/kafka'
@@ -10,8 +10,8 @@ const [bootstrap = '', protocol = '', metadata = ''] = process.argv.slice(2)
 const ASSIGNERS = { roundrobin: roundRobinAssigner, 'cooperative-sticky': cooperativeStickyAssigner } as const
 
 /**
- * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, it reads that partition from the
- * beginning and ignores the committed offset. As a workaround, the client fetches metadata only once.
+ * Version 2.12 has a bug: if a stream is waiting for metadata when its member is assigned a partition, the stream reads that partition from
+ * the beginning and ignores the committed offset. As a workaround, the client fetches metadata only once.
  */
 const FIXED_METADATA_MS = 300_000
 const hasFixedMetadata = metadata !== 'fresh-metadata'

@@ -1,5 +1,5 @@
 /**
- * The codecs that kafkajs does not have: snappy as one raw block (as kafkajs-snappy writes it, without the framing of
+ * The codecs that kafkajs lacks: snappy as one raw block (as kafkajs-snappy writes it, without the framing of
  * Java's clients), lz4 frames, and zstd. Reads both forms of snappy.
  */
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib'

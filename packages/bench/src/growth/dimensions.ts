@@ -1,6 +1,6 @@
 /**
- * The dimensions that the scalability benchmarks vary: partitions, topics, groups, connections and bytes. Each is created as clients would
- * create it.
+ * The dimensions that the scalability benchmarks vary: partitions, topics, groups, connections and bytes. All are created through ordinary
+ * client requests.
  */
 import { NodeNetwork } from '@ottla/base/network'
 import { systemClock, systemTimers } from '@ottla/base/time'
@@ -34,7 +34,7 @@ const SIZES = [100, 1000, 10_000]
 const TOGETHER = 100
 /** The partition sizes in MB, up to 30 GB. */
 const MEGABYTES = [300, 3000, 30_000]
-/** Each batch has one megabyte of values, which is below the broker's batch size limit. */
+/** Each batch holds one megabyte of record values, which is below the broker's batch size limit. */
 const FILL = { records: 1000, valueBytes: 1000 }
 const FILLS_TOGETHER = 10
 const REQUEST_MS = 60_000
@@ -76,7 +76,7 @@ async function makeTopics({ client }: Crowd, count: number): Promise<void> {
   }
 }
 
-/** Creates groups with one member each, which is assigned all partitions of the first topic. */
+/** Creates groups with one member each. That member is assigned all partitions of the first topic. */
 async function joinGroups({ connection }: Crowd, count: number): Promise<void> {
   for (let first = 0; first < count; first += TOGETHER) {
     const ids = Array.from({ length: Math.min(TOGETHER, count - first) }, (_, i) => `growth-group-${first + i}`)

@@ -70,7 +70,7 @@ export class ClassicMember {
     this.#options = options
   }
 
-  /** Resolves when the member has joined and has its assignment. It sends heartbeats from then on. */
+  /** Resolves when the member has joined and has its assignment. The member then sends periodic heartbeats. */
   async join(): Promise<void> {
     await this.#rebalance()
     this.#beatAfter(HEARTBEAT_MS * this.#options.phase)
@@ -187,7 +187,7 @@ export class ConsumerMember {
     return this.#epoch
   }
 
-  /** Resolves when the member has joined. It sends heartbeats from then on. */
+  /** Resolves when the member has joined. The member then sends periodic heartbeats. */
   async join(): Promise<void> {
     while (this.#epoch === 0) {
       const intervalMs = await this.#beat()

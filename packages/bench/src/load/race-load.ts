@@ -1,7 +1,7 @@
 /**
  * One client in the client comparison: produces to an existing topic for some seconds, or consumes all its records, as fast as possible.
- * Prints one line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}. The first part is a warm-up, which only
- * `allMessages` includes.
+ * Prints one line of JSON, {"allMessages":…,"messages":…,"seconds":…,"cpuSeconds":…,"peakBytes":…}. The run starts with a warm-up, which is
+ * counted only in `allMessages`.
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 /**
- * Chooses the workloads for results.md. These are the ones that users ask about most, and they are few enough to run in about 15 minutes.
+ * Chooses the workloads for results.md. They are the most relevant to users, and together take about 15 minutes.
  * All other workloads run only when selected by name, and do not appear on the page.
  */
 import type { Group, Row } from '../row.ts'

@@ -1,6 +1,6 @@
 /**
  * The servers that Ottla is compared with besides Kafka, from Debian's packages. Each keeps its data in the given directory and
- * listens on free ports of 127.0.0.1. None needs its package's own service.
+ * listens on free ports of 127.0.0.1. None depends on the system service that its package installs.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ export type SystemName = 'ottla' | 'nats' | 'redis' | 'rabbitmq'
 
 export interface PeerSystem {
   readonly name: SystemName
-  /** Returns the version. Rejects with CommandError if the system cannot run on this machine. */
+  /** Returns the server version. Rejects with CommandError if the system cannot run on this machine. */
   describe(): Promise<string>
   /** Returns why the system does not support this durability level, or null if it does. */
   readonly obstacle: (durability: Durability) => string | null

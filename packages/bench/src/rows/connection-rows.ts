@@ -1,5 +1,5 @@
 /**
- * Benchmarks with a thousand connections that each send occasional single records. One measures the latency from a record's
+ * Benchmarks with a thousand connections that each send occasional single records. One benchmark measures the latency from a record's
  * scheduled send time to its acknowledgement, at a steady rate. The other measures the throughput at full speed.
  */
 import { numberOf } from '../child.ts'

@@ -1,7 +1,8 @@
 /**
- * Benchmarks for consumer groups, classic and KIP-848. In some, members of thousands of groups join at a thousand per second
- * and send heartbeats at their normal intervals. In others, one large group forms and all partitions are assigned. An expired
- * session fails the benchmark. They take minutes and measure no throughput, so they run only on request: `npm run bench --
+ * Benchmarks for consumer groups, classic and KIP-848. Some benchmarks have members of thousands of groups join at a rate of a thousand per
+ * second and send heartbeats at their normal intervals. Others measure the time for one large group to form and have all partitions
+ * assigned. An expired session fails the benchmark. These benchmarks take minutes and measure no throughput, so they run only on request:
+ * `npm run bench --
  * --only group`.
  */
 import { NODE26 } from '../../../../tests/support/processes.ts'

@@ -1,6 +1,6 @@
 /**
- * Scalability benchmarks: the cost of ten times as many partitions, topics, groups, connections or bytes per partition. The broker's time
- * and memory must grow at most linearly, and a request for a single entity must cost the same at every size. growth/ defines what is
+ * Scalability benchmarks: the cost of a tenfold increase in partitions, topics, groups, connections or bytes per partition. The broker's
+ * time and memory must grow at most linearly, and a request for a single entity must cost the same at every size. growth/ defines what is
  * created and which requests are measured. These benchmarks run only on request: `npm run bench -- --only growth`.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The benchmark that reads historical data while a producer writes. A topic is filled, read from the disk, and read again from memory.
- * During both reads a producer writes at a steady rate, and its acknowledgements are timed.
+ * During both reads a producer writes at a steady rate, and its acknowledgement latency is measured.
  */
 import { numberOf, runGenerator } from '../child.ts'
 import { diskSpaceProblem } from '../disk-space.ts'

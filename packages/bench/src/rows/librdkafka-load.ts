@@ -51,7 +51,7 @@ const RUN_MS_MAX = 120_000
  * rate.
  */
 const QUEUE_MESSAGES_MAX = 500_000
-/** The byte limit of a quick run, which is more than any broker can write in that time. */
+/** The byte limit of a quick run, which is more than any broker can write during such a run. */
 const QUICK_BYTES_MAX = 1.5e9
 const MEGABYTE = 1e6
 

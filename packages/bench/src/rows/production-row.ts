@@ -36,7 +36,7 @@ const BATCHES_PER_REQUEST = 5
 const RECORDS_PER_BATCH = 2
 const VALUE_BYTES = 100
 const STEPS = { full: { warmUp: 0.5, seconds: 3, bisections: 3 }, quick: { warmUp: 0.2, seconds: 1, bisections: 1 } }
-/** Three processes JIT-compile their code on the same cores, so a full warm-up takes longer than it does for one broker. */
+/** Three processes JIT-compile their code on the same cores, so a full warm-up takes longer than for a single broker. */
 const FULL_WARM_UP_FACTOR = 3
 const WARM_UP_RATE = 10_000
 /** The pause after each warm-up step. It lets the JIT compiler threads catch up, because they get little CPU time under load. */

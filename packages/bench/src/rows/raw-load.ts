@@ -6,7 +6,7 @@ import type { Outcome, RowRun } from '../row.ts'
 
 export interface RawLoad {
   readonly acks: 1 | -1
-  /** Records in one request. */
+  /** The number of records per request. */
   readonly recordCount: number
   readonly connections: number
   readonly partitions: number

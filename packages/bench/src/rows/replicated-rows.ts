@@ -1,8 +1,8 @@
 /**
  * Replication benchmarks: the cost of acks=all with three replicas, compared with a single broker. Three brokers are measured
- * as separate processes that share one etcd, and in one process (`--brokers 3 --in-process`). Apache Kafka's brokers share a controller,
- * which is the first of them. All brokers, etcd and the generator run on this machine, so on a small machine the cores and the disk
- * are the bottleneck, not the protocol.
+ * as separate processes that share one etcd, and in one process (`--brokers 3 --in-process`). In the Apache Kafka cluster, the first broker
+ * is also the controller. All brokers, etcd and the generator run on this machine, so on a small machine the cores and the disk are the
+ * bottleneck, not the protocol.
  */
 
 import { openClient } from '@ottla/client'

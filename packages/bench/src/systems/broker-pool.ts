@@ -1,7 +1,7 @@
 /**
- * Manages the processes of the brokers under test. Each is started on first use, warmed up, and reused until the benchmark ends, because a
- * cold JVM would only measure its interpreter. Only one runs at a time. The others are suspended with SIGSTOP, so that they use no CPU
- * time.
+ * Manages the processes of the brokers under test. Each process is started on first use, warmed up, and reused until the benchmark ends,
+ * because a cold JVM would only measure its interpreter. Only one runs at a time. The others are suspended with SIGSTOP, so that they use
+ * no CPU time.
  */
 
 import { openClient } from '@ottla/client'

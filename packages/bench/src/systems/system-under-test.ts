@@ -1,6 +1,7 @@
 /**
- * The types for benchmarked brokers. A system under test is a broker implementation as its users run it, with settings that give its topics equal
- * durability. A live broker is one of its processes. Workloads use the Kafka protocol for all of them.
+ * The types for benchmarked brokers. A system under test is a broker implementation as its users run it, with topic settings that make
+ * durability comparable across systems. A live broker is a running process of such a system. Workloads access all systems through the Kafka
+ * protocol.
  */
 
 import type { BlockingDisk } from '@ottla/base/disk'
@@ -39,7 +40,7 @@ export interface SystemUnderTest {
 export interface StartOptions extends BenchPorts {
   /** The data directory, which may already exist. It is removed when the broker stops. */
   readonly dataDirectory: string
-  /** Whether to keep the data when the broker stops, so that another process can use it. */
+  /** Whether to keep the data when the broker stops, so that another process can reuse the data. */
   readonly keepsData?: boolean
   /**
    * Whether `loopReading` is needed. Default: true. It is false when startup is measured, because monitoring would slow the startup down.
@@ -59,6 +60,6 @@ export interface LiveBroker extends AsyncDisposable {
   readonly obituary: string | null
   /** Sends a signal: SIGSTOP or SIGCONT. */
   signal(name: NodeJS.Signals): void
-  /** Returns the broker's event loop delays so far, or null if it has no event loop or does not report them. */
+  /** Returns the broker's event loop delays so far, or null if it has no event loop or does not report delays. */
   loopReading(): Promise<LoopReading | null>
 }

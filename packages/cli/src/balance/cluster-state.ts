@@ -27,8 +27,8 @@ export interface BalancedPartition {
   /** Whether the partition is already being reassigned. The plan leaves such a partition unchanged. */
   readonly isMoving: boolean
   /**
-   * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so one replica may stay on a drained
-   * broker if no other broker can take it.
+   * The ISR, for internal topics only. Internal topics gain replicas automatically when brokers join, so a replica may stay on a drained
+   * broker if no other broker can host it.
    */
   readonly inSync?: readonly number[]
 }

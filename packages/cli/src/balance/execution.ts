@@ -81,7 +81,7 @@ export class Execution {
   readonly #errors: Error[] = []
   #movesDone = 0
   #bytesDone = 0
-  /** How long any moves have been missing from the list of reassignments without having reached their target replicas. */
+  /** How long some moves have been absent from the list of reassignments without having reached their target replicas. */
   #strayMs = 0
   /** How long all moves have waited for offline brokers or for a leader. */
   #stuckMs = 0
@@ -102,7 +102,7 @@ export class Execution {
     this.#brokers = state.brokers.map(({ id }) => id)
     const sizes = new Map(state.partitions.map((partition) => [keyOf(partition), partition.bytes]))
     for (const row of running) this.#running.set(keyOf(row), runningMoveOf(row, sizes.get(keyOf(row)) ?? 0))
-    // If this plan gives a new target to a partition that is already moving, count the partition only once.
+    // If this plan retargets a partition that is already being reassigned, count the partition only once.
     for (const move of this.#waiting) this.#running.delete(keyOf(move))
     const moves = [...this.#running.values()]
     this.#moves = this.#waiting.length + moves.length
@@ -317,7 +317,10 @@ export class Execution {
     return bytes
   }
 
-  /** Elects the preferred leaders. It is not an error if one is not yet in the ISR, because the cluster elects it automatically later. */
+  /**
+   * Elects the preferred leaders. It is not an error if a preferred leader is not yet in the ISR, because the cluster elects it
+   * automatically later.
+   */
   async #electPreferred(): Promise<void> {
     const outcomes = await electLeaders(this.#client, 'preferred', { signal: this.#options.signal })
     const errors = outcomes.flatMap(({ error }) => (error === null || HARMLESS.has(error.error) ? [] : [error]))

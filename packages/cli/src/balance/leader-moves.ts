@@ -2,8 +2,8 @@
  * Balances leaders by moving replicas, in cases where reordering replicas is not enough. For example, a new broker may hold its share of
  * the bytes in a few large partitions, so that it has too few replicas to lead its share of partitions. This file has no side effects.
  *
- * A broker that leads too many partitions gives its smallest partitions to a broker that leads too few, as long as the disk usage of both
- * stays balanced. Otherwise the receiving broker gives back one replica of the same size: either a replica that it does not lead, or a
+ * A broker that leads too many partitions transfers its smallest partitions to a broker that leads too few, as long as the disk usage of
+ * both stays balanced. Otherwise the receiving broker returns one replica of the same size: either a replica that it does not lead, or a
  * replica that it leads in exchange for several smaller ones. Smaller replicas are tried first, to minimize data movement.
  */
 import { firstIndex } from '@ottla/base'
@@ -58,7 +58,7 @@ class LeaderMoves {
     this.#meanWeight = placement.meanWeight
   }
 
-  /** Returns false if the leaders are balanced, or nothing can move. */
+  /** Returns false if the leaders are balanced, or if no move is possible. */
   moveSome(): boolean {
     for (const pair of this.#pairs()) {
       const key = `${pair.from}>${pair.to}`
@@ -107,7 +107,7 @@ class LeaderMoves {
     return missing > 0 && spare > 0 && this.#exchange(this.#ledByOthers(movable, from), { from, to, gainMax: missing })
   }
 
-  /** Returns the movable partitions that other brokers lead, taking only as many as keep each broker at the minimum leader count. */
+  /** Returns the movable partitions that other brokers lead, limited so that no broker drops below the minimum leader count. */
   #ledByOthers(movable: readonly number[], from: number): number[] {
     const taken = new Map<number, number>()
     return movable.filter((index) => {

@@ -26,7 +26,7 @@ interface Placed {
   readonly replicas: number[]
   /** The replicas before planning. Moving a replica back to one of these brokers copies no data. */
   readonly original: readonly number[]
-  /** The number of replicas on offline brokers. The other replicas cannot move until these replicas are back in sync. */
+  /** The number of replicas on offline brokers. The other replicas cannot move until the offline replicas are back in sync. */
   offlineCount: number
 }
 
@@ -135,7 +135,7 @@ export class Placement {
 
   /**
    * Moves a replica off a broker. The target is the broker that spreads the partition over the most racks, and ties go to the least loaded
-   * broker. Returns false if no broker can take the replica.
+   * broker. Returns false if no broker can host the replica.
    */
   moveOffBroker(index: number, from: number): boolean {
     let best: { holder: Holder; racks: number } | null = null

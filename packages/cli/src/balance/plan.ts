@@ -1,6 +1,6 @@
 /**
- * Decides which replicas should move so that bytes, leaders and racks are balanced over the brokers, while copying few bytes. Pure: takes
- * the state of a cluster and returns a list of moves. execution.ts executes them.
+ * Decides which replicas should move so that bytes, leaders and racks are balanced over the brokers, while copying few bytes. The planner
+ * is a pure function that takes the cluster state and returns a list of moves. execution.ts executes them.
  *
  * The steps, each of which preserves the result of the earlier ones:
  * 1. Move all replicas off the drained broker, except those in `BalancePlan.kept` and `BalancePlan.leaderless`.

@@ -2,8 +2,8 @@
  * Balances the number of partitions for which each broker is the preferred leader. It only reorders replicas, so no data is copied. This
  * file has no side effects.
  *
- * A broker that leads too many partitions passes one leadership to another replica. If that replica's broker then leads too many, it passes
- * on a leadership in turn. The shortest such chain that ends at a broker with too few leaderships is used.
+ * A broker that leads too many partitions transfers the leadership of one partition to another replica. If that replica's broker then leads
+ * too many, it transfers another leadership in turn. The shortest such chain that ends at a broker with too few leaderships is used.
  */
 import type { BalancedBroker } from './cluster-state.ts'
 import { type Placement, TOLERANCE } from './placement.ts'

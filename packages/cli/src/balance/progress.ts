@@ -25,7 +25,7 @@ export class BalanceProgress {
     this.#startMs = clock.monotonicMs()
   }
 
-  /** Called when a round of moves begins: the rate is measured from now on. */
+  /** Called when a round of moves starts. The rate is measured from this point. */
   begin(): void {
     this.#startMs = this.#clock.monotonicMs()
   }

@@ -91,7 +91,7 @@ export class Throttle {
    * Removes the whole throttle. Idempotent. If one change fails, it continues with the other settings and throws at the end.
    *
    * Only a broker itself can change its settings, so the rates of offline brokers stay in place. Returns the ids of these brokers. When
-   * such a broker returns, its rate applies to no replica, and the next run removes it.
+   * such a broker returns, its rate limit throttles no replica, and the next run removes the limit.
    */
   async removeAll(): Promise<number[]> {
     const errors: Error[] = []

@@ -65,7 +65,10 @@ const POLL_MS = 250
 const LEASE_POLLS_MAX = 20
 /** How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the object store. */
 const SERVING_TIMEOUT_MS = 120_000
-/** A dummy value for a validate-only request, which checks that the cluster supports attaching topics before any data is copied. */
+/**
+ * A dummy value for a validate-only request, which checks that the cluster supports attaching topics. The check runs before any data is
+ * copied.
+ */
 const TRIAL = formatAttachment({ topicId: 'AAAAAAAAAAAAAAAAAAAAAg', leaderEpoch: 1 })
 
 export async function attachAll(attachments: readonly Attachment[], options: AttachmentOptions): Promise<void> {

@@ -41,7 +41,7 @@ export async function openBucket(
   return { store, ...ports, [Symbol.asyncDispose]: async () => await store[Symbol.asyncDispose]() }
 }
 
-/** Rejects with NotFoundError if no topic is selected, so that a mistyped prefix is not reported as an intact store. */
+/** Rejects with NotFoundError if no topic matches, so that a mistyped prefix is not reported as an intact store. */
 export async function selectTopics(access: BucketAccess, options: SelectionOptions): Promise<StoredTopic[]> {
   const { cluster, topic: wanted } = options
   const topics: StoredTopic[] = []
@@ -93,7 +93,7 @@ export function offsetsText({
   return endOffset === null ? `offsets from ${startOffset}` : `offsets ${startOffset} to ${endOffset - 1}`
 }
 
-/** Describes what is missing from the partition; null if nothing is. */
+/** Describes the data that is missing from the partition, or returns null if none is missing. */
 export function lossText({ lost, corrupt, folder }: RecoveredPartition): string | null {
   const parts = [
     ...lost.map((range) => `${offsetsText(range)} are missing from the object store`),

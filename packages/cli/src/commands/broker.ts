@@ -71,7 +71,8 @@ export async function disks(
     try {
       return await describeLogDirs(client, { signal, nodeIds: [nodeId] })
     } catch (error) {
-      // Only one broker is unreachable, so convert the error. Its exit code 3 would indicate that the whole cluster is unreachable.
+      // Only one broker is unreachable, so convert the error. The original error would yield exit code 3, which indicates that the whole
+      // cluster is unreachable.
       throw error instanceof BrokersUnreachableError ? new CommandError(error.message) : error
     }
   }

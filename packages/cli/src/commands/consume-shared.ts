@@ -9,7 +9,8 @@ import type { CommandContext } from '../context.ts'
 import { type ConsumeOptions, decoderOf, untilInterrupted, writeOut, writerOf } from './consume.ts'
 
 /**
- * The options that conflict with --share, because the group controls them. `from` is checked separately, because it has a default value.
+ * The options that conflict with --share, because the share group controls that behaviour. `from` is checked separately, because it has a
+ * default value.
  */
 const OF_THE_GROUP = {
   group: '--group',

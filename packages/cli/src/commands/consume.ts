@@ -151,7 +151,7 @@ async function readAsMember(
     const batches = unmarked(consumer.batches({ signal }))
     const decoder = await decoderOf(context, options)
     const last = await writeAll(context, batches, { write, decoder, countMax, atOnce: true, progress })
-    // Reading may stop in the middle of a batch. Commit the records of this batch that were written.
+    // Reading may stop in the middle of a batch. Commit only the offsets of the records that were written.
     if (last !== null) await consumer.commit([last])
   })
 }
@@ -185,8 +185,8 @@ interface WriteOptions {
   readonly decoder: RecordDecoder | null
   readonly countMax: number
   /**
-   * Whether to write each batch as soon as it arrives. This is needed for interactive use, and in a group, which commits only written
-   * records.
+   * Whether to write each batch as soon as it arrives. This is needed for interactive use, and in a group, where offsets are committed only
+   * for records that were written.
    */
   readonly atOnce: boolean
   readonly progress: Progress
@@ -245,7 +245,7 @@ async function writeBatch(
   return { count, nextOffset }
 }
 
-/** Throws if the output has closed, so that records that were not written are not committed. */
+/** Throws if the output has closed, so that the offsets of unwritten records are not committed. */
 export async function writeOut(context: CommandContext, sink: ByteSink): Promise<void> {
   const { streams } = context
   if (sink.size > 0) await print(context, sink.take())
@@ -275,7 +275,8 @@ async function* committedBatches(
     for (;;) {
       reader.isWaiting = true
       const { done, value } = await batches.next()
-      // While the command waits for slow output it fetches nothing, so the partition state is stale and must not be reported as blocked.
+      // While the command is blocked on slow output it fetches nothing, so the partition state is stale and must not be reported as
+      // blocked.
       reader.isWaiting = false
       if (done === true) return
       yield value

@@ -187,8 +187,8 @@ async function withoutCoordinator(
   const expected = await expectedEnds(client, new Set(open.map(({ producerId }) => producerId)), search.signal)
   const hanging = open.filter((row) => !expected.has(`${row.producerId} ${partitionKey(row)}`))
   if (hanging.length === 0) return []
-  // Check again that the transactions are still open. One may have ended since the first query, and its coordinator then no longer lists
-  // its partitions.
+  // Check again that the transactions are still open. A transaction may have ended since the first query, and its coordinator then no
+  // longer lists its partitions.
   const { open: stillOpen, errors } = await openTransactions(client, hanging, search)
   throwFirst(errors)
   const keyOf = (row: OpenTransaction): string => `${row.transactionStartOffset} ${partitionKey(row)}`

@@ -156,8 +156,8 @@ async function linksOf({ context, client }: Promotion, names: readonly string[])
 }
 
 /**
- * Detects when mirroring has stalled, that is, when the backlog no longer drops below its previous minimum. This soon happens if the source
- * cluster still receives writes.
+ * Detects when mirroring has stalled, that is, when the backlog no longer drops below its previous minimum. This happens quickly if the
+ * source cluster still receives writes.
  */
 class Progress {
   readonly #clock: Client['ports']['clock']

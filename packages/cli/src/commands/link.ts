@@ -48,7 +48,7 @@ const SASL_SETTINGS = [
   'ssl.endpoint.identification.algorithm',
 ]
 const IS_NAME = /\.(protocol|mechanism)$/
-/** All connection settings of a link. */
+/** Matches all connection settings of a link. */
 const IS_SECURITY_SETTING = /^(security|sasl|ssl)\./
 
 export async function create(context: CommandContext, name: string, options: CreateOptions): Promise<void> {

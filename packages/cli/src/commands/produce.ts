@@ -160,7 +160,7 @@ class Tally {
     await Promise.all(this.#open)
   }
 
-  /** Wraps the error with the number of records that were stored. Returns the error unchanged if nothing was sent. */
+  /** Wraps the error with the number of records that were stored. Returns the error unchanged if no record was sent. */
   failure(cause: unknown): unknown {
     if (this.#sent === 0) return cause
     const reason = cause instanceof Error ? cause.message : String(cause)

@@ -208,7 +208,7 @@ async function wantedOffsets(client: Client, states: readonly State[], signal: A
       throw new CommandError(`The group has no committed offset for "${topic}-${partition}" to shift: use --to`)
     }
     const { offset, timestampMs } = found.shift()!
-    // Skip the matching record only if it is the last in the log. Otherwise later records may have the same timestamp, and replaying is
+    // Skip the matching record only if it is the last in the log. Otherwise, later records may have the same timestamp, and replaying is
     // safer than skipping.
     const isLast = target.kind === 'copy' && target.hasReadIt && offset === end - 1 && timestampMs === target.timeMs
     // If no record is at or after the given time, the group resumes at the end.

@@ -61,7 +61,7 @@ export async function get(
   })
 }
 
-/** Registering is idempotent, so the command can be repeated after a failure. */
+/** Registering is idempotent, so the command can be rerun after a failure. */
 export async function register(
   context: CommandContext,
   given: FileArguments,

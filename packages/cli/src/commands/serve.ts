@@ -1,4 +1,4 @@
-/** Implements `ottla serve`, which runs one of the `ottla start` services on its own, without a broker, until the user interrupts it. */
+/** Implements `ottla serve`, which runs one of the `ottla start` services standalone, without a broker, until the user interrupts it. */
 import { aborted } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { serveStandalone } from '@ottla/server/standalone'

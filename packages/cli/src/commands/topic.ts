@@ -127,7 +127,7 @@ function warnAboutSingleReplicas(
 }
 
 class TopicExistsError extends CommandError {
-  /** The name of the equivalent broker error, so that both map to the same exit code. */
+  /** The name of the equivalent broker error, so that this error maps to the same exit code. */
   readonly error = 'TOPIC_ALREADY_EXISTS'
 
   constructor(name: string) {
@@ -136,7 +136,7 @@ class TopicExistsError extends CommandError {
 }
 
 class NoTopicError extends CommandError {
-  /** The name of the equivalent broker error, so that both map to the same exit code. */
+  /** The name of the equivalent broker error, so that this error maps to the same exit code. */
   readonly error = 'UNKNOWN_TOPIC_OR_PARTITION'
 
   constructor(name: string) {
@@ -238,7 +238,7 @@ export async function remove(
     client,
     async (mayBeDone) => {
       const now = mayBeDone ? await existing(client, names, signal) : existed
-      // A recreated topic with the same name must not be deleted.
+      // If the topic was recreated under the same name in the meantime, the new topic must not be deleted.
       const isLeft = (name: string): boolean => now.get(name)?.topicId === existed.get(name)?.topicId
       const left = names.filter(isLeft)
       const gone = names.filter((name) => !isLeft(name)).map((name): Outcome => ({ name, error: null }))

@@ -31,7 +31,10 @@ interface Window extends LastRecords {
   found: number
 }
 
-/** Returns, for each partition, the offset of the first of its last `count` records. If it has fewer records, all of them are included. */
+/**
+ * Returns, for each partition, the offset of the first of its last `count` records. If a partition has fewer records, all of them are
+ * included.
+ */
 export async function startsOfLast(
   client: Client,
   places: readonly LastRecords[],

@@ -1,7 +1,7 @@
 /**
- * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the registry decides. If an
- * import is new or changed, the check runs locally with the registry's compatibility level, because a request cannot refer to an
- * unregistered schema.
+ * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the registry performs the
+ * check. If an import is new or changed, the check runs locally with the registry's compatibility level, because a request cannot refer to
+ * an unregistered schema.
  */
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { referencedSchemas, schemaOf, subjectSegment } from '@ottla/client/registry'

@@ -38,7 +38,7 @@ const TYPES: ReadonlyMap<string, SchemaType> = new Map([
 /** The top-level Avro types that do not exist in JSON Schema. */
 const AVRO_TYPES: readonly unknown[] = ['record', 'enum', 'fixed', 'map']
 
-/** Returns each file once, in dependency order, so the given file comes last. */
+/** Returns each file once, in dependency order, with the given file last. */
 export async function readSchemaFiles(
   context: CommandContext,
   { subject, file }: { readonly subject: string; readonly file: string },

@@ -55,7 +55,7 @@ export function layoutOf(page: Page, { area, choice }: { area: Area; choice: Cho
   const chosen = Math.min(found < 0 ? choice.index : found, reachable.length - 1)
   const placed = sections.map((section, i) => {
     const height = heights[i]!
-    // The selected row stays in the middle, so that the adjacent rows are visible.
+    // Keep the selected row in the middle of the screen, so that the adjacent rows are visible.
     const start = isScrolled ? clamp(chosen - Math.floor(height / 2), 0, section.rows.length - height) : 0
     return { ...section, height, visible: section.rows.slice(start, start + height) }
   })

@@ -1,6 +1,6 @@
 /**
- * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. It has no side effects, and leaves it
- * to the screen to decide what fits.
+ * Defines the content of each page: summary lines on top, and tables whose rows link to other pages. It has no side effects, and the screen
+ * decides how much of the content fits.
  */
 import { formatIsoTime } from '@ottla/base/time'
 import { isHealthKnown } from '@ottla/insight/groups'
@@ -55,7 +55,7 @@ const HEALTH_STYLES: Readonly<Record<Verdict, Style>> = {
   ahead: 'bad',
 }
 const WIDE = 100
-/** Limits the problem list in the overview: the screen height divided by this value is the number of problems shown. */
+/** The overview shows at most one problem per this many screen lines. */
 const PROBLEM_ROWS = 12
 
 interface RenderContext {

@@ -56,7 +56,7 @@ export class Screen {
   #visits: readonly [Visit, ...Visit[]]
   /** The most recent data for each visited page, so that a revisited page renders immediately. */
   readonly #readings = new Map<string, Reading>()
-  /** When the oldest request without a response was sent. */
+  /** The send time of the oldest outstanding request. */
   #requestedMs: number | null = null
   #errorText: string | null = null
   /** Whether the last request received no response at all. False if it received an error response. */
@@ -88,7 +88,7 @@ export class Screen {
     return { topics: names('topic'), groups: names('group'), records: this.size.rows }
   }
 
-  /** Called when a request was sent. */
+  /** Called after a request is sent. */
   requestSent(nowMs: number): void {
     this.#requestedMs ??= nowMs
   }

@@ -16,8 +16,8 @@ export function after(ms: number, action: () => void): () => void {
 }
 
 /**
- * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and captures the hour that the user types
- * next.
+ * The `max` attribute for datetime-local inputs. Without it the year field accepts six digits, and consumes the digits that the user types
+ * for the hour.
  */
 export const LAST_INPUT_TIME = '9999-12-31T23:59:59'
 
@@ -65,8 +65,8 @@ export async function copyText(text: string): Promise<void> {
 }
 
 /**
- * How long a value is stored. With `tab`, it is stored only until the tab is closed, because other people may use the browser later and a
- * search may contain a customer's name.
+ * How long a value is stored. With `tab`, the value is retained only until the tab is closed, because other people may use the browser
+ * later and a search may contain a customer's name.
  */
 type StorageScope = 'browser' | 'tab'
 

@@ -15,7 +15,7 @@ export interface ChangeDialogProps {
   readonly onClose: () => void
   /** Whether the change destroys records or offsets. */
   readonly loses?: boolean
-  /** The button is disabled until this is true. */
+  /** Whether the confirmation button is enabled. */
   readonly ready?: boolean
   readonly children?: ComponentChildren
 }

@@ -9,7 +9,8 @@ type Snippet = 'shell' | 'java' | 'python' | 'node'
 const LOOPBACK = /^(localhost|127\.|\[?::1\]?)/
 
 /**
- * If no topic is given, the shell sample also produces to a new topic. It never produces to an existing topic, which others may consume.
+ * If no topic is given, the shell sample also produces to a new topic. It never produces to an existing topic, which other applications may
+ * be consuming.
  */
 export function Connect({ bootstrap, topic }: { bootstrap: string; topic: string | null }): JSX.Element {
   const { t } = useConsole()

@@ -14,8 +14,8 @@ import { bytesOfBase64, bytesOfHex, hexDump } from './record-export.ts'
 type Form = 'tree' | 'text' | 'hex'
 
 /**
- * Long text is rendered in blocks, because the browser needs 20 seconds to wrap a one-megabyte line, but only 0.2 seconds for a tenth of
- * that.
+ * Long text is rendered in blocks, because the browser needs 20 seconds to wrap a one-megabyte line, but only 0.2 seconds for a line a
+ * tenth as long.
  */
 const BLOCK_LENGTH_MAX = 100_000
 const HEX_BYTES_SHOWN_MAX = 8_192
@@ -25,8 +25,8 @@ export function ContentLine({ content }: { content: Content }): JSX.Element {
   const { t } = useConsole()
   if (content.as === 'null') return h('em', { class: 'tag' }, 'null')
   if (content.bytes === 0) return h('em', { class: 'tag' }, t.empty)
-  // Show the bytes as an integer if that is shorter than the hex form. That is true for most eight-byte keys, which are numbers, but not
-  // for other binary keys.
+  // Show the bytes as an integer if that is shorter than the hex form. This holds for most eight-byte numeric keys, but not for other
+  // binary keys.
   if (content.number !== undefined && content.number.length < content.text.length)
     return h('span', null, content.number, h('span', { class: 'dim' }, ` = 0x${content.text}`))
   if (content.as === 'hex') return h('span', null, h('em', { class: 'tag' }, 'hex'), content.text)

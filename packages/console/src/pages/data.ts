@@ -6,8 +6,8 @@ import { useConsole } from './console-context.ts'
 
 const RESPONSES_MAX = 200
 /**
- * This status is never retried automatically, because each retry makes the browser prompt for a password, and a page may stay open after
- * the password has changed.
+ * A request that fails with this status is never retried automatically, because each retry makes the browser prompt for a password, and a
+ * page may stay open after the password has changed.
  */
 const UNAUTHORIZED = 401
 const GONE: readonly number[] = [UNAUTHORIZED, 403, 404]

@@ -17,7 +17,7 @@ import { usePageTitle } from './title.ts'
 
 const GROUP_EVERY_MS = 3_000
 const HISTORY_EVERY_MS = 10_000
-/** The maximum number of lines in the lag chart. More lines would be indistinguishable. */
+/** The maximum number of lines in the lag chart. Additional lines would be indistinguishable. */
 const LINES_MAX = 6
 const TABLE_ROWS_MAX = 30
 

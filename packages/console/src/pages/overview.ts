@@ -36,7 +36,7 @@ export function OverviewPage(): JSX.Element | null {
   // Fetch the topic names only for small clusters. They are needed only for an example, and thousands of names would cost a megabyte.
   const fetchesTopics = isFirst || (count !== null && count <= TOPICS_FETCHED_MAX)
   const topics = useData<readonly TopicSummary[]>(fetchesTopics ? 'topics' : null, isFirst ? TOPICS_EVERY_MS : 0).data
-  // A user without permissions on the cluster gets no result, and sees no mirrors.
+  // A user without permissions on the cluster gets no result, so no mirrors are shown.
   const { data: mirrors } = useData<readonly MirrorSummary[]>('mirrors', MIRRORS_EVERY_MS)
   usePageTitle(t.overview)
   const rates = useRateHistory(cluster)

@@ -52,7 +52,7 @@ export interface CopyProps {
   readonly icon?: IconName
 }
 
-/** A button that copies a text, and then shows a confirmation. */
+/** A button that copies text to the clipboard, and then shows a confirmation. */
 export function Copy({ text, title, icon = 'copy' }: CopyProps): JSX.Element {
   const { t, notify } = useConsole()
   const [done, setDone] = useState(false)

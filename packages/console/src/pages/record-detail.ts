@@ -18,7 +18,7 @@ const BYTES_AT_ONCE_MAX = 256 * 1024
 export interface RecordDetailProps {
   readonly topic: string
   readonly place: RecordPlace
-  /** The record as it is in the list, possibly truncated. */
+  /** The record as shown in the list, possibly truncated. */
   readonly row: RecordRow | null
   readonly onClose: () => void
   readonly onSent: () => void
@@ -41,7 +41,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
     if (name !== '') heading.current?.focus({ preventScroll: true })
   }, [name])
   const sendAgain = (): void => {
-    // Load the full value now, because the dialog needs it even if it is large.
+    // Load the full value now, because the dialog needs the whole value, regardless of its size.
     setWanted(true)
     setSending(true)
   }

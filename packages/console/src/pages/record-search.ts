@@ -150,7 +150,8 @@ const HIDDEN_MS_MAX = 3_000
 
 /**
  * Shows records as they arrive. The list is rendered a few times per second, whatever the record rate. A hidden view is closed, because a
- * browser opens at most six connections to a server, and other pages need them. It restarts when it becomes visible, or when it is resumed.
+ * browser opens at most six connections to a server, and other pages need those connections. The view reopens when it becomes visible or is
+ * resumed.
  */
 export function useLiveView(topic: string, query: string | null): LiveView {
   const [drawn, setDrawn] = useState({ rows: [] as readonly RecordRow[], waiting: 0, skipped: 0 })

@@ -99,8 +99,8 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
 
 /**
  * Returns the record's original partition, if the topic and key are unchanged. Many clients use a different partitioner than the console,
- * so partitioning by key could send the record to another partition. It could then overtake older records with that key or, as a tombstone,
- * fail to delete them.
+ * so partitioning by key could send the record to another partition. The record could then overtake older records with that key or, as a
+ * tombstone, fail to delete them.
  */
 export function ownPartition(
   { partition, key }: RecordRow,

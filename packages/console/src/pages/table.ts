@@ -1,5 +1,5 @@
 /**
- * A virtualized table; on a phone each row is a card. Only the visible rows are in the DOM, so 10,000 rows cost as much as 50. All rows
+ * A virtualized table; on a phone each row is a card. Only the visible rows are in the DOM, so 10,000 rows cost no more than 50. All rows
  * have the same height, which the style sheet sets.
  */
 import { type ComponentChildren, h, type JSX, type RefObject } from 'preact'

@@ -1,4 +1,4 @@
-/** The title of the browser's tab, which screen readers read when a page opens. */
+/** Sets the browser tab's title, which screen readers announce when a page opens. */
 import { useEffect } from 'preact/hooks'
 
 export function usePageTitle(title: string): void {

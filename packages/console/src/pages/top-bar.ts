@@ -21,7 +21,7 @@ export interface Preferences {
 
 const FOUND_MAX = 8
 
-/** The first preferred language that the console supports. */
+/** Returns the user's first preferred language that the console supports. */
 export function languageOf(wanted: readonly string[]): Language {
   const known = wanted.map((tag) => tag.slice(0, 2).toLowerCase())
   return known.find((tag): tag is Language => tag in TEXTS) ?? 'en'
@@ -154,7 +154,7 @@ function Finder(): JSX.Element {
             id: `found-${index}`,
             role: 'option',
             'aria-selected': index === chosen,
-            // Use mousedown because it fires before the input loses focus, which would close this list.
+            // Use mousedown because it fires before the input's blur event closes this list.
             onMouseDown: () => open(one),
           },
           h('span', null, one.title),

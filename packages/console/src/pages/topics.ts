@@ -91,7 +91,9 @@ export function TopicsPage(): JSX.Element {
   )
 }
 
-/** Sorting by a statistic needs its value for all rows, but in large clusters the statistics are loaded only for the visible rows. */
+/**
+ * Sorting by a statistic requires that statistic for all rows, but in large clusters the statistics are loaded only for the visible rows.
+ */
 function byStat(
   { stats, topics }: Pick<ColumnContext, 'stats' | 'topics'>,
   of: (stats: TopicFigures | undefined) => number | null | undefined,

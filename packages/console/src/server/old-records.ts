@@ -7,7 +7,10 @@ import { HttpError, orThrow } from '@ottla/service'
 import type { DeletionPlan } from '../api.ts'
 import { objectOf, wholeIn } from './api/route.ts'
 
-/** Computes the plan without deleting anything. Each partition's new start offset is its first record at or after the timestamp. */
+/**
+ * Computes the plan without deleting anything. Each partition's new start offset is the offset of its first record at or after the
+ * timestamp.
+ */
 export async function planDeletion(client: Client, topic: string, beforeMs: number): Promise<DeletionPlan> {
   const partitions = await partitionsOf(client, topic)
   const offsetsAt = async (at: 'beginning' | 'end' | { readonly timestampMs: number }) =>

@@ -11,8 +11,8 @@ import type { Caller, ServiceSettings } from '@ottla/service'
 
 export interface CallerRegistry {
   /**
-   * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError while the cluster
-   * does not use it.
+   * The registry client, or null if there is no registry. Requests to the built-in registry reject with NoRegistryError if the cluster does
+   * not use that registry.
    */
   readonly registry: Pick<RegistryConnection, 'requestObject' | 'requestJson'> | null
   /** Whether requests carry the console's credentials instead of the caller's. */
@@ -62,7 +62,9 @@ function configuredRegistry(settings: ServiceSettings): RegistryConnection | nul
   })
 }
 
-/** Wraps the connection to skip requests while the `_schemas` topic does not exist, because they would start the registry's thread. */
+/**
+ * Wraps the connection to skip requests while the `_schemas` topic does not exist, because any request would start the registry's thread.
+ */
 function ifUsed(connection: RegistryConnection, client: Client): NonNullable<CallerRegistry['registry']> {
   let isUsed = false
   const requireUse = async (): Promise<void> => {

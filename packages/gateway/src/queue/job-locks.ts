@@ -1,7 +1,7 @@
 /**
- * Acquires and acknowledges jobs with Kafka's share protocol (KIP-932), for one caller. Each job has a share session of its own. The final
- * epoch is valid on any connection and in any state of a session, so any gateway can acknowledge the job and close the session in one
- * request.
+ * Acquires and acknowledges jobs with Kafka's share protocol (KIP-932), for one caller. Each job has a dedicated share session. A request
+ * with the final session epoch is valid on any connection and in any session state, so any gateway can acknowledge the job and close the
+ * session in one request.
  */
 import type { Client, Lane } from '@ottla/client'
 import { ACKNOWLEDGE_TYPES, type AcknowledgeType, acquiredOffsets, type ConsumerRecord } from '@ottla/client/consumer'
@@ -16,7 +16,10 @@ const FINAL_EPOCH = -1
 const RECORD_LIMIT = 1
 const REQUEST = { versionMin: 2, timeoutMs: 10_000 }
 const FETCH_BYTES_MAX = 1024 * 1024
-/** Acknowledgements use several connections, so that concurrent ones can share an fsync. A connection serves one request at a time. */
+/**
+ * Acknowledgements use several connections, so that concurrent acknowledgements can share an fsync. A connection serves one request at a
+ * time.
+ */
 const ACKNOWLEDGE_LANES = 16
 /**
  * A lock is released when its connection closes. The host closes a caller's client after 10 idle minutes, and by default a broker also
@@ -67,7 +70,7 @@ export class JobLocks {
 
   /**
    * Returns null if the leader has no job. The session then holds no lock, and its member id can be reused. A long poll blocks its
-   * connection, so the caller passes separate connections for it.
+   * connection, so the caller passes separate connections for long polls.
    */
   async acquire(
     session: Session,
@@ -85,7 +88,7 @@ export class JobLocks {
       if (acquired.length === 0) return noJob(rows, queue)
       const undo: AcknowledgeType = this.#isOttla ? 'unprocessed' : 'release'
       const job = acquired.find(({ record }) => typeof record !== 'string')
-      // Compaction and transactions leave offsets without a record.
+      // Compaction and transaction markers leave offsets that have no record.
       const others = acquired
         .filter((one) => one !== job)
         .map((one) => ({ ...one, type: typeof one.record === 'string' ? one.record : undo }))

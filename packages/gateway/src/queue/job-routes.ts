@@ -1,4 +1,4 @@
-/** The routes of job queues. A worker's state is entirely in its receipts, so any broker can serve any of its requests. */
+/** The routes of job queues. Receipts hold all of a worker's state, so any broker can serve any request. */
 import { decodeText } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
@@ -11,7 +11,7 @@ import { type Job, JobLocks } from './job-locks.ts'
 import { JobSource } from './job-source.ts'
 import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
 
-/** After this time without a request, the gateway leaves the queue's group. It is longer than the maximum long-poll time. */
+/** After this time without a request, the gateway leaves the queue's group. This timeout exceeds the maximum long-poll time. */
 const IDLE_MS_MAX = 90_000
 /** The limit on active queues per caller, because each queue needs a group member and connections. */
 export const QUEUES_MAX = 100

@@ -1,5 +1,5 @@
 /**
- * Acquires jobs from one queue on behalf of one caller. It acquires a job only for a request that is waiting for it, so the gateway never
+ * Acquires jobs from one queue on behalf of one caller. It acquires a job only when a request is waiting, so the gateway never
  * holds jobs that other workers could run. While the queue is empty, one request at a time polls the leaders, and the others are queued.
  */
 import { getOrInsert, randomUuid, Semaphore } from '@ottla/base'
@@ -42,7 +42,7 @@ export class JobSource implements AsyncDisposable {
   readonly #fetches = new Semaphore({ permitsMax: CONCURRENT_FETCHES_MAX })
   /** The requests that are waiting for a job, in FIFO order. Only the first request polls the brokers. */
   readonly #waiters = new Set<AbortController>()
-  /** The ids of members whose session holds no job, by leader. They are reused so that empty polls do not accumulate sessions. */
+  /** The ids of members whose session holds no job, by leader. The ids are reused so that empty polls do not accumulate sessions. */
   readonly #idleMembers = new Map<number, string[]>()
   #turn = 0
 

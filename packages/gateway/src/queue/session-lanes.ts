@@ -10,7 +10,10 @@ import type { Client, Lane } from '@ottla/client'
 const ROTATION_MS = 15_000
 /** A grace period for requests that are still in flight when a connection is replaced. */
 const MARGIN_MS = 10_000
-/** The connection limit per caller. If another gateway acknowledges a job, its connection stays open for the full lock duration. */
+/**
+ * The connection limit per caller. If another gateway acknowledges a job, the connection that acquired the job stays open for the full lock
+ * duration.
+ */
 export const EXCLUSIVE_LANES_MAX = 500
 
 export interface SessionLane {

@@ -19,7 +19,7 @@ export interface Chunk {
   readonly isDeleted?: boolean
 }
 
-/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only ChunkCache changes the list. */
+/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only ChunkCache modifies the list. */
 export type PartitionChunks = Chunk[]
 
 export class ChunkCache {

@@ -94,7 +94,7 @@ export async function* eventParts(reader: TopicReader, gaps: readonly Gap[]): As
   const { clock } = reader.client.ports
   const gapEvent = (gap: Gap): string => `event: gap\ndata: ${JSON.stringify(gap)}\n`
   const position = `event: position\ndata: ${JSON.stringify({ cursor: reader.cursor })}\nid: ${reader.cursor}\n\n`
-  // These gap events have no id, so they are sent again if the connection breaks before the position event arrives.
+  // These gap events have no id, so they are resent if the connection breaks before the position event arrives.
   yield `${RETRY_FIELD}${gaps.map((gap) => `${gapEvent(gap)}\n`).join('')}${position}`
   for (let sentMs = clock.monotonicMs(); ; sentMs = clock.monotonicMs()) {
     const text = new PendingText()

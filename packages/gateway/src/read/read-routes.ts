@@ -82,7 +82,7 @@ export class ReadRoutes {
     this.#followerCount++
     signal.addEventListener('abort', () => this.#followerCount--, { once: true })
     const selection = await selectionOf(call).catch((error) => {
-      // A missing topic may be temporary here, because it existed before: it may be about to be recreated, or this broker's metadata may be
+      // The topic existed before, so its absence may be temporary: it may be about to be recreated, or this broker's metadata may be
       // stale.
       const isMissing =
         cursor !== null && error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION'

@@ -3,8 +3,8 @@
  * does not authorize readers: each reader checks its own authorization (topic-reader.ts).
  *
  * Each leader has two loops. The tail loop long-polls at the last stable offsets. The history loop fetches all other offsets, so
- * that a lagging reader does not queue behind a long poll. Neither loop retries: each round wakes the readers, and they request again what
- * is still missing.
+ * that a lagging reader does not queue behind a long poll. Neither loop retries: each round wakes the readers, which then request any
+ * missing offsets again.
  */
 import { getOrInsert, Notifier } from '@ottla/base'
 import { type Client, isRetriable, type Lane, listOffsets, type TopicMetadata } from '@ottla/client'
@@ -21,7 +21,10 @@ const BACKOFF_MS = 200
 const METADATA_AGE_MS_MAX = 2_000
 /** The maximum length of the JSON produced from one response. It is well below the cache size. */
 const RESPONSE_LENGTH_MAX = 8 * 1024 * 1024
-/** A pause that lets records accumulate. Each wake-up costs one socket write per reader, so this limits writes to 5,000 per second. */
+/**
+ * The pause per reader between fetches, which lets records accumulate. Each wake-up costs one socket write per reader, so this limits
+ * writes to 5,000 per second.
+ */
 const PAUSE_MS_PER_READER = 0.2
 
 /** The interface through which a feed controls a reader. */
@@ -29,7 +32,7 @@ export interface Subscriber {
   readonly client: Client
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
   isAt(place: Place): boolean
-  /** Makes the reader check its authorization before its next record. */
+  /** Makes the reader check its authorization before it reads its next record. */
   expireAuthorization(): void
   /** Terminates the reader with an error. The reader then unsubscribes. */
   fail(error: unknown): void
@@ -57,7 +60,7 @@ export class TopicFeed {
   topic: TopicMetadata
   readonly changes = new Notifier()
   readonly #parts: FeedParts
-  /** The subscribed readers. The feed fetches with the client of the first reader. */
+  /** The subscribed readers. The feed fetches with the first reader's client. */
   readonly #subscribers = new Set<Subscriber>()
   readonly #partitions = new Map<number, PartitionState>()
   /** The running loops, and whether a reader has requested another round. */
@@ -114,7 +117,7 @@ export class TopicFeed {
   async #loop(loop: Loop, { key, leaderId }: { key: string; leaderId: number }): Promise<void> {
     const state = { isRequested: true }
     this.#loops.set(key, state)
-    // Yields so that the reader can request its other partitions before the fetch is sent.
+    // Yield so that the reader can request its other partitions before the fetch is sent.
     await Promise.resolve()
     while (state.isRequested && this.#subscribers.size > 0) {
       state.isRequested = false
@@ -133,7 +136,7 @@ export class TopicFeed {
     const places = this.#fetchPositionsOf(loop, leaderId)
     if (places.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
     this.#parts.onFetch()
-    // Also allow a wait for offsets below the tail, because the broker may have to load those records from an object store.
+    // Let the broker wait even for offsets below the tail, because it may have to load those records from an object store.
     const waits = loop === 'tail' || places.some(({ partition, offset }) => offset < this.#tailOf(partition))
     // The tail loop wakes the readers that are beyond the known tail offset. Waking them here would cause a busy loop of requests.
     const areAboveTail = places.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
@@ -199,7 +202,8 @@ export class TopicFeed {
     const state = this.#stateOf(place.partition)
     this.#parts.cache.add(state.chunks, chunk)
     const hasRecords = chunk.until > chunk.from
-    // The tail position advances after a chunk from the tail loop, and also after a lagging reader's chunk that reaches the tail position.
+    // The tail position advances after a chunk from the tail loop, and also after a chunk fetched for a lagging reader, if that chunk
+    // reaches the tail position.
     const reached =
       state.tail === place.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
     if (reached >= 0) state.tail = Math.max(state.tail ?? 0, reached)

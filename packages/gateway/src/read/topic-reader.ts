@@ -1,6 +1,6 @@
 /**
- * One request's position in a topic. It reads records from its feed's cache, and buffers none itself. The feed fetches with the client of
- * any of its readers, so each reader verifies with its own client that it may read the topic.
+ * One request's position in a topic. It reads records from its feed's cache, and buffers none itself. The feed fetches with an arbitrary
+ * reader's client, so each reader verifies with its own client that it may read the topic.
  */
 import { firstIndex } from '@ottla/base'
 import type { Client, TopicMetadata } from '@ottla/client'

@@ -223,7 +223,8 @@ function retryCount(client: Client): number {
 }
 
 /**
- * After a retry, the outcome is unknown even for a rejection: an earlier attempt may have stored the record, and lost its response.
+ * After a retry, the outcome is unknown even for a rejection: an earlier attempt may have stored the record even though its response was
+ * lost.
  */
 function failureOf(error: unknown, { wasRetried }: { readonly wasRetried: boolean }): Failure {
   const { status, message, code } = httpErrorOf(error)

@@ -13,7 +13,7 @@ interface Found {
 
 const DISK_SHARE_LOW = 0.15
 const DISK_SHARE_EMPTY = 0.05
-/** The maximum number of affected topics that are reported individually. Beyond it, one message summarizes them all. */
+/** The maximum number of affected topics that are reported individually. Above this limit, one message summarizes them all. */
 const TOPICS_NAMED_MAX = 5
 
 /** Returns the problems of the cluster, the most severe first. */

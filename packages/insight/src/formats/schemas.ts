@@ -1,6 +1,6 @@
 /**
  * Caches schema decoders by id and subject. A schema is immutable, so it is fetched only once. A slow or unavailable registry briefly delays one page
- * load. For a while after that, no page waits for the registry, and schemas that arrive late are used on the next load.
+ * load. For a while after that, no page waits for the registry, and schemas that arrive after the timeout are used on the next page load.
  */
 import { isUtf8 } from 'node:buffer'
 import { deferred, getOrInsert } from '@ottla/base'

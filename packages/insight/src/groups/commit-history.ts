@@ -1,6 +1,6 @@
 /**
- * Tracks the offset commits of groups during the last hour. When a group is requested, it reads the commits from the coordinators' internal
- * topic, incrementally. So the history is available on the first request, and there is no background work.
+ * Tracks the offset commits of groups during the last hour. When a group is requested, its commits are read incrementally from the offsets
+ * topic. So the history is available on the first request, and there is no background work.
  *
  * A user who is not authorized to read that topic gets no history.
  */
@@ -25,7 +25,7 @@ export type GroupCommits = ReadonlyMap<string, readonly Commit[]>
 
 const OFFSETS_TOPIC = '__consumer_offsets'
 export const HISTORY_MS = 60 * 60_000
-/** The number of recent commits from which a group's health is evaluated. Older ones are downsampled to one per minute. */
+/** The number of recent commits from which a group's health is evaluated. Older commits are downsampled to one per minute. */
 export const RECENT_COMMITS = 10
 const THINNED_MS = 60_000
 /** The maximum number of commits to load when an offsets topic partition is first read. */

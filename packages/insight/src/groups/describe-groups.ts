@@ -36,8 +36,8 @@ export async function withoutStats(client: Client, options: { signal?: AbortSign
 }
 
 /**
- * Returns the statistics of the groups. Omits groups that do not exist, and groups whose coordinator does not respond, so that they do not
- * block the others.
+ * Returns the statistics of the groups. Omits groups that do not exist, and groups whose coordinator does not respond, so that these groups
+ * do not delay the rest.
  */
 export async function groupStats(access: GroupAccess, names: readonly string[]): Promise<GroupSummary[]> {
   const described = await inParallel(names, async (name) => {
@@ -122,7 +122,9 @@ function summaryOf(
   }
 }
 
-/** Returns the rate at which the total lag of all partitions with a leader decreases, or null if it is unknown for any of them. */
+/**
+ * Returns the rate at which the total lag of all partitions with a leader decreases, or null if the rate is unknown for any such partition.
+ */
 function shrinkingOf(lags: readonly PartitionLag[]): number | null {
   return lags
     .filter(({ lag }) => lag !== null)

@@ -1,4 +1,7 @@
-/** Finds the groups that have committed offsets for a topic. This is expensive because it queries every group, so only one page uses it. */
+/**
+ * Finds the groups that have committed offsets for a topic. This is expensive because it queries every group, so only one console page
+ * calls it.
+ */
 
 import type { Client } from '@ottla/client'
 import { listGroupOffsets, listGroups } from '@ottla/client/admin'

@@ -8,7 +8,7 @@ import type { Access } from '../cluster-memory.ts'
 import type { LagHistory } from '../views.ts'
 
 const MINUTE_MS = 60_000
-/** Each historical lag value requires an offset lookup on a broker. With more values than this, the history uses larger steps. */
+/** Each historical lag value requires an offset lookup on a broker. Above this number of values, the history uses larger steps. */
 const PAST_LAGS_MAX = 30_000
 const STEPS = [1, 2, 5, 10, 30, 60]
 

@@ -77,8 +77,8 @@ export class RecordTimes {
   }
 
   /**
-   * Finds the first record in each non-empty range. It is usually at the first offset, but may come later after transaction markers or
-   * compaction. A partition is not read beyond that record, because a group may lag by millions of records.
+   * Finds the first record in each non-empty range. That record is usually at the first offset, but transaction markers or compaction gaps
+   * may precede it. A partition is not read beyond that record, because a group may lag by millions of records.
    */
   async #read(client: Client, parts: readonly Part[], isolation: Isolation): Promise<void> {
     let all = parts

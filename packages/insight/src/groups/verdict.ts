@@ -1,7 +1,7 @@
 /**
  * Classifies a group's progress in one partition from its recent commits. This module has no side effects.
  *
- * The rules are those of Burrow, with three changes. The current lag is used rather than the lag at the last commit. The first records
+ * It follows Burrow's rules, with three changes. The current lag is used rather than the lag at the last commit. The first records
  * after an idle period do not trigger an alert. A lagging group is never `fine`, even while its lag decreases.
  */
 import type { Verdict } from '../views.ts'
@@ -17,7 +17,10 @@ export interface PartitionProgress {
   readonly commits: readonly PastCommit[]
   /** The time of the group's last commit in any partition. */
   readonly groupCommitMs?: number | null
-  /** Whether the group has members. A consumer with manual partition assignment is not a member, and is visible only by its commits. */
+  /**
+   * Whether the group has members. A consumer with manual partition assignment is not a member, and can be detected only through its
+   * commits.
+   */
   readonly hasMembers?: boolean
 }
 
@@ -57,8 +60,8 @@ export function verdictOf(progress: PartitionProgress): Verdict | 'not-reached' 
 }
 
 /**
- * Returns the commits since the last offset reset, which shows as an offset that moved backwards. Earlier commits are irrelevant to the
- * current lag.
+ * Returns the commits since the last offset reset, which is detected by a decrease in the committed offset. Earlier commits are irrelevant
+ * to the current lag.
  */
 function sinceLastMove(commits: readonly PastCommit[]): readonly PastCommit[] {
   const at = commits.findLastIndex((commit, i) => i > 0 && commit.offset < commits[i - 1]!.offset)
@@ -80,8 +83,8 @@ function isReadWithoutMembers(commits: readonly PastCommit[], nowMs: number): bo
 const WORST: readonly Verdict[] = ['ahead', 'stopped', 'stuck', 'behind', 'catching-up', 'fine']
 
 /**
- * Derives the verdict of a group from the verdicts of its partitions. Partitions that the group has not reached are judged by whether its
- * total lag is decreasing.
+ * Derives the verdict of a group from the verdicts of its partitions. For partitions that the group has not reached, the verdict depends on
+ * whether the group's total lag is decreasing.
  */
 export function groupVerdict(verdicts: readonly (Verdict | 'not-reached')[], shrinking: number | null): Verdict | null {
   const left = shrinking !== null && shrinking > 0 ? 'catching-up' : 'behind'

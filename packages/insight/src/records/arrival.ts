@@ -1,7 +1,7 @@
 /**
  * Finds the highest timestamp among the records that a search has not read yet. Producers set the timestamps, so the last record of a
  * partition may be older than earlier records, for example if a phone was offline or the topic is a mirror. If a search used that timestamp
- * for the whole partition, the earlier records would appear too far down in the results.
+ * for the whole partition, the earlier records would appear too late in the results.
  */
 import { type Client, listOffsets } from '@ottla/client'
 

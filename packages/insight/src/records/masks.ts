@@ -3,8 +3,8 @@
  * response and match no search. The rest of the text is unchanged.
  *
  * Content without fields, such as plain text, is treated as a single field whose name is `key`, `value` or the header name. If the fields
- * cannot be identified, the whole content is masked. That applies to binary data without a schema, and to text that contains a masked name
- * along with other content, because there are too many name-value syntaxes to recognize them all.
+ * cannot be identified, the whole content is masked. This fallback applies to binary data without a schema, and to text that contains a
+ * masked name along with other content, because there are too many name-value syntaxes to recognize them all.
  *
  * JSON may contain a field's name as a sibling of its value: `{"name":"password","value":"x"}`. All sibling values are then masked.
  */
@@ -36,7 +36,9 @@ const PLAIN_TEXT = /^\s*"([^"\\\p{Cc}]*)"$/u
 const PUNCTUATION = '{}[],:'
 /** The tokens that cannot begin a value. */
 const NO_VALUE = [']', '}', ',', ':']
-/** The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it blocks other requests. */
+/**
+ * The token limit for a text, including embedded JSON. A longer text is masked entirely, because scanning it would block other requests.
+ */
 const TOKENS_MAX = 200_000
 /** Matches text that looks like JSON, possibly truncated or embedded in a JSON string, at any depth. */
 const LIKE_JSON = /^[\s"\\]*(?:\{|\[\s*[{["\\])/
@@ -99,8 +101,8 @@ export class Masks {
   readonly #hidden: readonly Pattern[]
   readonly #shown: readonly Pattern[]
   /**
-   * The last segment of each masked path. Only this segment is matched in non-JSON text, which may not show the object that a field belongs
-   * to.
+   * The last segment of each masked path. Only this segment is matched in non-JSON text, where the enclosing object of a field may not be
+   * apparent.
    */
   readonly #hiddenWords: readonly HiddenWord[]
   /** The number of path segments in the longest rule. */
@@ -164,7 +166,7 @@ export class Masks {
   /** Returns a masked name that occurs in the text, or null if there is none. */
   #hiddenWordIn(written: string): string | null {
     const lower = written.toLowerCase()
-    // Few texts contain a rule's literal substring, and only those are tokenized.
+    // Tokenize only the few texts that contain a rule's literal substring.
     const wanted = this.#hiddenWords.filter(({ part }) => lower.includes(part))
     if (wanted.length === 0) return null
     const text = lower.replace(ESCAPED, unescaped)

@@ -24,7 +24,7 @@ export interface FoundRecord {
 
 interface Found {
   readonly record: FoundRecord
-  /** The highest timestamp in the window up to this record. */
+  /** The highest timestamp in the window up to and including this record. */
   readonly reachedMs: number
 }
 
@@ -65,7 +65,7 @@ export class PartitionScan {
   #passed = 0
   /** The matches of the current window, in offset order. */
   #inWindow: Found[] = []
-  /** The highest timestamp in the window before the current batch, and that of the current batch. */
+  /** The highest timestamp in the window before the current batch, and the highest timestamp of the current batch. */
   #reachedMs = Number.NEGATIVE_INFINITY
   #batchMs = Number.NEGATIVE_INFINITY
   /** Matches below this offset were dropped because there were too many, and will be read again. */
@@ -144,7 +144,7 @@ export class PartitionScan {
     this.#passed += lastOffset + 1 - baseOffset
   }
 
-  /** Whether the record at this offset belongs to the search, and was not read before. */
+  /** Whether the record at this offset belongs to the search, and has not been read yet. */
   wants(offset: number): boolean {
     return offset >= this.#start && offset < this.#end
   }

@@ -1,7 +1,7 @@
 /**
  * Reads from many topics for a user who is authorized for only some of them. An authorization error fails the whole read and names only one
- * topic, so the topic list is split until the denied topics are found. They are skipped for a while, and then retried in case access has
- * been granted.
+ * topic, so the topic list is split until the denied topics are found. Denied topics are skipped for a while, and then retried in case
+ * access has been granted.
  */
 import { type Clock, systemClock } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'

@@ -1,8 +1,8 @@
 /**
  * Decides which records match a search. A filter is data, never code: strings that a record must contain, and values of JSON fields.
  *
- * Before the records of a batch are examined individually, the whole batch is scanned for each string. In a search for something rare, that
- * eliminates most batches.
+ * Before the records of a batch are examined individually, the whole batch is scanned for each string. For a rare search term, this
+ * prefilter eliminates most batches.
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { RecordCursor } from '@ottla/protocol/records'

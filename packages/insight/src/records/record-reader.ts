@@ -1,6 +1,6 @@
 /**
- * Renders the keys, values and headers of records for display: decoded and masked. A search compares the same texts, so it finds what is
- * shown, and cannot find what is masked.
+ * Renders the keys, values and headers of records for display: decoded and masked. A search matches against the same rendered text, so it
+ * finds displayed content and never matches masked content.
  */
 import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
@@ -25,7 +25,7 @@ const HEADERS_MAX = [100, 100_000] as const
 const HEADER_NAMES_LENGTH_MAX = 16_384
 /** The schema registry wire format starts with a zero byte and a four-byte schema id. Ids start at 1. The payload may be empty. */
 const SCHEMA_HEADER_BYTES = 5
-/** The size of a serialized Java long, which has no schema. A large long begins with bytes that look like a schema id. */
+/** The size of a serialized Java long, which is not schema-encoded. A large long begins with bytes that look like a schema id. */
 const LONG_BYTES = 8
 /** Column fields are not extracted from values longer than this, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024
@@ -76,8 +76,8 @@ export class RecordReader {
   }
 
   /**
-   * Renders a record as a row. `columns` are paths of JSON fields. They are extracted here only from a truncated value, because the page
-   * extracts them itself otherwise.
+   * Renders a record as a row. `columns` are paths of JSON fields. These fields are extracted here only if the value is truncated;
+   * otherwise the page extracts them.
    */
   async rowOf(
     record: ReadRecord,
@@ -113,8 +113,8 @@ export class RecordReader {
   }
 
   /**
-   * Extracts the requested JSON fields. This is not called for a value that is masked because of its key, which is masked entirely and thus
-   * never truncated.
+   * Extracts the requested JSON fields. It is not called for a value that is masked because of its key: such a value is masked entirely,
+   * and is thus never truncated.
    */
   #columns(value: Buffer | null, { topic, headers }: Origin, paths: readonly string[]): Record<string, string | null> {
     const { text } = this.#content(value, { part: 'value', bytesMax: Number.POSITIVE_INFINITY, topic, headers })
@@ -230,7 +230,7 @@ export class RecordReader {
     }
     const { path, payload, head } = mark
     const idField = mark.schemaId === undefined ? {} : { schemaId: mark.schemaId }
-    // JSON is readable without its schema. The schema has precedence, because a short Avro record can also be valid JSON.
+    // JSON is readable without its schema. The schema takes precedence, because a short Avro record can also be valid JSON.
     const asJson = (): Decoded | null =>
       isObject(payload) ? { as: 'json', text: payload.toString(), ...idField } : null
     const schema =
@@ -289,7 +289,7 @@ function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null 
 }
 
 /**
- * Whether eight bytes are shown as a long, because the registry has no such schema. This cannot be decided while the registry is
+ * Whether eight bytes are shown as a long, because the registry has no such schema. This cannot be determined while the registry is
  * unavailable.
  */
 function isLong(reasonCode: ReasonCode): boolean {

@@ -45,8 +45,8 @@ export function planOfCursor(text: string): SearchPlan {
 }
 
 /**
- * Clamps the ranges of a cursor to the offsets that exist. The cursor may be stale: records were deleted since, or the topic was recreated
- * and is shorter. A search that waited for offsets beyond the end would never finish.
+ * Clamps the ranges of a cursor to the offsets that exist. The cursor may be stale: records may have been deleted since it was issued, or
+ * the topic may have been recreated with fewer records. A search that waited for offsets beyond the end would never finish.
  */
 export async function planFrom(
   client: Client,

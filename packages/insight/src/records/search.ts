@@ -2,7 +2,7 @@
  * Scans the records of a topic in arrival order, across all partitions, and yields those that match the filter.
  *
  * Each round reads a window of the partitions that come first in the order of the search. A match is emitted once no partition can still
- * have a record that precedes it. Windows grow, so that the first records come quickly and a long search has high throughput. The search
+ * have a record that precedes it. Windows grow, so that the first results arrive quickly and a long search has high throughput. The search
  * stops at the end offsets that were looked up when it began, and ignores records that arrive later.
  */
 import { systemClock, systemTimers } from '@ottla/base/time'

@@ -1,6 +1,6 @@
 /**
  * Determines which records belong to an aborted or open transaction. The brokers report aborted transactions up to the last stable offset,
- * where the first open one begins. So records before and after that offset are read differently.
+ * where the first open transaction begins. So records before and after that offset are read differently.
  */
 import { type Client, listOffsets } from '@ottla/client'
 import type { ConsumerRecord, FetchedBatch } from '@ottla/client/consumer'

@@ -14,7 +14,9 @@ const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * 1024 * 1024
 /** Limits each caller to a fraction of the budget, so that a slow upload cannot exhaust it. */
 const CALLER_DIVISOR = 2
-/** The maximum total size of the responses that callers have not read yet. A larger response is sent only when no other is pending. */
+/**
+ * The maximum total size of the responses that callers have not read yet. A larger response is sent only when no other response is pending.
+ */
 const RESPONSES_LENGTH_MAX = 256 * 1024 * 1024
 
 interface Reservation {

@@ -85,7 +85,7 @@ export class BrokerAccess implements Disposable {
 
   /**
    * Returns the address for callers that did not connect to a client listener. Such callers have presented no certificate to a listener,
-   * but may have presented one to the HTTP endpoint.
+   * but may have presented a certificate to the HTTP endpoint.
    */
   #clusterForOthers(config: BrokerConfig): ClusterAddress {
     const listener = listenerForUsers(config)
@@ -96,8 +96,8 @@ export class BrokerAccess implements Disposable {
 
   #clusterAt(config: BrokerConfig, listener: Listener): ClusterAddress {
     const certificates = this.#certificates.get(listener.name)
-    // Send no client certificate for SASL users if it is optional on this listener: a user may have no certificate, and the brokers may
-    // not trust the listener's own certificate.
+    // Send no client certificate for SASL users if client certificates are optional on this listener: a user may have no certificate, and
+    // the brokers may not trust the listener's own certificate.
     const isShown = !hasSasl(listener) || wantsCertificate(config, listener)
     return {
       ...addressesOf(this.#options, this.#brokers, config.listeners.indexOf(listener)),

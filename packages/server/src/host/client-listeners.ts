@@ -8,7 +8,7 @@ import type { SaslMechanism } from '@ottla/service/host'
 const HTTP = 'HTTP'
 /**
  * The mechanisms that authenticate by user name and password, in order of preference. Mechanisms that do not transmit the password come
- * first. SCRAM-SHA-256 is first because `ottla user set` creates credentials for it, and trying another first would log a failed
+ * first. SCRAM-SHA-256 is first because `ottla user set` creates credentials for it, and trying another mechanism first would log a failed
  * authentication.
  */
 const MECHANISMS: readonly SaslMechanism[] = ['SCRAM-SHA-256', 'SCRAM-SHA-512', 'PLAIN']
@@ -22,8 +22,8 @@ export function forClients(config: BrokerConfig): Listener[] {
 }
 
 /**
- * Returns the listener for browser users. A SASL listener is preferred, with TLS if there is a choice. Listeners that do not require a
- * client certificate are preferred next, because few browsers have one.
+ * Returns the listener for browser users. A SASL listener is preferred, ideally one with TLS. Listeners that do not require a
+ * client certificate are preferred next, because few browsers have such a certificate.
  */
 export function listenerForUsers(config: BrokerConfig): Listener {
   return byPreference(config)[0]!

@@ -43,7 +43,7 @@ export class HostedServices implements AsyncDisposable {
   }
 
   /**
-   * Returns the service's thread, and starts a new one after the certificates have changed. The old thread completes its responses, and
+   * Returns the service's thread, and starts a new thread after the certificates have changed. The old thread completes its responses, and
    * exits when it is idle.
    */
   threadOf(service: ServiceEntry): ServiceThread {

@@ -1,6 +1,6 @@
 /**
- * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not, so that a producer can
- * use a schema as soon as it is registered.
+ * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not cached, so that a
+ * producer can use a schema as soon as it is registered.
  */
 import { getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -11,7 +11,7 @@ import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
 const FRESH_MS_MAX = 10_000
 /** If an id has not been verified for this long, a batch that uses it must wait for the registry. */
 const USABLE_MS_MAX = 10 * 60_000
-/** The maximum number of cached ids. Beyond it, the oldest entry is evicted. */
+/** The maximum number of cached ids. Above this limit, the oldest entry is evicted. */
 const CACHED_IDS_MAX = 100_000
 const WARNING_INTERVAL_MS = 60_000
 

@@ -28,7 +28,9 @@ import { TokenGuesses } from './token-guesses.ts'
 const IDLE_MS_MAX = 15 * 60_000
 /** A metrics scrape omits a thread's metrics if the thread does not respond within this time. */
 const METRICS_MS_MAX = 1_000
-/** How long a shutdown waits for the responses to mutating requests. A caller without a response cannot know whether to retry. */
+/**
+ * How long a shutdown waits for the responses to mutating requests. A caller that receives no response cannot determine whether to retry.
+ */
 export const DRAIN_MS_MAX = 2_000
 const NO_BODY = new Uint8Array()
 
@@ -47,7 +49,7 @@ export interface ServiceThreadOptions {
   readonly threads: BackgroundThreads
   readonly timers: Timers
   readonly logger: Logger
-  /** This and the next two callbacks are undefined if the service runs standalone. */
+  /** This callback and the next two are undefined if the service runs standalone. */
   readonly traffic?: () => Promise<Traffic>
   readonly callerOf?: (request: HttpRequest) => ForwardedCaller | null
   readonly call?: (call: ServiceCall) => Promise<HttpReply>

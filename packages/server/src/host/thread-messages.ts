@@ -23,7 +23,7 @@ export type Reply =
 
 export type ToThread =
   | ThreadRequest
-  /** The caller has disconnected, or has received the whole response. */
+  /** Signals that the caller has disconnected, or has received the whole response. */
   | { readonly kind: 'done'; readonly id: number }
   | { readonly kind: 'traffic'; readonly traffic: Traffic | null }
   | { readonly kind: 'called'; readonly id: number; readonly reply: HttpReply }

@@ -31,7 +31,7 @@ export interface StartBroker {
   readonly serviceNames: readonly string[]
   /** Whether the broker uses the supervisor's metadata store. */
   readonly sharesStore: boolean
-  /** How many brokers share the memory of the container or machine. */
+  /** The number of brokers that share the memory of the container or machine. */
   readonly brokers: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * Keeps one broker process (broker-main.ts) running until shutdown: when the process exits, another is started on the same ports. An
+ * Keeps one broker process (broker-main.ts) running until shutdown: when the process exits, a new process is started on the same ports. An
  * unresponsive process is killed (watchdog.ts). Also serves the broker's requests to the metadata store.
  */
 
@@ -23,7 +23,7 @@ export interface SupervisedBrokerOptions {
   /** The log settings of the broker's process. */
   readonly log: LogSettings
   readonly serviceNames: readonly string[]
-  /** How many brokers share the memory of the container or machine. */
+  /** The number of brokers that share the memory of the container or machine. */
   readonly brokers: number
   /** Resolves when the broker may start. Its process is spawned immediately and waits for this promise. */
   readonly mayStart: Promise<void>
@@ -93,7 +93,7 @@ export class SupervisedBroker implements AsyncDisposable {
     }
   }
 
-  /** Asks the broker to shut down. It is not restarted. */
+  /** Requests a shutdown. The broker is not restarted afterwards. */
   stop(): void {
     if (this.#stopping.signal.aborted) return
     this.#stopping.abort()
@@ -138,7 +138,8 @@ export class SupervisedBroker implements AsyncDisposable {
     this.#child = child
     logger.info('Started broker process', { event: 'supervisor.broker-started', process: name, pid: child.pid })
     const reply = (reply: StoreReply): void => child.channel.post({ type: 'store', reply } satisfies ToBroker)
-    // The server is disposed when the process has exited. That ends the broker's store session, so that the next process can open one.
+    // The server is disposed when the process has exited. That ends the broker's store session, so that the next process can open a new
+    // session.
     await using server = store === null ? null : new StoreServer({ store, timers, reply })
     const ping = (): void => child.channel.post({ type: 'ping' } satisfies ToBroker)
     using watchdog = new Watchdog({ name, child, ping, timers, logger })

@@ -1,7 +1,7 @@
 /**
  * Runs several brokers on one machine, each in its own process (`ottla start --brokers 3`), so that each can use its own core. This process
- * serves no clients. It owns the metadata store, which the brokers reach over IPC; with etcd they connect directly. If this process dies,
- * the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
+ * serves no clients. It owns the metadata store, which the brokers reach over IPC; with etcd, the brokers connect to the store directly. If
+ * this process dies, the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
  */
 
 import { aborted, deferred } from '@ottla/base'
@@ -30,8 +30,8 @@ export interface SupervisorOptions extends LocalClusterOptions {
   readonly serviceNames: readonly string[]
   readonly children: ChildProcesses
   /**
-   * Aborts when this process is asked to stop; the brokers then stop too, even during startup. A terminal and systemd signal all processes
-   * at once, and a broker that has stopped for that reason must not be restarted.
+   * Aborts when this process receives a shutdown request; the brokers then stop too, even during startup. A terminal and systemd signal all
+   * processes at once, and a broker that has stopped for that reason must not be restarted.
    */
   readonly stopping: AbortSignal
 }
@@ -42,7 +42,7 @@ const FAILED_STARTS_MAX = 3
 export class Supervisor implements AsyncDisposable {
   /** The addresses that each broker reported when it first became ready. */
   readonly brokers: readonly BrokerReady[]
-  /** Rejects with BrokerProcessError when no broker can start any more. Never resolves. */
+  /** Rejects with BrokerProcessError once all brokers have persistently failed to start. Never resolves. */
   readonly failed: Promise<never>
   /** Returns the total bytes received and sent since startup, summed over all brokers that respond. */
   readonly traffic: () => Promise<Traffic>
@@ -83,8 +83,8 @@ export class Supervisor implements AsyncDisposable {
         onFailedStart,
       }
       // The first broker formats a new cluster, and the other brokers join it afterwards; their processes load the code meanwhile. An
-      // existing cluster starts all brokers at once, because each may have a long recovery, and a partition whose leader starts late would
-      // elect another leader.
+      // existing cluster starts all brokers at once, because each may have a long recovery, and a leader that starts late would lose its
+      // leadership.
       const formatted = deferred<void>()
       if (isFormatted(options)) formatted.resolve()
       const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {

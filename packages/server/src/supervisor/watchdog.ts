@@ -5,7 +5,8 @@
  * The process is pinged every few seconds. The watchdog counts missed pings rather than elapsed time, so no process is killed because the
  * supervisor was busy or the whole machine was paused. A process that a debugger may have paused is not killed.
  *
- * The kernel cannot kill a process that is blocked on disk I/O. Its data directory is then still in use, so the process is not replaced.
+ * The kernel cannot kill a process that is blocked on disk I/O. In that case the data directory is still in use, so the process is not
+ * replaced.
  */
 
 import type { ChildProcess } from '@ottla/base/child-processes'

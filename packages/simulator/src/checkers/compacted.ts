@@ -64,7 +64,7 @@ function misread(log: FinalLog, { consumer, records, error, position }: Reading)
   const read = new Map(records.map(({ offset, value }) => [offset, value]))
   const passed = log.records.filter(({ offset }) => offset < position())
   const newest = new Map(passed.map(({ key, offset }) => [key, offset]))
-  // Each replica is compacted separately. If a key has a newer record, another replica may have removed the older ones.
+  // Each replica is compacted separately. If a key has a newer record, another replica may have removed the older records.
   const unlike = passed.filter(({ key, offset, value }) => {
     return read.has(offset) ? read.get(offset) !== value : newest.get(key) === offset
   })

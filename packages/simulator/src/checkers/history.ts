@@ -1,5 +1,6 @@
 /**
- * Compares the client history with the final log. No acknowledged record is lost, moved, duplicated or reordered within its producer.
+ * Compares the client history with the final log. No acknowledged record is lost, moved, duplicated or reordered relative to other records
+ * of the same producer.
  * Consumers read exactly the records of the log, without gaps. Pure.
  */
 import type { Reading, Sent } from '../workloads/produce-and-read.ts'

@@ -9,7 +9,7 @@ export const RECOVERY_MS_MAX = 12_000
 
 export class Liveness {
   readonly #anomalies: string[]
-  /** The start time of each current problem, keyed by the problem's description. */
+  /** The start time of each ongoing problem, keyed by the problem's description. */
   #problems = new Map<string, number>()
   readonly #reported = new Set<string>()
 

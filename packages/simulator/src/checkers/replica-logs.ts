@@ -56,7 +56,8 @@ export function savedRecords(disk: Disk, place: Place): Seen[] {
 }
 
 /**
- * Returns the directories of partitions whose checkpoint shows durable records. The broker detects the loss of such a directory at startup.
+ * Returns the directories of partitions whose checkpoint indicates durable records. The broker detects the loss of such a directory at
+ * startup.
  */
 export function checkpointedDirectories(disk: Disk): string[] {
   return LOG_DIRECTORIES.flatMap((path) => {

@@ -1,6 +1,6 @@
 /**
  * Checks the cluster every few milliseconds of a run, and counts events. At every moment a leader's high watermark must lie
- * within its log, and must not move back within its epoch.
+ * within its log, and must not decrease within a leader epoch.
  */
 
 import { type Partition, possibleLeaders } from '@ottla/broker/testing/internals.ts'
@@ -67,7 +67,7 @@ export class ClusterWatch {
     this.#lines = new LogLines(cluster, { ...options, anomalies: this.anomalies })
   }
 
-  /** The latest acknowledgement time for which records of the `write.caching` topic are allowed to be lost. */
+  /** The latest acknowledgement time for which records of the `write.caching` topic may be lost. */
   get excusedMs(): number {
     return this.#cluster.ids.length === 1 ? this.#lostPowerMs : this.#keepers.excusedMs
   }
@@ -217,7 +217,7 @@ function isUnchanged(before: Observed, now: Omit<Observed, 'stableOffset'>): boo
 
 /**
  * Decides whether acknowledged records of a topic with `write.caching` may be lost (KIP-966). A killed process loses none of the data that
- * it has written. After a power failure, a replica lacks the data that was only in the page cache until it rejoins the ISR. The controller
+ * it has written. From a power failure until it rejoins the ISR, a replica lacks the data that was only in the page cache. The controller
  * compares the logs of all candidates, so records may be lost only if every candidate lost power. Pure.
  */
 export class Keepers {
@@ -232,12 +232,12 @@ export class Keepers {
     this.#isServing = isServing
   }
 
-  /** The latest acknowledgement time for which records are allowed to be lost. */
+  /** The latest acknowledgement time for which records may be lost. */
   get excusedMs(): number {
     return this.#excusedMs
   }
 
-  /** Handles a change of the partition. */
+  /** Handles a partition state change. */
   update(partition: PartitionImage, nowMs: number): void {
     this.#candidates = possibleLeaders(partition)
     for (const id of this.#damaged) {
@@ -272,7 +272,7 @@ class Invariants {
     this.#anomalies = anomalies
   }
 
-  /** Handles a change of the partition. */
+  /** Handles a partition state change. */
   changed(partition: Partition, brokerId: number, nowMs: number): void {
     if (this.#isDue(partition, nowMs)) this.partition(partition, brokerId)
   }

@@ -15,7 +15,7 @@ interface Entry {
   mayLackOutput: boolean
 }
 
-/** A member's sequential read of one partition, from an assignment or seek until the next one. */
+/** A member's sequential read of one partition, from an assignment or seek until the next assignment or seek. */
 export class Pass {
   /** The start offset of this pass. Null until the first record is delivered if the pass starts at the committed offset. */
   fromOffset: number | null

@@ -91,7 +91,10 @@ export class Member {
     await this.consumer.leave()
   }
 
-  /** Performs random actions periodically, like an application timer. If a handler starts it, it inherits the handler's async context. */
+  /**
+   * Performs random actions periodically, like an application timer. If a handler starts the timer, the timer inherits the handler's async
+   * context.
+   */
   async actRegularly(): Promise<void> {
     const { time, random, setup, calm } = this.#options
     while (!this.#hasLeft && !calm.aborted) {

@@ -1,12 +1,12 @@
 /**
- * Restarts a broker with a modified disk at a moment when it could be elected. If the modification removed data and the cluster does not
- * detect this, the other replicas truncate to this broker's log.
+ * Restarts a broker with a modified disk at a time when the broker could be elected leader. If the modification removed data and the
+ * cluster does not detect this, the other replicas truncate to this broker's log.
  */
 import type { FaultHost } from './fault.ts'
 import type { ProcessFaults } from './process-faults.ts'
 
 export interface DiskChange {
-  /** Whether the disk modification loses data. If so, it is applied only while the other replicas have all data. */
+  /** Whether the disk modification loses data. If so, it is applied only while the other replicas have all records. */
   readonly isLoss: boolean
   /** Called while the broker is stopped. */
   readonly change: () => void
@@ -46,7 +46,9 @@ function firstOfAll({ cluster, random, later, start }: FaultHost, restart: Resta
   start(id)
 }
 
-/** Restarts the modified broker while a second broker is down, and shuts a third broker down as soon as the modified one is back. */
+/**
+ * Restarts the modified broker while a second broker is down, and shuts a third broker down as soon as the modified broker has restarted.
+ */
 function whileAnotherIsDown({ cluster, random, after, later, pick, start }: FaultHost, restart: Restart): void {
   const { id, processes } = restart
   const down = pick(cluster.ids.filter((other) => other !== id))

@@ -74,7 +74,7 @@ class ClientFaults {
   }
 }
 
-/** Disk faults: a disk is slow or full, or fails one write or one fsync of one log. */
+/** Disk faults: a disk is slow or full, or a single write or fsync of one log fails. */
 class DiskFaults {
   readonly #host: FaultHost
 

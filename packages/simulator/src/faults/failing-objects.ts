@@ -1,7 +1,7 @@
 /**
- * An object store that simulates the faults of real object stores. It is slow, rejects requests, never responds, loses responses, and
- * aborts uploads. A request may take effect long after its sender has timed out, and a duplicate of a successful request may arrive late.
- * It can also have the quirks of stores that are only partly compatible with S3. The objects are in the backing store.
+ * An object store that simulates the faults of real object stores. It may be slow, reject requests, hang, lose responses, or abort uploads.
+ * A request may take effect long after its sender has timed out, and a duplicate of a successful request may arrive late.
+ * It can also have the quirks of stores that are only partly compatible with S3. The objects are held in a backing store.
  */
 import { deferred, type Random } from '@ottla/base'
 import {

@@ -26,13 +26,12 @@ export interface FaultScheduleOptions {
 const KINDS = [2, 3, 3, 4, 5] as const
 const FAVORED_KINDS = [1, 2] as const
 /**
- * The limits on pending fault steps, at which no new fault starts. Some faults need a cluster that has recovered from the previous one.
+ * The possible limits on pending fault steps. No new fault starts at the limit. Some faults need a cluster that has recovered from the
+ * previous fault.
  */
 const PENDING_MAX = [1, 3, 6, Infinity] as const
 const PAUSES_MS_MAX = [1_000, 2_000, 4_000] as const
-/**
- * The possible values of N, where one in N faults is long. Long faults are limited because an unavailable cluster exercises little code.
- */
+/** The possible values of N, where one in N faults is long. Long faults are rare because an unavailable cluster exercises little code. */
 const LONG_ONE_IN = [2, 5, 20] as const
 const SHORT_MS_MAX = [100, 400, 800] as const
 /** The maximum durations of long faults. Most of them exceed the broker session timeout. */

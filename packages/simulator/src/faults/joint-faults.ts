@@ -32,7 +32,10 @@ export class JointFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   readonly #stores: StoreFaults
-  /** Whether a follower is flapping. Only one may flap at a time, because a second one would heal the network links of the first. */
+  /**
+   * Whether a follower is flapping. Only one may flap at a time, because a second flapping fault would heal the links that the first has
+   * partitioned.
+   */
   #isFlapping = false
   #isHealed = false
 
@@ -87,8 +90,8 @@ export class JointFaults {
   }
 
   /**
-   * Simulates an operator who shuts all brokers down and changes their `log.dirs`. A broker with one log directory gets a second one, and a
-   * second directory without partitions is removed.
+   * Simulates an operator who shuts all brokers down and changes their `log.dirs`. A broker with one log directory gets a second directory,
+   * and a second directory without partitions is removed.
    */
   #changeDirectories(): void {
     const { cluster, events, log, start } = this.#host
@@ -191,8 +194,8 @@ export class JointFaults {
   }
 
   /**
-   * Two replicas are in sync when one of them loses power. The other is killed, and so loses no written data. The first restarts
-   * without its unsynced data, which with `write.caching` includes acknowledged records (KIP-966).
+   * Two replicas are in sync when one of them loses power. The other replica is killed, and so loses no written data. The first replica
+   * restarts without its unsynced data, which with `write.caching` includes acknowledged records (KIP-966).
    */
   #dieOneByOne(first: number): void {
     const { cluster, events, random, log, after } = this.#host

@@ -11,7 +11,8 @@ export class OldDataFaults {
   readonly #host: FaultHost
   readonly #processes: ProcessFaults
   /**
-   * Whether a backup is waiting to be restored. Only one is allowed at a time, because a second would replace the first before it is stale.
+   * Whether a backup is waiting to be restored. Only one is allowed at a time, because a second backup would replace the first before that
+   * one became stale.
    */
   #isAging = false
 

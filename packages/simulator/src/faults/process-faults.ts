@@ -1,5 +1,5 @@
 /**
- * Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. Every broker eventually comes back.
+ * Process faults: brokers are killed, lose power or their disk, shut down cleanly, or are suspended. Every broker eventually recovers.
  */
 import { checkpointedDirectories, type LogFile, logFilesOf, logPaths } from '../checkers/replica-logs.ts'
 import type { Fault, FaultHost } from './fault.ts'
@@ -142,7 +142,7 @@ export class ProcessFaults {
   }
 }
 
-/** Classifies the damage that a crash did to the logs: whether bytes are missing, and whether bytes were changed or added. */
+/** Classifies the damage that a crash caused in the logs: whether bytes are missing, and whether bytes were changed or added. */
 export function damage(before: readonly LogFile[], after: readonly LogFile[]): [isLost: boolean, isTorn: boolean] {
   const left = new Map(after.map(({ path, bytes }) => [path, bytes]))
   const both = before.map(({ path, bytes }) => [bytes, left.get(path) ?? Buffer.alloc(0)] as const)

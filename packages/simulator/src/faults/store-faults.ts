@@ -8,7 +8,7 @@ const SLOW_STORE_MS_MAX = 400
 const CONGESTION_MS_MAX = 800
 /** Each follower sends at least one fetch in this period. */
 const FETCH_PERIOD_MS = 550
-/** The maximum stall. It is below two seconds, after which a broker without a session rejects client requests. */
+/** The maximum stall. It is below two seconds, because a broker that has had no session for that long rejects client requests. */
 const STALL_MS_MAX = 1_500
 const DOWN_MS_MAX = 6000
 /**

@@ -11,7 +11,7 @@ export interface Job extends Place {
   readonly dueMs: number
   /** Whether the job's due time is long after the end of the run. */
   readonly isFar: boolean
-  /** The number of attempts that fail before one succeeds. */
+  /** The number of attempts that fail before the first success. */
   readonly failures: number
   /** Whether the handler rejects the job instead of accepting it. */
   readonly isInvalid: boolean

@@ -1,6 +1,6 @@
 /**
  * Checks the outcome of each job at the end of a run. Either a handler accepted it, or the group archived it after a rejection or after
- * it reached the delivery limit with every delivery seen by a handler. An archived job has a dead letter if the group has a dead-letter
+ * it reached the delivery limit and every delivery reached a handler. An archived job has a dead letter if the group has a dead-letter
  * topic. Pure.
  */
 import type { DeadRange } from '@ottla/broker/testing/internals.ts'

@@ -1,6 +1,7 @@
 /**
- * One run of a share group as a job queue. The load runs first with faults, and then without, to expose any lasting effects of the faults.
- * Then the queue must drain, and the checkers compare what handlers have seen with what the cluster has stored.
+ * One run of a share group as a job queue. The load runs first with faults, and then without faults, to expose any lasting effects of the
+ * faults.
+ * Then the queue must drain, and the checkers compare the handlers' observations with the cluster's stored state.
  */
 import { PLAIN_RUNS_MAX } from '@ottla/broker/testing/internals.ts'
 import { listGroupOffsets } from '@ottla/client/admin'

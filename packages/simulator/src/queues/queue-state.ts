@@ -1,4 +1,4 @@
-/** Reads what the cluster has stored about the queue: the group's lag, the start of each log, and the dead letters. */
+/** Reads the queue's stored state from the cluster: the group's lag, each log start offset, and the dead letters. */
 import { Coordinator } from '@ottla/client'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { batchesIn, recordsOf } from '@ottla/protocol/records'
@@ -41,7 +41,7 @@ export function logStartOffset(cluster: SimulatedCluster, { topic, partition }: 
   return Math.max(0, ...own.map((replica) => replica.logStartOffset))
 }
 
-/** The first dead letter of each job, by its id. */
+/** The first dead letter of each job, by job id. */
 export function readDeadLetters({ cluster, history }: QueueContext): Map<number, DeadLetter> {
   const { leader } = cluster.image.topicsByName.get(DEAD_LETTERS)!.partitions[0]!
   const { bytes } = replicaLog(cluster.disk(leader), leader, { topic: DEAD_LETTERS, partition: 0 })

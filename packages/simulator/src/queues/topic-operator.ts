@@ -43,8 +43,8 @@ export class TopicOperator {
   async #createExtra(): Promise<void> {
     const { cluster, client, plan, trial, history } = this.#context
     if (cluster.image.topicsByName.has(EXTRA)) {
-      // Skip this during an outage, in which a stale leader may acknowledge a job for the deleted topic, or a retry may delete the new
-      // topic.
+      // Skip this operation during an outage, when a stale leader may acknowledge a job for the deleted topic, or a retry may delete the
+      // new topic.
       if (!plan.topics.isRecreated || history.hasOpenOutage) return
       trial.log(`${EXTRA} is deleted`)
       trial.count('job topic deleted')
@@ -85,11 +85,11 @@ export class TopicOperator {
 
   /**
    * Makes the dead-letter topic reject writes by enabling compaction: a compacted topic rejects records without a key. This is treated as
-   * an outage, because jobs that wait for their dead letters count against the lock limit.
+   * an outage, because jobs whose dead letters are pending count against the lock limit.
    */
   async #breakDeadLetters(): Promise<void> {
     const { cluster, history, plan, trial } = this.#context
-    // Skip this during another outage, in which a failed request might leave the topic broken.
+    // Skip this operation during another outage, when a failed request might leave the topic broken.
     if (history.isDisturbed(cluster.time.monotonicMs(), Infinity)) return
     const resource = { type: 'topic', name: DEAD_LETTERS } as const
     const outage = history.beginOutage(cluster.time.monotonicMs())

@@ -1,6 +1,6 @@
 /**
- * Orchestrates the workers: maintains their number, performs rolling updates, scales and kills them. Also collects the periods in which
- * they were starved.
+ * Orchestrates the workers: maintains the worker count, performs rolling updates, scales the fleet and kills workers. Also records the
+ * periods in which workers were starved.
  */
 import type { Random } from '@ottla/base'
 import { LATE_MS, type Shortage } from './late-jobs.ts'
@@ -85,7 +85,7 @@ export class WorkerFleet {
     for (let count = this.#live.length; count < this.#wantedCount; count++) this.#start()
   }
 
-  /** One step of a rolling update. The new worker starts before or after the old one stops. */
+  /** One step of a rolling update. The new worker starts before or after the old worker stops. */
   async #replaceOldest(): Promise<void> {
     const [oldest] = this.#live
     if (oldest === undefined) return

@@ -46,8 +46,8 @@ export class Coverage {
   }
 
   /**
-   * Counts the pairs of states that occurred, and lists the pairs whose two states a scenario reached, but never in quick succession on the
-   * same broker.
+   * Counts the pairs of states that occurred, and lists the missing pairs: those where a scenario reached both states, but never in quick
+   * succession on the same broker.
    */
   get pairs(): { readonly met: number; readonly neverMet: readonly string[] } {
     const possible = [...this.#reached.values()].flatMap((states) => {

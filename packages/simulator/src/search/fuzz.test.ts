@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { bareResult, type Case, type Result, replayCommand } from './case.ts'
 import { SHRINK_RUNS_MAX, shrink } from './fuzz.ts'
 
-/** A scenario with `count` features, whose anomalies depend on which are enabled. */
+/** A scenario with `count` features, whose anomalies depend on which features are enabled. */
 function scenario(count: number, anomalies: (features: readonly string[], faultsMs: number) => string[]) {
   const all = Array.from({ length: count }, (_, index) => `f${index}`)
   const ran: Case[] = []

@@ -36,7 +36,7 @@ export async function fuzz(options: FuzzOptions): Promise<boolean> {
     print(
       `FAILED ${focus}, seed ${seed}: ${failed.anomalies[0]!.split('\n')[0]}\n  replay: ${replayCommand(failed.case)}`,
     )
-    // One bug usually fails many seeds. Only the first failure of each kind is shrunk and added to the list.
+    // One bug usually makes many seeds fail. Only the first failure of each kind is shrunk and added to the list.
     const kind = `${focus} ${kindOf(failed)}`
     if (isDryRun || kinds.has(kind)) return !isFirst
     kinds.add(kind)

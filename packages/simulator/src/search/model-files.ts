@@ -1,4 +1,4 @@
-/** Finds the files with model and property tests: those that take their seeds from packages/base. */
+/** Finds the files with model and property tests: those that obtain their seeds from packages/base. */
 import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { REPOSITORY_ROOT } from '@ottla/base/testing/seeds.ts'

@@ -12,13 +12,13 @@ export interface Scenario {
   readonly expected: readonly string[]
   readonly knownFaults: readonly KnownFault[]
   /**
-   * Resolves with the anomalies, each as `kind: details`. Shrinking preserves the kind of the first anomaly. The same trial must give the
-   * same transcript.
+   * Resolves with the anomalies, each as `kind: details`. Shrinking preserves the kind of the first anomaly. The same trial must produce
+   * the same transcript.
    */
   run(trial: Trial): Promise<readonly string[]>
 }
 
-/** A known bug that is not fixed yet. The search switches off the features that expose it, unless `--known` names it. */
+/** A known bug that is not fixed yet. The search disables the features that expose the bug, unless `--known` names the bug. */
 export interface KnownFault {
   readonly name: string
   /** The user-visible symptom. */

@@ -1,7 +1,7 @@
 /**
  * One simulated run: the choices derived from its seed, and the events that it recorded.
  *
- * Each choice has a name, and depends only on the seed and that name. So one feature can be switched off while all other choices stay
+ * Each choice has a name, and depends only on the seed and that name. So one feature can be disabled while all other choices stay
  * the same. Shrinking and the list of known faults rely on this.
  */
 import { type Random, seededRandom } from '@ottla/base'

@@ -30,7 +30,7 @@ export class Worker implements Disposable {
   async run(one: Case, { isReplay = false } = {}): Promise<Result> {
     if (!isTestFile(one.focus)) return await this.#simulate({ case: one, isVerbose: isReplay })
     const result = await runTestFile(one, { isReplay, plant: this.#plant })
-    // If the seed alone passes, run the whole range, because a crash, hang or uncaught error reports only the first seed of its range.
+    // If the seed alone passes, run the whole range, because a crash, hang or uncaught error is attributed to the first seed of the range.
     return isReplay && result.anomalies.length === 0
       ? await runTestFile(one, { isReplay: false, plant: this.#plant })
       : result

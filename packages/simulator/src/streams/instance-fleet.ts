@@ -1,5 +1,5 @@
 /**
- * The application instances in the `streams` scenario. Each slot has a state directory, and runs one instance after another until the
+ * The application instances in the `streams` scenario. Each slot has a state directory, and runs successive instances until the
  * faults end.
  */
 import type { Random } from '@ottla/base'
@@ -106,7 +106,7 @@ export class InstanceFleet {
     }
   }
 
-  /** A transaction lasts a few milliseconds, so a fault at a random time would seldom hit one. */
+  /** A transaction lasts a few milliseconds, so a fault at a random time would seldom interrupt a transaction. */
   async #awaitTransaction(instance: Started, random: Random): Promise<void> {
     const { time } = this.#cluster
     for (let waitedMs = 0; waitedMs < AIM_MS_MAX && !instance.isSending(); waitedMs += 2) await time.sleep(2)

@@ -1,5 +1,5 @@
 /**
- * The `streams` scenario: an `ottla/streams` application whose instances are killed, paused, stopped, rolled out and lose their state
+ * The `streams` scenario: an `ottla/streams` application whose instances are killed, paused, stopped or upgraded, or lose their state
  * directories, in a cluster with faults. Its committed output must equal the output of a fault-free run, and queries must return its state.
  */
 import type { Client } from '@ottla/client'

@@ -1,4 +1,7 @@
-/** Direct access to the bucket, as an operator has with the store's own tools. It bypasses the faults and latency that affect brokers. */
+/**
+ * Direct access to the bucket, like an operator's access through the store's own tools. It bypasses the faults and latency that affect
+ * brokers.
+ */
 
 import { seededRandom } from '@ottla/base'
 import { bytesSource, type ObjectStore } from '@ottla/base/objects'
@@ -54,7 +57,7 @@ export class Bucket {
     return keys
   }
 
-  /** Returns the partition's manifest, or null if it has none or a part of it is missing. */
+  /** Returns the partition's manifest, or null if the manifest is missing or incomplete. */
   async manifest(topicId: string): Promise<Manifest | null> {
     const manifests = new ManifestObjects({
       store: this.#store,

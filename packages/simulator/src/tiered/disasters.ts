@@ -24,7 +24,7 @@ const COPY_PAUSE_MS_MAX = 1000
 const COPY_POLL_MS = 250
 /**
  * The clone stops this long before the lease expires. After the expiry, the original would be treated as stopped, and the clone as a
- * restore of it (docs/operate/tiered-storage.md).
+ * restored copy of the original (docs/operate/tiered-storage.md).
  */
 const COPY_MARGIN_MS = 3 * COPY_POLL_MS
 const COPY_REQUEST = { timeoutMs: 2000 }
@@ -78,7 +78,7 @@ export class Disasters {
     ]
   }
 
-  /** Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket stays as it is. */
+  /** Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket is not restored. */
   #backUp(): void {
     const { cluster, random, log, after } = this.#host
     const { topics, deletions } = this.#operator

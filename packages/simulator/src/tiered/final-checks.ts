@@ -1,6 +1,6 @@
 /**
  * The checks that run after the faults in a tiered trial. Clients make progress, background work finishes, each replica in turn serves
- * every acknowledged record that was not deleted, and the bucket has exactly the objects that are needed.
+ * every acknowledged record that was not deleted, and the bucket has exactly the required objects.
  */
 
 import type { KnobName } from '@ottla/base/probes'
@@ -53,7 +53,7 @@ export class FinalChecks {
     if (plan.quirk !== null) await this.#checkGrowth()
     await this.#within(operator.finish(), 'stuck: the final admin requests do not succeed')
     await this.#await(() => this.#first((topic) => this.#replication(topic)))
-    // After an unclean election or a restore, the log may end before the offset up to which a consumer reads.
+    // After an unclean election or a restore, the log may end before the consumer's target end offset.
     if (plan.isUnclean || trial.counts.has('backup restored')) for (const topic of this.#topics) topic.abortReading()
     await this.#await(() => this.#first((topic) => (topic.isReading ? 'stuck: a consumer makes no progress' : null)))
     await Promise.all(
@@ -71,7 +71,8 @@ export class FinalChecks {
   }
 
   /**
-   * Makes each of the other replicas the leader in turn. Each takes over the manifest, and must serve the same records as the first leader.
+   * Makes each of the other replicas the leader in turn. Each new leader takes over the manifest, and must serve the same records as the
+   * first leader.
    */
   async #checkFollowers(
     topic: TopicLoad,
@@ -246,7 +247,8 @@ export interface PartitionView {
   readonly leader: ReplicaView
   readonly followers: readonly ReplicaView[]
   /**
-   * The upper bound on a follower's log start offset. It may exceed the leader's, because a former leader may have deleted more records.
+   * The upper bound on a follower's log start offset. It may exceed the leader's log start offset, because a former leader may have deleted
+   * more records.
    */
   readonly deletableTo: number
   /** The segments that the manifest lists. */
@@ -292,7 +294,7 @@ export function orphanedObjects(view: PartitionView): string | null {
   return orphans.length === 0 ? null : `orphaned: the manifest does not list ${orphans.join(', ')}`
 }
 
-/** Listed objects that do not exist, and offsets below the leader's local log that no segment covers. */
+/** Reports listed objects that do not exist, and offsets below the leader's local log that no segment covers. */
 export function missingObjects(view: PartitionView, { allowsGaps }: { readonly allowsGaps: boolean }): string[] {
   const { leader, segments, chapters, objects } = view
   const absent = [...segments, ...chapters].filter(({ name }) => !objects.includes(name))

@@ -193,7 +193,7 @@ export class Operator {
     this.#track(this.#reassign(topic, [...replicas, ...added]))
   }
 
-  /** Deletes the topic, and creates a similar one. */
+  /** Deletes the topic, and creates a similar topic. */
   async #replace(topic: TopicLoad): Promise<void> {
     const { cluster, trial, client } = this.#options
     if (topic.untiered !== null || this.deletedTopics.length > 0) return
@@ -211,7 +211,7 @@ export class Operator {
     await this.#create({ ...topic.plan, untiered: null })
   }
 
-  /** Disables tiering, which deletes the records that are only in the bucket. Tiering is enabled again after some seconds. */
+  /** Disables tiering, which deletes the records that are only in the bucket. Tiering is enabled again after a few seconds. */
   async #disableTiering(topic: TopicLoad, random: Random): Promise<void> {
     const { trial, cluster } = this.#options
     if (topic.untiered !== null || topic.sent < RECORDS_BEFORE_DISABLING) return
@@ -279,7 +279,7 @@ export class Operator {
     return shuffled(random, this.#options.cluster.ids).slice(0, count)
   }
 
-  /** Reassigns the partition, and elects the first of the replicas if it is in the ISR. */
+  /** Reassigns the partition, and elects the first replica if it is in the ISR. */
   async #reassign(topic: TopicLoad, replicas: readonly number[]): Promise<void> {
     const { client, trial } = this.#options
     const [outcome] = await alterPartitionReassignments(client, [{ ...topic.place, replicas }], REQUEST).catch(() => [])

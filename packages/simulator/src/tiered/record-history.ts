@@ -34,7 +34,7 @@ export interface Restore {
 }
 
 export class RecordHistory {
-  /** Records below this offset are known to be deleted. */
+  /** Records below this offset are known to have been deleted. */
   deletedTo = 0
   /** While this is set, any record may be deleted. */
   #isUnbounded = false
@@ -54,7 +54,7 @@ export class RecordHistory {
     return this.#isUnbounded ? Number.POSITIVE_INFINITY : this.#deletableTo
   }
 
-  /** The acknowledged records, excluding those that a restore has lost. */
+  /** The acknowledged records, excluding those that were lost in a restore. */
   get #acknowledged(): Map<number, SentRecord> {
     if (this.#isRestoreHindered()) for (const offset of this.#bucketOnly.splice(0)) this.#records.delete(offset)
     return this.#records
@@ -133,8 +133,8 @@ export class RecordHistory {
   }
 
   /**
-   * Returns the offsets at which two leaders served different records. Differences are allowed if a requested deletion removed more on the
-   * second leader, or if they result from each replica compacting its own log.
+   * Returns the offsets at which two leaders served different records. Differences are allowed if a requested deletion removed more records
+   * on the second leader, or if they result from each replica compacting its own log.
    */
   differences(first: Reading, second: Reading): number[] {
     const [secondStart = Number.POSITIVE_INFINITY] = second.records.keys()
@@ -169,7 +169,7 @@ export class RecordHistory {
     ]
   }
 
-  /** The offsets in the range whose records compaction must keep. */
+  /** The offsets in the range whose records compaction must retain. */
   #required(from: number, to: number): number[] {
     return [...this.#acknowledged]
       .filter(([offset, { isSupersedable }]) => offset >= from && offset < to && !isSupersedable)

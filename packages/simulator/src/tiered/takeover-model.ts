@@ -1,11 +1,11 @@
 /**
  * Checks the takeover of a tiered or diskless partition after every short sequence of restores, manifest faults and ordinary events. Each
- * event that needs a broker starts a real one on a copy of the disk, the metadata and the bucket, so each start is also a leader change.
+ * event that needs a broker starts a real broker on a copy of the disk, the metadata and the bucket, so each start is also a leader change.
  *
  * Invariants:
- * - An acknowledged record that was uploaded is served at its offset. Otherwise an error in the log names its offset, and the record is
+ * - An acknowledged record that was uploaded is served at its offset. Otherwise a logged error reports its offset, and the record is
  *   still in the bucket.
- * - The served records belong to one history. The value of a record is the path of all records before it, so this is a check of prefixes.
+ * - The served records belong to one history. The value of a record is the path of all records before it, so a prefix check is sufficient.
  *
  * ../explore-takeovers.ts searches deeper than the test does.
  */
@@ -50,13 +50,15 @@ export interface ModelState {
   readonly metadata: MemoryContent
   readonly backup: Pick<ModelState, 'machine' | 'metadata'> | null
   readonly objects: ReadonlyMap<string, Buffer>
-  /** The manifest that `stale-manifest` puts back: the one at the last backup, or else the first one. */
+  /**
+   * The manifest that `stale-manifest` restores: the manifest at the time of the last backup, or the first manifest if there was no backup.
+   */
   readonly oldManifest: readonly [string, Buffer] | null
-  /** The values of the uploaded records that no error has named. */
+  /** The values of the uploaded records that no logged error has reported. */
   readonly uploaded: readonly string[]
   /** The values that the last leader served. */
   readonly served: readonly string[]
-  /** The events of the errors that all leaders have logged. */
+  /** The event names of the errors that any leader has logged. */
   readonly errors: readonly string[]
   readonly violation: string | null
 }
@@ -80,7 +82,10 @@ export async function* explore(state: ModelState, depth: number): AsyncGenerator
   }
 }
 
-/** Between two takeovers, one order of the operator's events is enough, and only the last change to the disk or the manifest counts. */
+/**
+ * Between two takeovers, only one ordering of the operator's events needs testing, and only the last change to the disk or the manifest has
+ * an effect.
+ */
 function isRedundant(previous: ModelEvent | undefined, event: ModelEvent): boolean {
   const rank = (one: OperatorEvent): number => (one === 'backup' ? 0 : one.endsWith('manifest') ? 2 : 1)
   return previous !== undefined && isOperators(previous) && isOperators(event) && rank(event) <= rank(previous)
@@ -211,7 +216,7 @@ async function produce(
   return lastValue
 }
 
-/** Lets the quarantine of the shared objects of earlier processes begin and end. */
+/** Advances time until the quarantine of the shared objects from earlier processes has started and expired. */
 async function expireShared({ time }: BrokerFixture): Promise<void> {
   await time.run(4000)
   time.jumpWall(4 * DAY_MS)

@@ -123,7 +123,7 @@ function topicPlanOf(
   const random = trial.random(`plan of ${name}`)
   const share = (from: number, to: number): number => Math.round(trial.faultsMs * (from + random.float() * (to - from)))
   const mode = (['compact', 'compact', 'compact', 'retention', 'keep'] as const)[random.below(5)]!
-  // Compaction leaves few records, so it takes longer to fill some segments.
+  // Compaction leaves few records, so it takes longer to fill a few segments.
   const [createdAfterMs, forMs] = [share(0.1, 0.6), mode === 'compact' ? share(0.9, 1) : share(0.1, 0.7)]
   const isDiskless = has(`${name}/diskless`)
   const isTieredLater = !isDiskless && !isUnclean && has(`${name}/tiered-later`)
@@ -146,19 +146,20 @@ function topicPlanOf(
   }
 }
 
-/** Like `Trial.has`. For a per-topic feature such as `a/diskless`, the run's focus matches the name after the slash. */
+/** Like `Trial.has`. For a per-topic feature such as `a/diskless`, the run's focus is matched against the name after the slash. */
 type HasFeature = (feature: string, oneIn?: number) => boolean
 
 interface Emphasis {
   readonly always: readonly string[]
-  /** The features that are enabled in every second run. */
+  /** The features that are enabled in half of the runs. */
   readonly often?: readonly string[]
   readonly never: readonly string[]
 }
 
 /**
- * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features that would cut its
- * scenarios short. If all features were drawn independently, hardly any run would have the five or six features that a rare state needs.
+ * Chooses the focus of a run. Most runs focus on one area: they always enable its features, and disable the features that would end its
+ * scenarios prematurely. If all features were drawn independently, hardly any run would have the five or six features that a rare state
+ * needs.
  */
 function drawEmphasis(trial: Trial): HasFeature {
   const name = CHOICES[trial.random('emphasis').below(CHOICES.length)] ?? null

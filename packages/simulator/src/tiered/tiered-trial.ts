@@ -24,7 +24,10 @@ const FLAKY_ONE_IN = 4
 const FLAKY_REQUESTS_ONE_IN = 5
 const REQUEST_DELAY_MS_MAX = 10_000
 const ROLLBACKS = /^disaster:(.*-rollback|restored-backup|lost-manifest)$/
-/** The states that may trigger faults. Replication states are excluded, because they are far more frequent and would crowd these out. */
+/**
+ * The states that may trigger faults. Replication states are excluded, because they are far more frequent and would crowd out the other
+ * triggers.
+ */
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
 /** Runs one trial and returns the anomalies that the checkers found. */

@@ -32,8 +32,8 @@ export class TopicLoad {
   readonly plan: TopicPlan
   readonly history = new RecordHistory()
   /**
-   * The topic's mode while tiering is off, from the request that disables tiering to the response that confirms it is enabled. Otherwise
-   * null.
+   * The topic's mode from the request that disables tiering until the response that confirms that tiering is enabled again. Null at all
+   * other times.
    */
   untiered: UntieredMode | null
   wasTieringDisabled = false
@@ -73,7 +73,7 @@ export class TopicLoad {
     return this.#options.cluster.image.topicsById.get(this.id)!.partitions[0]!
   }
 
-  /** The number of records sent. Because the producer is idempotent, no offset can exceed it. */
+  /** The number of records sent. Because the producer is idempotent, no offset can exceed this number. */
   get sent(): number {
     return this.#sent
   }
@@ -94,8 +94,8 @@ export class TopicLoad {
   }
 
   /**
-   * Requests a leader epoch above `forgottenEpoch`, and returns whether the partition has reached one. This has the same effect on the
-   * clients as the restart that docs/operate/disaster-recovery.md prescribes after a restore.
+   * Requests a leader epoch above `forgottenEpoch`, and returns whether the partition has reached such an epoch. This has the same effect
+   * on the clients as the restart that docs/operate/disaster-recovery.md prescribes after a restore.
    */
   passForgottenEpoch(): boolean {
     const { leader, leaderEpoch } = this.state

@@ -1,6 +1,6 @@
 /**
- * An operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome, so only
- * acknowledged deletions are checked.
+ * A simulated operator deletes the oldest records of a partition, and changes its `retention.bytes`. A request may have an unknown outcome,
+ * so only acknowledged deletions are checked.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -73,7 +73,7 @@ export class Churn implements Workload {
     const { cluster, place, traffic } = this.#options
     const replicas = holders(cluster, place).flatMap((id) => {
       const { log, wrong } = logOn(cluster, id, place)
-      // Retention may have deleted more between the end of the run and the shutdown of the broker.
+      // Retention may have deleted more records between the end of the run and the shutdown of the broker.
       const startOffset = Math.max(this.#startOffsets.get(id) ?? 0, log.records[0]?.offset ?? 0)
       const bounds = { startOffset, deletedTo: this.#deletedTo, highestStart: this.#highestStart }
       return [...wrong, ...checkBounded(log, bounds, traffic).map((text) => `${text} on ${id}`)]
@@ -130,7 +130,7 @@ export interface Bounds {
   readonly startOffset: number
   /** The offset below which the broker has confirmed the deletion of records. */
   readonly deletedTo: number
-  /** The highest log start offset of any leader. A later leader's may be lower if a deletion was not confirmed. Default: 0. */
+  /** The highest log start offset of any leader. A later leader's start offset may be lower if a deletion was not confirmed. Default: 0. */
   readonly highestStart?: number
 }
 

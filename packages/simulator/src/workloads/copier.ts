@@ -1,7 +1,7 @@
 /**
  * A consume-transform-produce application: it consumes as a group member and produces a copy of each record, in transactions that also
  * commit the group's offsets. This is the loop from docs/develop/client.md. The application restarts the loop after any error, until it
- * leaves, crashes, or its producer is fenced.
+ * leaves the group or crashes, or until its producer is fenced.
  */
 import type { Random } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'

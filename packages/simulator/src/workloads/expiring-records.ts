@@ -1,6 +1,6 @@
 /**
  * The records of an idle topic expire while the leader's disk is full. Retention must free space, and the log must stay readable, because
- * no write to it has failed.
+ * no append has failed.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
@@ -17,7 +17,7 @@ export interface ExpiringRecordsOptions {
   readonly client: Client
   /** The partition, which only this workload writes to. It uses LogAppendTime and a retention of `RETENTION_MS`. */
   readonly place: Place
-  /** Enough time for retention to find and delete expired segments. */
+  /** The time allowed for retention to find and delete expired segments. */
   readonly deletionMsMax: number
   /** Returns the leader's id, or −1 if there is no leader. */
   readonly leaderId: () => number
@@ -45,7 +45,7 @@ export class ExpiringRecords implements Workload {
   readonly #random: Random
   readonly #anomalies: string[] = []
   /**
-   * The brokers whose disks have been filled. Each is filled only once, because a broker backs off exponentially after repeated log
+   * The brokers whose disks have been filled. Each disk is filled only once, because a broker backs off exponentially after repeated log
    * failures.
    */
   readonly #filled = new Set<number>()

@@ -38,7 +38,10 @@ export interface GroupOptions {
 }
 
 const SLOTS = 2
-/** The number of members with mixed protocols. Three are needed so that a member can join while another revokes partitions for a third. */
+/**
+ * The number of members with mixed protocols. Three are needed so that a member can join while a second member revokes partitions that are
+ * assigned to a third.
+ */
 const SLOTS_OF_BOTH = 3
 const ABSENCE_MS_MAX = 1_500
 const LIFETIME_MS_MAX = 5_000
@@ -92,7 +95,7 @@ export class Group implements Workload {
     await Promise.all(this.#running)
   }
 
-  /** Runs one member after another, with pauses between them. The last member keeps running. */
+  /** Runs successive members, with pauses between them. The last member keeps running. */
   async #keepMembers(random: Random): Promise<void> {
     const { time, clients, network, brokers, events, places, log, protocol: ofGroup } = this.#options
     const ways = ofGroup === 'both' ? { network, brokers } : null

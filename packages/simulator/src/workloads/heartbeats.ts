@@ -1,7 +1,7 @@
 /**
- * A group whose members only heartbeat, and stress the coordinator: they join and leave, revoke partitions slowly, and retry on a new
+ * A group whose members stress the coordinator with heartbeats alone: they join and leave, revoke partitions slowly, and retry on a new
  * connection while the original heartbeat is still in flight. No member consumes. The `Ownership` class checks the invariants. At the end,
- * the members stay, and each partition must have an owner.
+ * the members stay in the group, and each partition must have an owner.
  */
 
 import { type Random, randomUuid, seededRandom } from '@ottla/base'
@@ -27,7 +27,7 @@ export interface HeartbeatsOptions {
   readonly log: (line: string) => void
   readonly nowMs: () => number
   readonly topics: readonly string[]
-  /** How many partitions these topics have now. */
+  /** The current partition count of these topics. */
   readonly partitionCount: () => number
 }
 
@@ -205,7 +205,10 @@ class Member {
 
 interface Owner {
   readonly partitions: Set<string>
-  /** The time at which the member sent its last heartbeat that got a response. The coordinator received it at this time or later. */
+  /**
+   * The time at which the member sent its last heartbeat that received a response. The coordinator received that heartbeat at this time or
+   * later.
+   */
   readonly heartbeatMs: number
   /** The broker that responded to that heartbeat. */
   readonly coordinatorId: number
@@ -228,15 +231,15 @@ interface Assignment extends Response {
  * Tracks partition ownership in a group with server-side assignment (KIP-848, KIP-1071), based on the members' heartbeat responses. A
  * member owns a partition from such a response until it sends a heartbeat that omits the partition. Pure.
  *
- * A coordinator may take a partition only from a member that has missed heartbeats for a session timeout, with one exception. A failed
- * leave request may be in the uncommitted log of one replica. Another coordinator lets the member rejoin from the committed state, without
- * a write. If that replica is elected next, the leave takes effect, as in Kafka.
+ * A coordinator may reassign an owned partition only from a member that has missed heartbeats for a session timeout, with one exception. A
+ * failed leave request may be in the uncommitted log of one replica. Another coordinator lets the member rejoin from the committed state,
+ * without writing a record. If that replica is elected next, the leave takes effect, as in Kafka.
  */
 export class Ownership {
   readonly anomalies: string[] = []
   readonly #members = new Map<string, Owner>()
 
-  /** How many partitions have an owner. */
+  /** The number of partitions that have an owner. */
   get ownedCount(): number {
     return new Set(this.#members.values().flatMap(({ partitions }) => partitions)).size
   }
@@ -278,8 +281,8 @@ export class Ownership {
 }
 
 /**
- * Whether the owner may have been removed from the group. A delayed leave request does not justify this on the coordinator that accepted
- * the rejoin, which must reject the request as stale.
+ * Whether the owner may have been removed from the group. The coordinator that accepted the rejoin must reject a delayed leave request as
+ * stale, so such a request cannot explain a removal by that coordinator.
  */
 function mayBeRemoved(owner: Owner, { nowMs, coordinatorId }: Response): boolean {
   return nowMs - owner.heartbeatMs >= SESSION_MS || (owner.isLeaveInDoubt && coordinatorId !== owner.coordinatorId)

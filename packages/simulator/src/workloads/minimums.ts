@@ -1,6 +1,6 @@
 /**
  * An operator changes a topic's `min.insync.replicas` while replicas leave and rejoin the ISR. The ELR depends on this setting, and brokers
- * apply a change at different times. At the end, the topic reverts to the cluster default.
+ * apply each change at different times. At the end, the topic reverts to the cluster default.
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'

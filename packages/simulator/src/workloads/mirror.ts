@@ -1,7 +1,7 @@
 /**
  * A link mirrors a topic from another cluster while the local brokers experience faults. The source is one broker on the same network,
- * whose only fault is an occasional network partition. At the end, each replica must equal the source log, byte for byte. In some runs, the
- * mirror is then promoted and accepts writes.
+ * and its only fault is an occasional network partition. At the end, each replica must equal the source log, byte for byte. In some runs,
+ * the mirror is then promoted and accepts writes.
  */
 import { assert, type Random, seededRandom } from '@ottla/base'
 import type { MemoryNetwork } from '@ottla/base/network'
@@ -35,7 +35,7 @@ const SOURCE = 'source'
 const TOPIC = 'mirrored'
 const PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const PAUSE_MS_MAX = 400
-/** One in this many records is transactional, and half of those are aborted. */
+/** One in this many records is transactional, and half of those transactions are aborted. */
 const TRANSACTION_ONE_IN = 5
 const ISOLATED_ONE_IN = 40
 const ISOLATION_MS_MAX = 6_000
@@ -193,7 +193,7 @@ export class Mirror implements Workload {
     events.count('mirror promoted')
   }
 
-  /** Retries until it succeeds. */
+  /** Applies the setting, and retries until the change succeeds. */
   async #set(
     resource: { type: 'link' | 'topic'; name: string },
     values: Readonly<Record<string, string>>,

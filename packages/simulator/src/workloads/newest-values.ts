@@ -123,7 +123,7 @@ export class NewestValues implements Workload {
     await producer[Symbol.asyncDispose]()
   }
 
-  /** Runs transactions in a loop. Each stays open for a while, and then commits or fails. */
+  /** Runs transactions in a loop. Each transaction stays open for a while, and then commits or fails. */
   async #keepTransacting(): Promise<void> {
     const { writer, time, place, events } = this.#options
     const { signal } = this.#calm
@@ -201,7 +201,7 @@ interface NewestReading {
   readonly storedBefore: ReadonlySet<number>
 }
 
-/** Compares the key-value map that a reader built from a compacted topic with what was written. Pure. */
+/** Compares the key-value map that a reader built from a compacted topic with the records that were written. Pure. */
 export function checkNewest({ records, storedBefore }: NewestReading, written: Written): string[] {
   const endOffset = (records.at(-1)?.offset ?? -1) + 1
   const wrong = undead({ records, endOffset }, written).map((anomaly) => `${anomaly} by a reader`)

@@ -133,7 +133,9 @@ export class OfflinePartition implements Workload {
     return outcome
   }
 
-  /** Checks that no new transaction can begin, because it could not end before the offline partition has received its marker. */
+  /**
+   * Checks that no new transaction can begin, because a new transaction could not end before the offline partition has received its marker.
+   */
   async #beginNext(writes: readonly (() => Promise<ErrorName>)[]): Promise<void> {
     for (const write of writes) {
       if ((await write().catch(() => null)) !== 'NONE') continue

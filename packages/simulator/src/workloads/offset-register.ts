@@ -1,7 +1,8 @@
 /**
  * Treats a committed offset as a linearizable register. One client commits increasing offsets, and another fetches the offset from every
- * broker, including those that are not the coordinator. A successful response must contain at least the offset that was acknowledged before
- * the request was sent. In half of the runs, the writer commits only once per new coordinator, right after its election.
+ * broker, including those that are not the coordinator. A successful response must contain an offset no lower than the last one that was
+ * acknowledged before the request was sent. In half of the runs, the writer commits only once per new coordinator, right after its
+ * election.
  */
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { Client } from '@ottla/client'

@@ -1,6 +1,6 @@
 /**
- * The basic workload: clients produce numbered records to every partition, and consume each from the beginning. Records their history for
- * the checkers.
+ * The basic workload: clients produce numbered records to every partition, and consume each partition from the beginning. The workload
+ * records the client history for the checkers.
  */
 
 import type { Random } from '@ottla/base'
@@ -15,7 +15,7 @@ import { isAt, nameOf, OWN_HEADER, type Place, type Seen, seenOf } from './workl
 /** One record passed to a producer. `offset` is set once it is acknowledged. */
 export interface Sent extends Place {
   readonly producer: string
-  /** The sequence number of the record, which counts up from 0 for each producer and partition. */
+  /** The sequence number of the record, which starts at 0 for each producer and partition. */
   readonly number: number
   readonly value: string
   /** The key, or null if the record has none. */

@@ -2,8 +2,9 @@
  * The history of a share group's consumers, and its invariants: a completed record stays completed, no record is held by two consumers at
  * once or delivered too early, and no record is lost.
  *
- * A consumer does not always know the outcome of its requests. So it is known to hold a record only up to the last request of its session
- * that got a response. A record may be completed even if the response is missing, and a lost response may have contained records.
+ * A consumer does not always know the outcome of its requests. So a consumer is known to hold a record only until the last request in its
+ * session that received a response. A record may be completed even if the response is missing, and a lost response may have contained
+ * records.
  */
 import { nameOf, type Place } from './workload.ts'
 
@@ -42,7 +43,7 @@ export const DELIVERIES_MAX = 10
 
 export class QueueHistory {
   readonly #deliveries = new Map<string, Delivery[]>()
-  /** The number of fetches that got no response and may have acquired records. */
+  /** The number of fetches that received no response and may have acquired records. */
   readonly #lostFetches = new Map<string, number>()
 
   delivered(delivery: Delivery): void {
@@ -86,7 +87,7 @@ function isStored({ ack }: Delivery): boolean {
 
 /**
  * Describes the conflict between two deliveries of a record, or returns null if there is none. A deposed leader may deliver a record once
- * more, but its consumers cannot acknowledge it. So only deliveries by the same leader are compared.
+ * more, but its consumers cannot acknowledge that delivery. So only deliveries by the same leader are compared.
  */
 function conflict(one: Delivery, next: Delivery): string | null {
   if (one.leadership === null || one.leadership !== next.leadership) return null

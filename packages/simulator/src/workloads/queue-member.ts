@@ -230,7 +230,7 @@ export class QueueMember {
         outcome: code === 0 ? 'stored' : isRejected ? 'refused' : 'unknown',
       })
     }
-    // Forget all held records. Those that were not acknowledged stay locked on the broker.
+    // Discard all held records. Those that were not acknowledged stay locked on the broker.
     known.held = []
     const when = { sentMs, receivedMs, lockMs: response.acquisitionLockTimeoutMs }
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {

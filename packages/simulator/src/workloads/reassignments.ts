@@ -1,6 +1,6 @@
 /**
- * An operator moves replicas and leaders, including those of internal topics. The fault schedule decides when, so a move can begin right
- * after an internal event. Every move must complete.
+ * An operator moves replicas and leaders, including those of internal topics. The fault schedule decides the timing, so a move can begin
+ * right after an internal event. Every move must complete.
  */
 
 import type { Client } from '@ottla/client'

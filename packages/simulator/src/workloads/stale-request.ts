@@ -1,7 +1,7 @@
 /**
  * Faults of individual requests. Duplication: a request stalls in the network, and the client considers the connection broken and retries
- * on a new one; the original takes effect later, possibly after many other requests. Response loss: a request is executed, but its response
- * is dropped.
+ * on a new connection; the original request takes effect later, possibly after many other requests. Response loss: a request is executed,
+ * but its response is dropped.
  */
 import type { MemoryNetwork } from '@ottla/base/network'
 import type { Timers } from '@ottla/base/time'
@@ -20,7 +20,7 @@ export interface RequestFaultOptions {
 /** The maximum delay of the duplicate. */
 const COPY_MS_MAX = 4_000
 const TRAFFIC_DELAY_MS_MAX = 400
-/** Long enough for a request to reach a broker, and for that broker's own request to reach another. */
+/** A delay that is long enough for a request to reach a broker, and for that broker's own request to reach a second broker. */
 const MOMENT_MS = 20
 
 /** Duplicates the next request of the host. It must be called right before the request is sent. */
@@ -37,8 +37,8 @@ export function copyWhatLeavesNow({ network, host, brokers, timers, events, sign
 }
 
 /**
- * Briefly delays traffic from the other brokers to this one, so that it arrives after later traffic on other connections. Resolves when the
- * window ends.
+ * Briefly delays traffic from the other brokers to the given broker, so that this traffic arrives after later traffic on other connections.
+ * Resolves when the window ends.
  */
 export async function delayTrafficTo(
   brokerId: number,

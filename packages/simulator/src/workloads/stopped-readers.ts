@@ -69,7 +69,7 @@ export class StoppedReaders implements Workload {
     }
   }
 
-  /** Runs successive readers. Each crashes without closing its connection. */
+  /** Runs successive readers. Each reader crashes without closing its connection. */
   async #keepStopping(): Promise<void> {
     const { clients, events } = this.#options
     while (!this.#calm.signal.aborted) {

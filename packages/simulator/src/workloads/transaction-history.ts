@@ -7,7 +7,7 @@ import type { Place } from './workload.ts'
 export interface RecordedTransaction {
   readonly transactionalId: string
   /**
-   * The number of the transaction, which counts up from 1 for each transactional id. It is also the offset that the transaction commits for
+   * The number of the transaction, which starts at 1 for each transactional id. It is also the offset that the transaction commits for
    * a group.
    */
   readonly number: number
@@ -20,7 +20,7 @@ export interface RecordedTransaction {
 
 /** The result of InitProducerId. */
 interface Identity {
-  /** The producer id. The coordinator may assign a new one, which resets the epoch. */
+  /** The producer id. The coordinator may assign a new id, which resets the epoch. */
   readonly producerId: number
   readonly epoch: number
   /** The time at which the producer received this identity. */
@@ -66,7 +66,7 @@ export class TransactionHistory {
   /** Records that InitProducerId returned this epoch. Returns the previous owner. */
   tookOver(transactionalId: string, owner: Owner): Owner | null {
     const before = this.#owners.get(transactionalId) ?? null
-    // Responses may arrive in a different order than the epochs were assigned.
+    // Responses may arrive in a different order from that in which the epochs were assigned.
     if (before === null || isOlder(before, owner)) this.#owners.set(transactionalId, owner)
     return before
   }

@@ -1,6 +1,6 @@
 /**
  * One incarnation of a transactional producer that sends raw protocol requests and behaves like a worst-case client: it abandons in-flight
- * requests, retries while the original is still in flight, and crashes mid-transaction. It runs until it gets a fencing error.
+ * requests, retries while the original request is still in flight, and crashes mid-transaction. It runs until it receives a fencing error.
  */
 
 import type { Random } from '@ottla/base'
@@ -56,7 +56,7 @@ const AGAIN: readonly ErrorName[] = [
   'NETWORK_EXCEPTION',
   'UNKNOWN_TOPIC_OR_PARTITION',
 ]
-/** Errors that the broker must never return, however the producer behaves. */
+/** Errors that the broker must never return, regardless of the producer's behaviour. */
 const NEVER: readonly ErrorName[] = ['UNKNOWN_SERVER_ERROR', 'INVALID_REQUEST', 'OUT_OF_ORDER_SEQUENCE_NUMBER']
 
 /** The result of a request. `gave up` means that the outcome is unknown. */
@@ -102,7 +102,7 @@ export class ProducerIncarnation {
     return true
   }
 
-  /** Runs one transaction. Returns false if the producer stops after it. */
+  /** Runs one transaction. Returns false if the producer must stop afterwards. */
   async #transact(): Promise<boolean> {
     const { history, transactionalId, random, events } = this.#options
     const transaction = history.begin(transactionalId)
@@ -140,7 +140,7 @@ export class ProducerIncarnation {
     transaction.records.push(...values.map((value) => ({ ...place, value })))
     const baseSequence = this.#sequences.get(nameOf(place)) ?? 0
     const attempt = (): Promise<ErrorName> => this.#requests.produce(place, { values, baseSequence })
-    // Abort early more often on the first batch, because it makes the leader verify the transaction with the coordinator.
+    // Abort early more often on the first batch, because that batch makes the leader verify the transaction with the coordinator.
     if (random.below(batch === 0 ? HASTY_ONE_IN / 2 : HASTY_ONE_IN) === 0) {
       // Abort while the leader may still be verifying the transaction, so that the marker can arrive before the verification response.
       this.#isUncertain = true
@@ -190,8 +190,8 @@ export class ProducerIncarnation {
   }
 
   /**
-   * Prepares the next transaction. With protocol 1, the producer itself must prevent delayed requests of this transaction from joining the
-   * next one.
+   * Prepares the next transaction. With protocol 1, the producer itself must prevent delayed requests of this transaction from becoming
+   * part of the next transaction.
    */
   async #next(): Promise<boolean> {
     if (this.#options.protocol === 2) {

@@ -145,7 +145,7 @@ export class Transactions implements Workload {
       const [row] = await listGroupOffsets(client, transactionalId, { timeoutMs: REQUEST_TIMEOUT_MS })
       if (row !== undefined) this.#offsets.set(transactionalId, row.offset)
     }
-    // Use the result only if all producers had already stopped, because it may otherwise be stale.
+    // Use the result only if all producers had already stopped, because otherwise the result may be stale.
     if (isOver) this.#open = open
   }
 }

@@ -20,7 +20,7 @@ export interface Place {
 
 export interface Seen {
   readonly offset: number
-  /** A value that is unique to the record. A tombstone carries it in a header. */
+  /** A value that is unique to the record. A tombstone carries this value in a header. */
   readonly value: string
   /** The key, which is absent if the record has none. */
   readonly key?: string

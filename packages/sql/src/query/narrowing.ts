@@ -1,6 +1,6 @@
 /**
  * Decides whether a query may read only a part of its topic, and which part. The columns of a table come from the scanned records, so a
- * partial table may lack columns, or have them in another order. This file therefore accepts only an allowlist of query shapes:
+ * partial table may lack columns, or have them in a different order. This file therefore accepts only an allowlist of query shapes:
  *
  * - The query is one SELECT on one table, so a record that WHERE excludes cannot affect the result.
  * - It refers to columns only by name, apart from a lone `*`. The caller checks that the partial table has all of these names, so none of
@@ -95,7 +95,7 @@ function expressionsIn(value: unknown): SyntaxNode[] {
   return [...('class' in value ? [value as SyntaxNode] : []), ...Object.values(value).flatMap(expressionsIn)]
 }
 
-/** The parts of a dotted name that DuckDB may bind to a column: the part after the table's name, or else the first. */
+/** The parts of a dotted name that DuckDB may bind to a column: the part after the table's name, or otherwise the first part. */
 function columnsOf(node: SyntaxNode, table: string): string[] {
   // DuckDB reads `name.upper()` as `upper(name)`.
   const path = /^(FUNCTION|WINDOW)$/.test(node.class!) ? node.qualified_name?.path?.slice(0, -1) : node.column_names
@@ -153,8 +153,8 @@ class ConditionReader {
   }
 
   /**
-   * Converts comparisons to a condition. DuckDB casts all operands of BETWEEN and IN to one type, so none can be analyzed if one operand is
-   * unknown.
+   * Converts comparisons to a condition. DuckDB casts all operands of BETWEEN and IN to one type, so no comparison can be analyzed if any
+   * operand is unknown.
    */
   async #compare({ subject, isAnd, terms }: Comparisons, isNegated: boolean): Promise<Condition> {
     const name = subject.column_names?.join('\0').toLowerCase()

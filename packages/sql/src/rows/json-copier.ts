@@ -234,7 +234,7 @@ export class JsonCopier {
     if (hasExponent || integerDigits + scale > SAFE_DIGITS) {
       const text = this.#bytes.toString('latin1', start, this.#at)
       kind = scale === 0 && !hasExponent ? integerKind(text) : fractionKind(text, hasExponent)
-      // Quote a double that is not in its shortest form, because DuckDB would reformat it and change its value in a DECIMAL column.
+      // Quote a double that is not in its shortest form, because DuckDB would reformat it and so change its value in a DECIMAL column.
       const isReprinted = kind === KIND.fraction && !isShortest(text)
       if (kind === KIND.decimal || kind === KIND.text || isReprinted) this.#replace(start, `"${text}"`)
     }

@@ -23,7 +23,7 @@ export const VALUE_COLUMN = '_value'
 const SCHEMAS_MAX = 2_000
 
 export class SchemaDecoders {
-  /** Why the default registry could not be used. */
+  /** The reason why the default registry could not be used. */
   failure: Error | null = null
   readonly #registry: RegistrySource
   /** The row's column types. Null when decoding keys, which add no columns. */

@@ -39,7 +39,7 @@ const INTERNAL_COLUMNS = ['_key_bytes', '_tombstone', '_error', '_raw']
 
 export const COLUMNS_MAX = 1_000
 /**
- * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. So is a value that exceeds
+ * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. The same applies to a value that exceeds
  * `DEPTH_MAX` or `NESTED_FIELDS_MAX`.
  */
 const FIELDS_MAX = 200
@@ -68,8 +68,8 @@ const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
 ]
 
 /**
- * The extreme Avro and Protobuf values that a scan has seen in any column. They select the SQL type when no type can represent every value
- * that a schema allows.
+ * The extreme Avro and Protobuf values that a scan has seen in any column. These values determine the SQL type when no type can represent
+ * every value that a schema allows.
  */
 export interface Extremes {
   hasUnsafeInteger: boolean
@@ -85,7 +85,7 @@ export interface Field {
   /** The JSON-encoded field name. */
   readonly token: Buffer
   readonly shape: Shape
-  /** The field that came next in the previous object. Used to predict the field order of the next object. */
+  /** The field that followed this one in the previous object. Used to predict the field order of the next object. */
   next: Field | null
   /** The `objectCount` of the parent when the field last occurred. */
   seenAt: number
@@ -126,7 +126,7 @@ export class Shape {
     if (scale > this.scale) this.scale = scale
   }
 
-  /** The shape of the items of a list or the values of a map. Null if this shape is read as JSON. */
+  /** The shape of a list's items or a map's values. Null if this shape is read as JSON. */
   items(): Shape | null {
     if (this.#depth >= DEPTH_MAX) this.kinds |= KIND.json
     if (this.kinds & KIND.json) return null

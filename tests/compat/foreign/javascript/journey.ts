@@ -1,4 +1,4 @@
-/** Shared by the JavaScript test programs: the records to produce, what groups must consume, and the result line. */
+/** Shared by the JavaScript test programs: the records to produce, the records that groups must consume, and the result line. */
 import assert from 'node:assert/strict'
 import { deferred } from '@ottla/base'
 import { CODECS, type CodecName } from '../../../support/round-trip-clients.ts'
@@ -26,7 +26,7 @@ export interface Membership {
   readonly reading: Reading
 }
 
-/** The records that a group's members have consumed together. Each record must be the next of its partition. */
+/** The records that a group's members have consumed together. Each record must be the next one in its partition. */
 export class Reading {
   readonly #codec: CodecName
   readonly #next = Array.from({ length: PARTITIONS }, (_, partition) => partition)

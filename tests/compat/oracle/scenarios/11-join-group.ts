@@ -35,7 +35,7 @@ const entersTwice: Enter = (index, text = {}, options = {}) => {
 }
 const entersOnce: Enter = (_, text = {}, options = {}) => [join(text, options)]
 
-/** Creates the scenario for both the newer versions and those with a one-step join. */
+/** Creates the scenario for both the newer versions and the older versions with a one-step join. */
 function inBothWays(name: string, { steps, ...text }: BothText): Scenario[] {
   const profile = 'groups'
   return [

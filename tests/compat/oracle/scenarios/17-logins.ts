@@ -1,6 +1,6 @@
 /**
  * SaslHandshake (17) and SaslAuthenticate (36): successful and failed authentication with each mechanism, each on its own connection. A
- * subsequent request shows whether the client is served.
+ * subsequent request shows whether the broker accepted the client.
  */
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'

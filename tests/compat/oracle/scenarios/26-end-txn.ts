@@ -23,7 +23,7 @@ import { type Scenario, type Step, scenario } from '../scenario.ts'
 
 const profile = 'transactions'
 const a = { a: { partitions: 2, configs: ONE_SEGMENT } }
-/** The versions that keep the epoch, and those that bump it after each transaction (KIP-890). */
+/** The versions that retain the producer epoch, and the versions that bump it after each transaction (KIP-890). */
 const SAME_EPOCH: VersionRange = [0, 4]
 const NEXT_EPOCH: VersionRange = [5, 5]
 

@@ -116,7 +116,7 @@ export function appliesToTokens(apiKey: number, operation: string, type: string)
 
 const BOTH = [...logIn('ann'), ...logIn('bob', 'bob')]
 
-/** Each scenario cleans up its tokens: `expire` removes the last one. */
+/** Each scenario cleans up its tokens: `expire` removes the last token. */
 export const DELEGATION_TOKENS: readonly Scenario[] = [
   scenario(CreateDelegationToken, 'tokens for oneself and others', {
     ...COVERS,

@@ -24,7 +24,7 @@ import { type RequestStep, type Scenario, type Step, scenario } from '../scenari
 const profile = 'groups'
 const a = { a: { partitions: 4 } }
 const NEWEST = { version: 9 }
-/** Only one heartbeat version is tested, because migration behaves the same in both. */
+/** Only one heartbeat version is tested, because migration behaves the same in both versions. */
 const ONCE = [1, 1] as const
 
 const CONSUMER: JoinText = { protocols: [['range', subscription()]] }

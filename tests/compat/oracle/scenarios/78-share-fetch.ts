@@ -51,7 +51,7 @@ function acknowledge(epoch: number, acks: readonly Ack[], text: Text & { isRenew
   return call(ShareAcknowledge, request)
 }
 
-/** A group that starts at the first record, and whose state the coordinator has initialized. */
+/** A group that starts at the earliest offset, and whose state the coordinator has initialized. */
 function group(changes: Readonly<Record<string, string>> = {}): RequestStep[] {
   const beat = (memberEpoch: number, options: StepOptions): RequestStep => {
     const request = { groupId: '@g', memberId: 'm', memberEpoch, rackId: null, subscribedTopicNames: ['@a'] }

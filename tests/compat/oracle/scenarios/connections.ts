@@ -100,7 +100,7 @@ export const CONNECTIONS: readonly Scenario[] = [
       ),
       raw(body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt16BE(1000, 8)))),
       raw(body(NO_TOPICS, (bytes) => written(bytes, (copy) => copy.writeInt16BE(-2, 8)))),
-      // Send a non-Kafka protocol. It is SSH rather than HTTP, because Ottla also serves HTTP on this port.
+      // Send the greeting of another protocol. Use SSH rather than HTTP, because Ottla also serves HTTP on this port.
       raw(Buffer.from('SSH-2.0-OpenSSH_9.2\r\n')),
       raw(framed(Buffer.alloc(100, 0xff))),
     ],

@@ -1,6 +1,6 @@
 /**
  * The log as clients see it (section 16 of rules.md): segment rolling, observed through the space that DeleteRecords frees; producer
- * expiry; what is committed; and that the leader epoch is stable while the leader does not change.
+ * expiry; which records are committed; and the stability of the leader epoch while the leader does not change.
  */
 
 import { ZERO_UUID } from '@ottla/protocol'

@@ -1,4 +1,4 @@
-/** Topics with tiered storage (KIP-405): where their records are, and which settings they may have. */
+/** Topics with tiered storage (KIP-405): where their records are stored, and which settings are valid for them. */
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'

@@ -244,7 +244,8 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
       return { key: textIn(one, 'name'), value: bytesOf(one['value'] ?? null, 'header') }
     }),
   }
-  // Check that the topic exists. Otherwise the producer would auto-create it, and the record would be lost under a mistyped name.
+  // Check that the topic exists. Otherwise the producer would auto-create it, and a mistyped name would send the record to a new topic
+  // unnoticed.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
   await using producer = new Producer(client)
   const place = await producer.send(topic, record)

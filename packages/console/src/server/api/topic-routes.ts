@@ -1,4 +1,4 @@
-/** The routes for topics: list, statistics, partitions, settings, and changes to them. */
+/** The routes that list, describe and modify topics, including their statistics, partitions and settings. */
 import {
   type ConfigEntry,
   type ConfigResource,
