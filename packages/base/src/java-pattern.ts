@@ -130,9 +130,9 @@ class Translation {
   }
 
   #skip(text: string): boolean {
-    const isThere = this.#text.startsWith(text, this.#at)
-    if (isThere) this.#at += text.length
-    return isThere
+    const isMatch = this.#text.startsWith(text, this.#at)
+    if (isMatch) this.#at += text.length
+    return isMatch
   }
 }
 

@@ -45,7 +45,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
     if (!isTaken) stdout.write(ENTER_FULL_SCREEN)
     isTaken = true
   }
-  const giveBack = (): void => {
+  const restore = (): void => {
     if (isTaken) stdout.write(RESTORE_SCREEN)
     isTaken = false
     stdin.setRawMode(false)
@@ -55,7 +55,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
     if (name !== null) onKey(name)
   }
   const hangUp = (): void => onKey('ctrl-c')
-  const goOn = (): void => {
+  const resume = (): void => {
     // The shell has changed the terminal mode while the process was suspended.
     stdin.setRawMode(false)
     take()
@@ -65,7 +65,7 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
   emitKeypressEvents(stdin, { escapeCodeTimeout: ESCAPE_MS } as unknown as Interface)
   stdin.on('keypress', press).on('end', hangUp).on('error', hangUp)
   stdout.on('resize', onLost)
-  process.on('SIGCONT', goOn).on('exit', giveBack)
+  process.on('SIGCONT', resume).on('exit', restore)
   take()
   stdin.resume()
   let isOpen = true
@@ -76,19 +76,19 @@ export function openTerminal({ onKey, onLost }: TerminalListener): Terminal {
     },
     write: (text) => void stdout.write(text),
     suspend: () => {
-      giveBack()
+      restore()
       // Suspend the whole process group, because the shell waits for all processes of the job.
       process.kill(0, 'SIGTSTP')
       // Resume explicitly, because without job control the process is not suspended and never receives SIGCONT.
-      setImmediate(() => isOpen && goOn())
+      setImmediate(() => isOpen && resume())
     },
     [Symbol.dispose]: () => {
       if (!isOpen) return
       isOpen = false
-      process.off('SIGCONT', goOn).off('exit', giveBack)
+      process.off('SIGCONT', resume).off('exit', restore)
       stdout.off('resize', onLost)
       stdin.off('keypress', press).pause()
-      giveBack()
+      restore()
     },
   }
 }

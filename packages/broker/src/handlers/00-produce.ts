@@ -173,7 +173,7 @@ function append(producing: Producing, partition: Partition, batch: ReadyBatch): 
 }
 
 function buildResponse({ request, pending }: Producing) {
-  return request.acks === 0 ? closedOnError(pending.reply) : pending.whenSafe()
+  return request.acks === 0 ? closedOnError(pending.reply) : pending.whenAcknowledged()
 }
 
 // Postponed batches are handled in separate functions, because V8 allocates the variables that a closure captures on every call of the

@@ -169,15 +169,15 @@ async function addUser(user: ScramUser, options: FirstUsersOptions): Promise<'ad
       signal,
     })
     await watcher.reached(revision)
-    const isThere = watcher.image.scramUsers.has(scramUserKey(user))
-    if (entries.some(({ key }) => key === mark)) return isThere ? 'exists' : 'removed'
+    const exists = watcher.image.scramUsers.has(scramUserKey(user))
+    if (entries.some(({ key }) => key === mark)) return exists ? 'exists' : 'removed'
     const puts = [
       { key: mark, value: encodeFirstUser() },
-      ...(isThere ? [] : [{ key: scramKey(user), value: encodeScramUser(user) }]),
+      ...(exists ? [] : [{ key: scramKey(user), value: encodeScramUser(user) }]),
     ]
     const outcome = await store.commit({ ifRevision: puts.map(({ key }) => ({ key, revision: 0 })), puts, deletes: [] })
     if (outcome.type !== 'committed') continue
     await watcher.reached(outcome.revision)
-    return isThere ? 'exists' : 'added'
+    return exists ? 'exists' : 'added'
   }
 }

@@ -289,7 +289,7 @@ export class LinkReader implements AsyncDisposable {
         return
       }
       const { logEndOffset } = mirror.partition
-      const isSameTopic = !position.isOfAnother(
+      const isSameTopic = !position.isOtherTopic(
         this.#options.client.metadata.topic(position.topic)?.topicId ?? position.topicId,
       )
       if (isSameTopic && beginning > logEndOffset) return this.#skipTo(mirror, { beginning, end })

@@ -94,11 +94,11 @@ export class PartitionTransactions {
    * Resolves when everything that is currently in the log satisfies `acks=all`. Rejects with the same errors that a waiter passed to `end`
    * receives. The caller must have checked `appendError`.
    */
-  async whenSafe(): Promise<void> {
+  async whenAcknowledged(): Promise<void> {
     const { leaderRole, log } = this.#partition
     const waiter = new PromiseWaiter()
     leaderRole!.awaitAppended({ acks: -1, timeoutMs: MARKER_TIMEOUT_MS, waiter }, log.logEndOffset - 1)
-    await waiter.whenSafe
+    await waiter.whenAcknowledged
   }
 
   /**
@@ -107,7 +107,7 @@ export class PartitionTransactions {
    */
   reportLostMarker(producerId: number): void {
     const fields = { topic: this.#partition.topicName, partition: this.#partition.index, producerId }
-    this.whenSafe().then(
+    this.whenAcknowledged().then(
       () => this.#logger.error(LOST_MARKER, { event: 'transaction.marker-lost', ...fields }),
       () => {},
     )

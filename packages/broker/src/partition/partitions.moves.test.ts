@@ -25,7 +25,7 @@ test('removing a replica closes its log, schedules its directory for deletion, a
   one.publish([ELSEWHERE])
   assert.deepEqual([one.partitions.find(idOf('T'), 0), one.partitions.find(idOf('T'), 1)], [undefined, undefined])
   assert.equal(woken, 1, 'a waiting fetch is woken')
-  await assert.rejects(waiter.whenSafe!, { error: 'NOT_LEADER_OR_FOLLOWER' })
+  await assert.rejects(waiter.whenAcknowledged!, { error: 'NOT_LEADER_OR_FOLLOWER' })
   one.disk.releaseSyncs()
   await one.time.run(DELETE_DELAY_MS - 1)
   assert.deepEqual(one.names(), ['t-0.#-delete', 't-1.#-delete'])

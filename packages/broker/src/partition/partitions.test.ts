@@ -105,7 +105,7 @@ test('deleting a topic closes its log, schedules its directory for deletion, and
   await one.time.settle()
   one.publish([{ id: 'U', name: 'u' }])
   assert.equal(one.partitions.find(idOf('T'), 0), undefined)
-  await assert.rejects(waiter.whenSafe!, { error: 'NOT_LEADER_OR_FOLLOWER' })
+  await assert.rejects(waiter.whenAcknowledged!, { error: 'NOT_LEADER_OR_FOLLOWER' })
   one.disk.releaseSyncs()
   await one.time.settle()
   assert.deepEqual(one.names(), ['t-0.#-delete', 'u-0'])

@@ -211,7 +211,7 @@ export class DeadLetters {
       const outcome = partitions.find(topicId, index)?.append(appendRequest)
       const result = outcome?.kind === 'storing' ? await outcome.result : outcome
       if (result?.kind !== 'appended') throw new ProtocolError(result?.error ?? 'NOT_LEADER_OR_FOLLOWER')
-      await waiter.whenSafe
+      await waiter.whenAcknowledged
       return
     }
     if (leader < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')

@@ -4,7 +4,7 @@ import { LeaderTransactions } from '../coordinator/transaction/leader-transactio
 
 export function agreeingTransactions(timers: Timers): LeaderTransactions {
   return new LeaderTransactions({
-    enlistments: { send: async () => 'NONE' },
+    addPartitionsManager: { send: async () => 'NONE' },
     isKnownIn: () => false,
     coordinatorEpochOf: () => Number.POSITIVE_INFINITY,
     timers,

@@ -81,8 +81,11 @@ export class PartitionFixture {
     const waiter = new PromiseWaiter()
     const result = this.append(acks, batch, { timeoutMs, waiter })
     if (result.kind !== 'appended') throw new Error(`Refused: ${result.error}`)
-    const produced: Produced = { baseOffset: result.baseOffset, outcome: waiter.whenSafe === null ? 'done' : 'waiting' }
-    waiter.whenSafe?.then(
+    const produced: Produced = {
+      baseOffset: result.baseOffset,
+      outcome: waiter.whenAcknowledged === null ? 'done' : 'waiting',
+    }
+    waiter.whenAcknowledged?.then(
       () => {
         produced.outcome = 'done'
       },

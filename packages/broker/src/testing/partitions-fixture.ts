@@ -154,7 +154,7 @@ export class PartitionsFixture {
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     if (result.kind === 'refused') assert.equal(result.error, 'KAFKA_STORAGE_ERROR')
     else if (result.kind === 'appended')
-      await assert.rejects(this.until(waiter.whenSafe!), { error: 'KAFKA_STORAGE_ERROR' })
+      await assert.rejects(this.until(waiter.whenAcknowledged!), { error: 'KAFKA_STORAGE_ERROR' })
   }
 
   /** Injects a failure into an upcoming directory operation. `step` is the number of that operation, counted from this call. */
@@ -207,7 +207,7 @@ export class PartitionsFixture {
     const waiter = new PromiseWaiter()
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
     assert.equal(result.kind, 'appended')
-    await this.until(waiter.whenSafe ?? Promise.resolve())
+    await this.until(waiter.whenAcknowledged ?? Promise.resolve())
   }
 
   /** Returns the subdirectories of a log directory, with `#` in place of the random parts of their names. */

@@ -248,7 +248,7 @@ export class Fetcher {
         continue
       }
       const topic = this.#client.metadata.topic(position.topic)
-      if (topic?.partitions[position.partition] !== undefined && position.isOfAnother(topic.topicId)) {
+      if (topic?.partitions[position.partition] !== undefined && position.isOtherTopic(topic.topicId)) {
         void this.#resetForNewTopic(position, topic.topicId)
         continue
       }

@@ -103,7 +103,7 @@ export class PartitionPosition {
   }
 
   /** Whether this topic id belongs to a different topic, because the topic was deleted and recreated. */
-  isOfAnother(topicId: string): boolean {
+  isOtherTopic(topicId: string): boolean {
     return this.topicId !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== this.topicId
   }
 

@@ -583,7 +583,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/coordinator/transaction/write-markers.ts',
-        from: "if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenSafe()",
+        from: "if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenAcknowledged()",
         to: '',
       },
     ],

@@ -349,7 +349,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
       ended,
       writer: this.#writer,
       stopping: this.#stop.signal,
-      inTurn: (operation) => this.#serialized(operation),
+      serialized: (operation) => this.#serialized(operation),
       electUncleanly: (partitions, recovery) => this.#electUncleanly(partitions, { recovery, ended }),
       onFailure: (error) => this.#failed(error),
     })

@@ -199,9 +199,9 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
       const missing = wantedReplicas(topic.name, config, brokers.length)! - replicas.length
       if (missing <= 0 && replicas.length === partition.replicas.length) return partition
       const others = brokers.filter((id) => !replicas.includes(id))
-      const inTurn = others.map((_, i) => others[(index + i) % others.length]!)
+      const rotation = others.map((_, i) => others[(index + i) % others.length]!)
       const known = (ids: readonly number[]) => ids.flatMap((id) => placeableBroker(image, id) ?? [])
-      const added = spreadOverRacks(known(inTurn), { beside: known(replicas), count: missing })
+      const added = spreadOverRacks(known(rotation), { beside: known(replicas), count: missing })
       const next = [...replicas, ...added]
       const joiners = next.filter((id) => adding.includes(id) || added.includes(id))
       // Some of the new replicas replace replicas on unregistered brokers. They become full replicas immediately, so that the number of

@@ -150,8 +150,8 @@ function followerOrder(leader: PlaceableBroker, circle: readonly PlaceableBroker
   const column = racks[ownRack]!.indexOf(leader)
   const [own, ...others] = rotated(racks, ownRack).map((members) => rotated(members, column))
   const deepest = Math.max(...racks.map((members) => members.length))
-  const inTurn = [...rotated(others, Math.floor(shift / deepest)), own!.slice(1)]
-  return inTurn.flatMap((members) => rotated(members, shift))
+  const rotation = [...rotated(others, Math.floor(shift / deepest)), own!.slice(1)]
+  return rotation.flatMap((members) => rotated(members, shift))
 }
 
 function rotated<Item>(items: readonly Item[], by: number): readonly Item[] {

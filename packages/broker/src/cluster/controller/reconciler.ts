@@ -19,7 +19,7 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   /** Aborted when the broker stops. */
   readonly stopping: AbortSignal
   /** Runs an operation after all earlier operations have completed. */
-  readonly inTurn: <Result>(operation: () => Promise<Result>) => Promise<Result>
+  readonly serialized: <Result>(operation: () => Promise<Result>) => Promise<Result>
 }
 
 /** The maximum number of commits with an unknown outcome in one reconciliation round. The round then yields to other operations. */
@@ -110,8 +110,8 @@ export class Reconciler {
 
   /** Retries the reconciliation after a failure. Other operations may run between two attempts. */
   async #reconcileWithRetry(): Promise<void> {
-    const { timers, inTurn, stopping } = this.#options
-    while (!(await inTurn(() => this.reconcile()))) await timers.sleep(STORE_RETRY_BACKOFF_MS, { signal: stopping })
+    const { timers, serialized, stopping } = this.#options
+    while (!(await serialized(() => this.reconcile()))) await timers.sleep(STORE_RETRY_BACKOFF_MS, { signal: stopping })
     this.#elections.schedule()
   }
 

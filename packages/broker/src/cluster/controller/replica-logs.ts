@@ -88,11 +88,11 @@ export function mostComplete(
   const candidates = replicas.filter((id) => stateOf(id) !== 'failed')
   const rankOf = ranking(candidates.map(stateOf))
   // Break ties in favour of replicas that are not being added by a reassignment, and then in favour of the preferred replica.
-  const inTurn = [
+  const rotation = [
     ...candidates.filter((id) => !addingReplicas.includes(id)),
     ...candidates.filter((id) => addingReplicas.includes(id)),
   ]
-  return inTurn.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]
+  return rotation.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]
 }
 
 /** Describes the replicas' logs, so that the operator can see which records are lost. */

@@ -104,7 +104,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (this.#isDisposed) return
     const before = this.#image
     this.#image = image
-    for (const tenure of [...this.#shards.values()]) if (!this.#continues(tenure)) this.#end(tenure)
+    for (const shard of [...this.#shards.values()]) if (!this.#continues(shard)) this.#end(shard)
     const change = imageChange(before, image)
     for (const { runner } of [...this.#shards.values()]) runner?.imageChanged(change)
     const topic = image.topicsByName.get(this.#options.topicName)
@@ -118,10 +118,10 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    * the partition was published.
    */
   opened(partition: Partition): void {
-    const tenure = this.#shards.get(partition.index)
-    if (tenure?.topicId !== partition.topicId || !partition.isLeader) return
+    const shard = this.#shards.get(partition.index)
+    if (shard?.topicId !== partition.topicId || !partition.isLeader) return
     // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new log.
-    if (tenure.state === 'opening' || tenure.state === 'failed') this.#load(tenure, partition)
+    if (shard.state === 'opening' || shard.state === 'failed') this.#load(shard, partition)
   }
 
   /**
@@ -160,9 +160,9 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
    */
   async readAll<Reply>(query: (machine: M) => StateRead<readonly Reply[]>): Promise<Reply[]> {
     const topicId = this.topic.image?.id
-    const isThere = (index: number) => topicId !== undefined && !this.#options.partitions.isOffline(topicId, index)
+    const isOnline = (index: number) => topicId !== undefined && !this.#options.partitions.isOffline(topicId, index)
     const replies = this.ledPartitions()
-      .filter(isThere)
+      .filter(isOnline)
       .map((index) => {
         const runner = this.#runnerAt(index)
         const reply = typeof runner === 'string' ? rejected(runner) : runner.submit(reading(query))
@@ -221,7 +221,7 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   /** Fails all pending requests with NOT_COORDINATOR. Nothing is appended afterwards. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isDisposed = true
-    for (const tenure of [...this.#shards.values()]) this.#end(tenure)
+    for (const shard of [...this.#shards.values()]) this.#end(shard)
     await Promise.all(this.#loads)
   }
 
@@ -234,23 +234,23 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
 
   #runnerAt(index: number): MachineRunner<M> | ErrorName {
     if (this.#isDisposed) return 'COORDINATOR_NOT_AVAILABLE'
-    const tenure = this.#shards.get(index)
-    if (tenure === undefined || tenure.state === 'failed') return 'NOT_COORDINATOR'
+    const shard = this.#shards.get(index)
+    if (shard === undefined || shard.state === 'failed') return 'NOT_COORDINATOR'
     // Another broker may be the coordinator by now, with members and offsets that this state lacks, so even an "unknown member" error could
     // be wrong.
-    if (tenure.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
-    return tenure.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
+    if (shard.partition?.leaderRole?.isAbandoned === true) return 'NOT_COORDINATOR'
+    return shard.runner ?? 'COORDINATOR_LOAD_IN_PROGRESS'
   }
 
   /** Whether this broker's leadership of the shard continues in the new image, possibly in the next leader epoch. */
-  #continues(tenure: CoordinatorShard<M>): boolean {
-    const { index, topicId, leaderEpoch } = tenure
+  #continues(shard: CoordinatorShard<M>): boolean {
+    const { index, topicId, leaderEpoch } = shard
     const topic = this.#image.topicsByName.get(this.#options.topicName)
     const image = topic?.id === topicId ? topic.partitions[index] : undefined
     if (image?.leader !== this.#options.brokerId) return false
     if (image.leaderEpoch === leaderEpoch) return true
-    if (image.leaderEpoch !== leaderEpoch + 1 || !this.#isLeaderOfSameLog(tenure)) return false
-    tenure.leaderEpoch = image.leaderEpoch
+    if (image.leaderEpoch !== leaderEpoch + 1 || !this.#isLeaderOfSameLog(shard)) return false
+    shard.leaderEpoch = image.leaderEpoch
     return true
   }
 
@@ -263,54 +263,54 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   #begin(index: number, topicId: Uuid, leaderEpoch: number): void {
     const ended = new AbortController()
     const nothing = { runner: null, partition: null, reload: null }
-    const tenure: CoordinatorShard<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
-    this.#shards.set(index, tenure)
+    const shard: CoordinatorShard<M> = { index, topicId, leaderEpoch, ended, state: 'opening', ...nothing }
+    this.#shards.set(index, shard)
     const partition = this.#options.partitions.find(topicId, index)
     // A partition that is still waiting for a new leader epoch is loaded later, when this broker becomes its leader in that epoch.
-    if (partition?.isLeader === true) this.#load(tenure, partition)
+    if (partition?.isLeader === true) this.#load(shard, partition)
   }
 
-  #end(tenure: CoordinatorShard<M>): void {
-    this.#shards.delete(tenure.index)
-    tenure.ended.abort()
-    tenure.reload?.cancel()
-    tenure.runner?.end('resigned')
+  #end(shard: CoordinatorShard<M>): void {
+    this.#shards.delete(shard.index)
+    shard.ended.abort()
+    shard.reload?.cancel()
+    shard.runner?.end('resigned')
   }
 
-  #load(tenure: CoordinatorShard<M>, partition: Partition): void {
-    tenure.reload?.cancel()
-    tenure.state = 'loading'
-    tenure.partition = partition
+  #load(shard: CoordinatorShard<M>, partition: Partition): void {
+    shard.reload?.cancel()
+    shard.state = 'loading'
+    shard.partition = partition
     this.#options.probes?.reach('coordinator.loading')
-    const loaded = this.#tryLoad(tenure, partition).catch((error: unknown) => {
-      if (!tenure.ended.signal.aborted) this.#loadFailed(tenure, partition, error)
+    const loaded = this.#tryLoad(shard, partition).catch((error: unknown) => {
+      if (!shard.ended.signal.aborted) this.#loadFailed(shard, partition, error)
     })
     this.#loads.add(loaded)
     void loaded.then(() => this.#loads.delete(loaded))
   }
 
-  #loadFailed(tenure: CoordinatorShard<M>, partition: Partition, error: unknown): void {
-    tenure.state = 'failed'
-    const newest = this.#options.partitions.find(tenure.topicId, tenure.index)
+  #loadFailed(shard: CoordinatorShard<M>, partition: Partition, error: unknown): void {
+    shard.state = 'failed'
+    const newest = this.#options.partitions.find(shard.topicId, shard.index)
     // The log failed and was reopened while it was being read.
-    if (newest !== undefined && newest !== partition) return this.#load(tenure, newest)
-    this.#loggerOf(tenure).error(
+    if (newest !== undefined && newest !== partition) return this.#load(shard, newest)
+    this.#loggerOf(shard).error(
       'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
       { event: 'coordinator.load-failed', ...taskFields('coordinator-load'), error },
     )
     // Some disk errors are transient, such as too many open files. Retry, because no other broker can serve the groups until the next
     // election.
-    if (error instanceof DiskError && !partition.isOffline) this.#loadLater(tenure, partition, READ_RETRY_MS)
+    if (error instanceof DiskError && !partition.isOffline) this.#loadLater(shard, partition, READ_RETRY_MS)
   }
 
-  #loadLater(tenure: CoordinatorShard<M>, partition: Partition, afterMs: number): void {
-    tenure.reload = this.#options.timers.after(afterMs, () => this.#load(tenure, partition))
+  #loadLater(shard: CoordinatorShard<M>, partition: Partition, afterMs: number): void {
+    shard.reload = this.#options.timers.after(afterMs, () => this.#load(shard, partition))
   }
 
-  async #tryLoad(tenure: CoordinatorShard<M>, partition: Partition): Promise<void> {
+  async #tryLoad(shard: CoordinatorShard<M>, partition: Partition): Promise<void> {
     const beganMs = this.#options.clock.monotonicMs()
-    const machine = this.#options.makeMachine(tenure.index)
-    const { signal } = tenure.ended
+    const machine = this.#options.makeMachine(shard.index)
+    const { signal } = shard.ended
     const shared = { jobs: this.#jobs, semaphore: this.#loadSemaphore }
     const replayed = await replay({ partition, machine, ...shared, signal })
     if (signal.aborted) return
@@ -318,38 +318,38 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     if (partition.isOffline) throw new Error('The log went offline while it was being read')
     const tookMs = Math.round(this.#options.clock.monotonicMs() - beganMs)
     if (tookMs > SLOW_LOAD_MS)
-      this.#loggerOf(tenure).info('Loaded a coordinator partition', {
+      this.#loggerOf(shard).info('Loaded a coordinator partition', {
         event: 'coordinator.loaded',
         ...replayed,
         tookMs,
       })
-    this.#activate(tenure, partition, machine)
+    this.#activate(shard, partition, machine)
   }
 
-  #activate(tenure: CoordinatorShard<M>, partition: Partition, machine: M): void {
+  #activate(shard: CoordinatorShard<M>, partition: Partition, machine: M): void {
     const runner = new MachineRunner<M>({
       ...this.#options,
       partition,
       machine,
       jobs: this.#jobs,
-      logger: this.#loggerOf(tenure),
-      onEnd: (end) => this.#ended(tenure, partition, end),
+      logger: this.#loggerOf(shard),
+      onEnd: (end) => this.#ended(shard, partition, end),
     })
-    tenure.runner = runner
+    shard.runner = runner
     this.#options.probes?.reach('coordinator.loaded')
     runner.begin()
     // The runner's first step may already have stopped the runner.
-    if (tenure.runner === runner) tenure.state = 'active'
+    if (shard.runner === runner) shard.state = 'active'
   }
 
-  #ended(tenure: CoordinatorShard<M>, partition: Partition, end: RunnerEnd): void {
-    const wasActive = tenure.state === 'active'
-    tenure.runner = null
-    tenure.state = 'failed'
+  #ended(shard: CoordinatorShard<M>, partition: Partition, end: RunnerEnd): void {
+    const wasActive = shard.state === 'active'
+    shard.runner = null
+    shard.state = 'failed'
     // Do not reload a state machine that failed in its first step, because it would fail again on the same log.
     if (end !== 'broken' || !wasActive) return
-    tenure.state = 'loading'
-    this.#loadLater(tenure, partition, RELOAD_DELAY_MS)
+    shard.state = 'loading'
+    this.#loadLater(shard, partition, RELOAD_DELAY_MS)
   }
 
   #loggerOf({ index }: CoordinatorShard<M>): Logger {

@@ -16,7 +16,7 @@ const time = new FakeTime()
 function fixture() {
   const requests: AddPartitionsToTxnRequest[] = []
   const responses: PromiseWithResolvers<AddPartitionsToTxnResponse>[] = []
-  const enlistments = new AddPartitionsManager({
+  const addPartitionsManager = new AddPartitionsManager({
     coordinatorOf: (id) => (id === 'nowhere' ? null : 1),
     send: (_broker, request) => {
       requests.push(request)
@@ -44,13 +44,17 @@ function fixture() {
     }))
     responses.at(-1)!.resolve({ errorCode: 0, resultsByTransaction })
   }
-  return { enlistments, rows, responses, respondToLatest }
+  return { addPartitionsManager, rows, responses, respondToLatest }
 }
 
 test('partition verifications in the same event loop iteration are batched into one request, with a separate result for each', async () => {
-  const { enlistments, rows, respondToLatest } = fixture()
-  const pending = [enlistments.send(CHECK), enlistments.send({ ...CHECK, index: 1 }), enlistments.send(CHECK)]
-  const other = enlistments.send({ ...CHECK, transactionalId: 'b' })
+  const { addPartitionsManager, rows, respondToLatest } = fixture()
+  const pending = [
+    addPartitionsManager.send(CHECK),
+    addPartitionsManager.send({ ...CHECK, index: 1 }),
+    addPartitionsManager.send(CHECK),
+  ]
+  const other = addPartitionsManager.send({ ...CHECK, transactionalId: 'b' })
   await time.settle()
   assert.deepEqual(rows(), [['a [{"name":"t","partitions":[0,1]}]', 'b [{"name":"t","partitions":[0]}]']])
   respondToLatest()
@@ -58,10 +62,10 @@ test('partition verifications in the same event loop iteration are batched into 
 })
 
 test('verifications of different producers do not block each other, and a request lists each transaction once', async () => {
-  const { enlistments, rows, responses, respondToLatest } = fixture()
-  const first = enlistments.send(CHECK)
+  const { addPartitionsManager, rows, responses, respondToLatest } = fixture()
+  const first = addPartitionsManager.send(CHECK)
   await time.settle()
-  const later = [enlistments.send(CHECK), enlistments.send({ ...CHECK, epoch: 2 })]
+  const later = [addPartitionsManager.send(CHECK), addPartitionsManager.send({ ...CHECK, epoch: 2 })]
   await time.settle()
   assert.deepEqual(
     rows().map((row) => row.length),
@@ -76,12 +80,12 @@ test('verifications of different producers do not block each other, and a reques
 })
 
 test('queues and batches verifications while ten requests are in flight', async () => {
-  const { enlistments, rows, respondToLatest } = fixture()
+  const { addPartitionsManager, rows, respondToLatest } = fixture()
   for (let i = 0; i < 10; i++) {
-    void enlistments.send({ ...CHECK, transactionalId: `in flight ${i}` })
+    void addPartitionsManager.send({ ...CHECK, transactionalId: `in flight ${i}` })
     await time.settle()
   }
-  const pending = ['b', 'c'].map((transactionalId) => enlistments.send({ ...CHECK, transactionalId }))
+  const pending = ['b', 'c'].map((transactionalId) => addPartitionsManager.send({ ...CHECK, transactionalId }))
   await time.settle()
   assert.equal(rows().length, 10)
   respondToLatest()
@@ -92,13 +96,13 @@ test('queues and batches verifications while ten requests are in flight', async 
 })
 
 test('returns a retriable error to the producer if there is no coordinator or the coordinator does not respond', async () => {
-  const { enlistments, responses } = fixture()
-  assert.equal(await enlistments.send({ ...CHECK, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
-  const pending = enlistments.send(CHECK)
+  const { addPartitionsManager, responses } = fixture()
+  assert.equal(await addPartitionsManager.send({ ...CHECK, transactionalId: 'nowhere' }), 'COORDINATOR_NOT_AVAILABLE')
+  const pending = addPartitionsManager.send(CHECK)
   await time.settle()
   responses[0]!.reject(new Error('Connection closed'))
   assert.equal(await pending, 'NETWORK_EXCEPTION')
-  const again = enlistments.send(CHECK)
+  const again = addPartitionsManager.send(CHECK)
   await time.settle()
   responses[1]!.resolve({ errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), resultsByTransaction: [] })
   assert.equal(await again, 'CLUSTER_AUTHORIZATION_FAILED')

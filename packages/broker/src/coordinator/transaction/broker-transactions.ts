@@ -47,7 +47,7 @@ export class Transactions {
       writeMarkers: (id, request) =>
         id === brokerId ? appendMarkers(options, request) : lines.send(id, WriteTxnMarkers, request),
     })
-    const enlistments = new AddPartitionsManager({
+    const addPartitionsManager = new AddPartitionsManager({
       coordinatorOf: (transactionalId) => {
         const leader = this.coordinator.topic.partitionOf(transactionalId)?.leader ?? NO_LEADER
         return leader === NO_LEADER ? null : leader
@@ -58,7 +58,7 @@ export class Transactions {
           : lines.send(id, AddPartitionsToTxn, request),
     })
     this.leader = new LeaderTransactions({
-      enlistments,
+      addPartitionsManager,
       isKnownIn: (check) => this.coordinator.isKnownIn(check, check.topic, check.index),
       coordinatorEpochOf: (transactionalId) => this.coordinator.topic.partitionOf(transactionalId)?.leaderEpoch ?? -1,
       timers,

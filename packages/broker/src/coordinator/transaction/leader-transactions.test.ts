@@ -8,7 +8,7 @@ test('a delayed batch cannot reopen a transaction that a newer coordinator has e
   let coordinatorEpoch = 3
   const transactions = new LeaderTransactions({
     // Simulate a stale coordinator that has not detected the failover, and still confirms the transaction.
-    enlistments: { send: async () => 'NONE' },
+    addPartitionsManager: { send: async () => 'NONE' },
     isKnownIn: () => true,
     coordinatorEpochOf: () => coordinatorEpoch,
     timers: new FakeTime({ wallMs: 0 }),

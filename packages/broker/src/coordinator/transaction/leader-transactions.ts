@@ -27,7 +27,7 @@ export interface TransactionalWrite {
 }
 
 export interface LeaderTransactionsOptions {
-  readonly enlistments: Pick<AddPartitionsManager, 'send'>
+  readonly addPartitionsManager: Pick<AddPartitionsManager, 'send'>
   /** Whether this broker coordinates the transaction itself, and can confirm synchronously that it includes the partition. */
   readonly isKnownIn: (check: PartitionCheck) => boolean
   /** The epoch of the transaction's coordinator, according to this broker's metadata. */
@@ -75,14 +75,14 @@ export class LeaderTransactions {
     const guard = partition.transactions.guard(guardOf(write))
     if (this.#hasNewerCoordinator(partition, write)) throw new ProtocolError('COORDINATOR_NOT_AVAILABLE')
     const check = partitionCheckOf(partition, write)
-    let error = await this.#options.enlistments.send(check)
+    let error = await this.#options.addPartitionsManager.send(check)
     // The markers of the previous transaction are still being written. This usually takes a few milliseconds.
     let waitMs = Math.min(FIRST_RETRY_MS, retryMs)
     for (let waitedMs = 0; error === 'CONCURRENT_TRANSACTIONS' && isByLeader && waitedMs < retryMsMax; ) {
       await this.#options.timers.sleep(waitMs)
       waitedMs += waitMs
       waitMs = Math.min(waitMs * 2, retryMs)
-      error = await this.#options.enlistments.send(check)
+      error = await this.#options.addPartitionsManager.send(check)
     }
     if (error !== 'NONE') throw new ProtocolError(forProducer(error, write.protocol))
     return guard

@@ -97,6 +97,6 @@ test('a duplicate batch with acks=1 is not acknowledged before the original batc
   const request = { buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 0 } as const
   partition.append(request)
   partition.append({ ...request, waiter })
-  const writtenOffset = waiter.whenSafe!.then(() => partition.log.writtenOffset)
+  const writtenOffset = waiter.whenAcknowledged!.then(() => partition.log.writtenOffset)
   assert.equal(await one.until(writtenOffset), partition.logEndOffset)
 })

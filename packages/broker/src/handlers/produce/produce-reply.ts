@@ -94,7 +94,7 @@ export class PendingReply {
   }
 
   /** Returns the response once all batches are durable or have failed. Called once, after every batch has a response entry. */
-  whenSafe(): ProduceReply | Promise<ProduceReply> {
+  whenAcknowledged(): ProduceReply | Promise<ProduceReply> {
     if (this.#pendingCount === 0) return this.#complete()
     this.#done = deferred()
     return this.#done.promise

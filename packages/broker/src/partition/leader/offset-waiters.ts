@@ -24,7 +24,7 @@ export class PromiseWaiter implements BatchWaiter {
   #done: Deferred<void> | null = null
 
   /** A promise that settles when the batch satisfies its `acks`; null if `acks` was already satisfied at append time. */
-  get whenSafe(): Promise<void> | null {
+  get whenAcknowledged(): Promise<void> | null {
     return this.#done?.promise ?? null
   }
 

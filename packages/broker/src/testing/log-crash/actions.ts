@@ -133,14 +133,14 @@ function appendTo(
   { process }: Scene,
   model: LogModel,
   { source, acks }: { source: Buffer; acks: -1 | 0 | 1 },
-): AppendResult & Pick<PromiseWaiter, 'whenSafe'> {
+): AppendResult & Pick<PromiseWaiter, 'whenAcknowledged'> {
   // Overwrite the buffer after the append, because the broker reuses its read buffer immediately.
   const buffer = Buffer.from(source)
   const waiter = new PromiseWaiter()
   const result = process.find(model).append({ buffer, at: 0, end: buffer.length, acks, timeoutMs: TIMEOUT_MS, waiter })
   buffer.fill(0xaa)
   assert(result.kind !== 'storing', 'The log must store the records itself, because the topic is not diskless')
-  return { ...result, whenSafe: waiter.whenSafe }
+  return { ...result, whenAcknowledged: waiter.whenAcknowledged }
 }
 
 /** Updates the model when the producer gets its response. */
@@ -148,7 +148,7 @@ function follow(
   { process, count }: Scene,
   model: LogModel,
   batch: ModelBatch,
-  result: { whenSafe: Promise<void> | null },
+  result: { whenAcknowledged: Promise<void> | null },
 ): void {
   const acknowledged = () => {
     model.acknowledged(batch)
@@ -157,8 +157,8 @@ function follow(
     const { highWatermark } = process.find(model)
     assert.ok(highWatermark > batch.lastOffset, `${model.name}: acknowledged records are below the high watermark`)
   }
-  if (result.whenSafe === null) acknowledged()
-  else result.whenSafe.then(acknowledged).catch((error: Error) => remember(process, error))
+  if (result.whenAcknowledged === null) acknowledged()
+  else result.whenAcknowledged.then(acknowledged).catch((error: Error) => remember(process, error))
 }
 
 /** Records an error from a callback. A failed assertion fails the run, but a rejected batch does not. */
