@@ -145,7 +145,7 @@ export class StreamJoin extends TimedOperator {
     const { kind, beforeMs, afterMs, graceMs, next, late } = this.#options
     const heldMs = kind === 'inner' ? 0 : Math.max(afterMs, kind === 'outer' ? beforeMs : 0)
     next.advance(timeMs - graceMs - heldMs, idleAsOfMs)
-    late.advance(timeMs, idleAsOfMs)
+    late.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 
   protected hasPendingResults(): boolean {

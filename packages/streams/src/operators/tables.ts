@@ -119,8 +119,8 @@ export class VersionedTable extends TimedOperator implements Receiver {
     if (latest?.[0] === null && latest[1] === timeMs) this.store.delete(ROWS + id)
   }
 
-  protected forward(timeMs: number, idleAsOfMs: number | null): void {
-    this.#next.advance(timeMs, idleAsOfMs)
+  protected forward(_timeMs: number, idleAsOfMs: number | null): void {
+    this.#next.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 
   protected hasPendingResults(): boolean {

@@ -23,6 +23,7 @@ export abstract class TimedOperator {
   protected watermarkMs: number
   readonly #graceMs: number
   #storedMs: number
+  #inputMs = -Infinity
   #isEnding = false
   #idleAsOfMs: number | null = null
 
@@ -39,7 +40,10 @@ export abstract class TimedOperator {
   advance(watermarkMs: number, idleAsOfMs: number | null): void {
     this.#isEnding = watermarkMs === Infinity
     this.#idleAsOfMs = idleAsOfMs
-    if (!this.#isEnding) this.reach(watermarkMs)
+    if (!this.#isEnding) {
+      this.#inputMs = Math.max(this.#inputMs, watermarkMs)
+      this.reach(watermarkMs)
+    }
     this.resume()
   }
 
@@ -50,6 +54,11 @@ export abstract class TimedOperator {
     if (this.expire(timeMs))
       this.forward(timeMs, this.#idleAsOfMs === null || this.hasPendingResults() ? null : this.#idleAsOfMs)
     else this.scope.deferred.add(this)
+  }
+
+  /** The watermark for outputs that pass records through without delay. `watermarkMs` is ahead of it after the grace period was raised. */
+  protected get inputWatermarkMs(): number {
+    return this.#isEnding ? Infinity : this.#inputMs
   }
 
   /** Does one slice of the work that is due at `timeMs`. Returns whether none remains. */

@@ -86,6 +86,6 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
     const { updates, final, late } = this.#options
     updates.advance(timeMs - graceMs - sizeMs, idleAsOfMs)
     final.advance(timeMs - graceMs - (kind === 'session' ? sizeMs : 0), idleAsOfMs)
-    late.advance(timeMs, idleAsOfMs)
+    late.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 }

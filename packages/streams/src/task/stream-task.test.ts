@@ -84,6 +84,38 @@ for (const windowsOf of [tumbling, sliding, session]) {
   })
 }
 
+const PASSING_OUTPUTS: Record<
+  string,
+  (stream: Stream<string | null, string>, grace: number) => Stream<string | null, unknown>
+> = {
+  'a versioned table': (stream, history) => stream.toTable('first', { history }).updates(),
+  'the late records of a window': (stream, grace) =>
+    stream.groupByKey().window(tumbling(1, { grace })).count('first').late(),
+  'the late records of a join': (stream, grace) =>
+    stream.join('first', stream, { within: 0, grace, combine: String }).late(),
+}
+
+for (const [name, outputOf] of Object.entries(PASSING_OUTPUTS)) {
+  test(`a longer grace period or history in a new deployment does not close the windows after ${name}`, async () => {
+    const [before, after] = [1, 1000].map((grace) =>
+      clusterOf((app) =>
+        outputOf(app.stream(LEFT), grace)
+          .groupByKey()
+          .window(tumbling(100, { grace: 0 }))
+          .count('second')
+          .final()
+          .map(windowText),
+      ),
+    ) as [MemoryCluster, MemoryCluster]
+    for (const timestampMs of [50, 10]) before.append('l', { key: 'a', value: 'x', timestampMs })
+    await before.settle()
+    Object.assign(after.tasks[0]!, { stores: before.tasks[0]!.stores })
+    after.append('l', { key: 'a', value: 'x', timestampMs: 60 })
+    await after.settle()
+    assert.deepEqual([output(after), after.events], [[], []])
+  })
+}
+
 test('removes expired windows, join records, versions and timers from the stores', async () => {
   const cluster = clusterOf((app) => {
     const [left, right] = [app.stream(LEFT), app.stream(RIGHT, { tombstones: true })]
