@@ -14,6 +14,8 @@ export interface Topology {
   readonly sinkTopics: readonly string[]
   /** Internal topics. A record in them may be deleted once its offset is committed, and not before. */
   readonly repartitionTopics: readonly string[]
+  /** The reader of each repartition topic. */
+  readonly repartitionReaders: ReadonlyMap<string, RepartitionReader>
   /** Includes the named operators that need no store. */
   readonly operatorNames: readonly string[]
   readonly stores: readonly StoreDefinition[]
@@ -22,6 +24,13 @@ export interface Topology {
    * must be co-partitioned have different counts. `existing` may also have internal topics, which keep their count where they can.
    */
   partitionCounts(existing: ReadonlyMap<string, number>): Map<string, number>
+}
+
+export interface RepartitionReader {
+  /** The name of the operator that reads the topic. */
+  readonly name: string
+  /** The sinks and changelog topics that the records can reach, in any sub-topology. */
+  readonly feeds: readonly string[]
 }
 
 /**

@@ -22,6 +22,11 @@ export function compile(graph: Graph): Topology {
     sourceTopics,
     sinkTopics: Array.from(written.difference(new Set(repartitionTopics))),
     repartitionTopics,
+    repartitionReaders: new Map(
+      inputs.flatMap(({ reads, owner }) =>
+        owner === undefined ? [] : [[reads, { name: owner, feeds: fedBy(reads, graph.nodes) }]],
+      ),
+    ),
     stores: subtopologies.flatMap(({ stores }) => stores),
     operatorNames: Array.from(graph.names.values()),
     partitionCounts: (existing) => partitionCounts(subtopologies, { sourceTopics, existing, facts: analysis }),
@@ -48,6 +53,21 @@ function inputsOf(nodes: readonly Node[]): InputNode[] {
 
 function operatorsOf(nodes: readonly Node[]): OperatorNode[] {
   return nodes.filter((node) => 'parents' in node)
+}
+
+/** Returns the sinks and changelog topics downstream of a repartition topic. The writer of such a topic comes before its reader. */
+function fedBy(topic: string, nodes: readonly Node[]): string[] {
+  const [reached, topics] = [new Set<Node>(), new Set([topic])]
+  for (const node of nodes) {
+    if ('reads' in node) {
+      if (node.isInternal && topics.delete(node.reads)) reached.add(node)
+    } else if (parentsOf(node).some((parent) => reached.has(parent))) {
+      reached.add(node)
+      if (node.writes !== undefined) topics.add(node.writes)
+      if (node.store !== undefined) topics.add(node.store.changelogTopic)
+    }
+  }
+  return Array.from(topics).sort()
 }
 
 function analyze({ nodes, joinedTopics, assumedKeyFormats }: Graph, groups: readonly Node[][]): GraphAnalysis {

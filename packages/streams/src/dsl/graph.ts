@@ -35,6 +35,8 @@ export interface OperatorNode extends Described {
 export interface InputNode extends Described {
   readonly reads: string
   readonly isInternal: boolean
+  /** The name of the operator that a repartition topic belongs to. */
+  readonly owner?: string
   createInput(scope: Scope, outputs: readonly Receiver[], analysis: GraphAnalysis): Input
 }
 

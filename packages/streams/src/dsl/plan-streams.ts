@@ -212,6 +212,7 @@ export function repartitioned(
     label: 'source',
     reads: topic,
     isInternal: true,
+    owner: store,
     createInput(scope, [next], facts) {
       const channelCount = Math.max(
         ...facts.inputsBefore(topic).map((input) => scope.context.partitionCounts.get(input)!),

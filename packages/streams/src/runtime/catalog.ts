@@ -7,7 +7,7 @@
 import { type Client, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
-import type { StateDescriptor } from '../topology.ts'
+import type { RepartitionReader, StateDescriptor } from '../topology.ts'
 import { StreamsError } from './errors.ts'
 
 /** This key exists once the group has committed offsets together with state. No topic has such a name. */
@@ -26,7 +26,13 @@ export interface StateEntry {
   readonly status?: 'active' | 'stale'
 }
 
-export type CatalogEntry = StateEntry | { readonly type: 'repartition' | 'queries' | 'committed' }
+interface RepartitionEntry {
+  readonly type: 'repartition'
+  /** Present only if the topology that ran last uses the topic, which may therefore have unprocessed records. */
+  readonly reader?: RepartitionReader
+}
+
+export type CatalogEntry = StateEntry | RepartitionEntry | { readonly type: 'queries' | 'committed' }
 
 export type Catalog = ReadonlyMap<string, CatalogEntry>
 

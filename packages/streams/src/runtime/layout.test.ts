@@ -154,7 +154,7 @@ test('a topology that keeps an operator but no longer reads its repartition topi
     await run(fixture, counting().app, { retiredState: ['moved', 'totals'] })
   }))
 
-test('a stream-table join that no longer reads its repartition topic is rejected, unless the join is removed', () =>
+test('a stream-table join that no longer reads its repartition topic is rejected, unless its sink is removed too', () =>
   RuntimeFixture.run(async (fixture) => {
     const joining = (options: { on?: (word: string) => string } | null): StreamsApp => {
       const app = new StreamsApp({ id: 'app' })
@@ -166,6 +166,8 @@ test('a stream-table join that no longer reads its repartition topic is rejected
     await run(fixture, joining({ on: String }))
     await assert.rejects(run(fixture, joining({})), { code: 'incompatible-state', message: /"app-lookup-repartition"/ })
     await run(fixture, joining({}), { retiredState: ['lookup'] })
+    await run(fixture, joining({}))
+    await run(fixture, joining({ on: String }))
     await run(fixture, joining(null))
   }))
 
@@ -221,6 +223,47 @@ test('a version that was never assigned tasks makes neither its own state nor ot
     await fixture.send(['a'])
     await run(fixture, counting('sums').app, options)
     assert.deepEqual(await fixture.output(), ['a=1'])
+  }))
+
+/** A version of `withoutState` with operators between the source and the sink. */
+function passing(through: (words: Stream<string | null, string>) => Stream<string | null, string>): StreamsApp {
+  const app = new StreamsApp({ id: 'app' })
+  through(app.stream(WORDS)).to(COUNTS)
+  return app
+}
+
+test('removing an operator is rejected if its unprocessed records are for a sink that remains', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = passing((words) =>
+      words.keyBy(String).process<string, string>('relay', { onRecord: (word, { emit }) => emit(word) }),
+    )
+    await run(fixture, app)
+    await assert.rejects(run(fixture, withoutState()), {
+      code: 'incompatible-state',
+      message: /"app-relay-repartition"/,
+    })
+    await run(fixture, withoutState(), { retiredState: ['relay'] })
+    await run(fixture, withoutState())
+  }))
+
+test('a waiting instance does not take over from a version whose repartition topic it does not read', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await using old = await withoutState().start(fixture.options())
+    const failure = old.closed.catch((error: Error) => error.message)
+    const next = await passing((words) => words.repartition('moved')).start(fixture.options('second'))
+    await fixture.send(['a'])
+    await fixture.untilOutput(1)
+    await next.close()
+    await fixture.send(['a'])
+    assert.match(String(await Promise.race([failure, fixture.untilOutput(2)])), /no longer reads/)
+  }))
+
+test('the repartition topic of a version that was never assigned tasks does not keep the old version from restarting', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const old = [await withoutState().start(fixture.options()), await withoutState().start(fixture.options('second'))]
+    await (await passing((words) => words.repartition('moved')).start(fixture.options('third'))).close()
+    for (const instance of old) await instance.close()
+    await run(fixture, withoutState())
   }))
 
 test('a new repartition in front of existing state is rejected until it is confirmed once', () =>

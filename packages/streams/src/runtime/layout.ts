@@ -19,15 +19,7 @@ import {
 } from './catalog.ts'
 import type { InstanceContext } from './context.ts'
 import { StreamsError } from './errors.ts'
-import {
-  checkPartitionCounts,
-  checkPartitioning,
-  checkRepartitions,
-  checkStaleStates,
-  checkStates,
-  resetAdvice,
-  statusChanges,
-} from './state-checks.ts'
+import { checkPartitionCounts, checkStates, checkTakeover, resetAdvice, statusChanges } from './state-checks.ts'
 
 /** A topic is treated as missing after this time, in ms. The metadata of a new topic takes time to propagate to all brokers. */
 const TOPIC_TIMEOUT_MS = 5_000
@@ -78,9 +70,9 @@ export function prepareLayout(context: InstanceContext, signal: AbortSignal): Pr
 }
 
 /**
- * Records in the catalog which states the topology updates from now on. It must finish before the topology processes records, whenever
- * another topology may have run since the last call. Rejects with StreamsError if the other topology's run has left a state of this
- * topology stale.
+ * Records in the catalog which states and repartition topics the topology uses from now on. It must finish before the topology processes
+ * records, whenever another topology may have run since the last call. Rejects with StreamsError if this topology cannot continue the other
+ * topology's work.
  */
 export async function activateStates(
   { client, topology, settings }: InstanceContext,
@@ -88,7 +80,7 @@ export async function activateStates(
 ): Promise<void> {
   const call = { applicationId: topology.applicationId, signal }
   const catalog = await readCatalog(client, call)
-  checkStaleStates(topology, { catalog, acceptStaleState: settings.acceptStaleState })
+  checkTakeover(topology, catalog, settings)
   const changes = statusChanges(topology, catalog)
   if (changes.size > 0) await writeCatalog(client, changes, call)
 }
@@ -126,9 +118,7 @@ class Preparation {
     const { retiredState = [] } = settings
     const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId, retiredState }
     checkStates(topology, stored)
-    checkRepartitions(topology, stored)
-    checkPartitioning(topology, stored)
-    checkStaleStates(topology, { catalog, acceptStaleState: settings.acceptStaleState })
+    checkTakeover(topology, catalog, settings)
     const partitionCounts = topology.partitionCounts(this.#counts)
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
     if (catalog.has(COMMITTED) && topology.stores.length > 0) await this.#checkOffsets(partitionCounts)

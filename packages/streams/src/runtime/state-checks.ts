@@ -1,6 +1,6 @@
 /** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
 import type { StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
-import type { Catalog, StateEntry } from './catalog.ts'
+import type { Catalog, CatalogEntry, StateEntry } from './catalog.ts'
 import { StreamsError } from './errors.ts'
 
 /** The stores of these operators hold only the watermarks of a repartition topic, so they cannot become stale. */
@@ -12,6 +12,11 @@ interface Stored {
   readonly topics: ReadonlyMap<string, { readonly topicId: string }>
   readonly clusterId: string | null
   readonly retiredState?: readonly string[]
+}
+
+interface Confirmations {
+  readonly retiredState?: readonly string[] | undefined
+  readonly acceptStaleState?: readonly string[] | undefined
 }
 
 export function resetAdvice(applicationId: string, state?: string): string {
@@ -38,39 +43,50 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
   }
 }
 
+/** Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. */
+export function checkTakeover(topology: Topology, catalog: Catalog, settings: Confirmations): void {
+  checkRepartitions(topology, catalog, settings)
+  checkPartitioning(topology, catalog, settings)
+  checkStaleStates(topology, catalog, settings)
+}
+
 /**
- * Unprocessed records remain in a repartition topic after their input offsets are committed, so an operator that stops reading one loses
- * them.
+ * Unprocessed records remain in a repartition topic after their input offsets are committed, so a topology that stops reading one loses
+ * them. They can be discarded only if their operator is removed together with all sinks and states that it fed.
  */
-export function checkRepartitions({ applicationId, operatorNames, repartitionTopics }: Topology, stored: Stored): void {
-  const { catalog, topics, retiredState = [] } = stored
-  for (const entry of catalog.values()) {
-    if (entry.type !== 'state' || retiredState.includes(entry.name)) continue
-    const { name, descriptor } = entry
-    // The pending records of a removed operator can be discarded. The exception is repartition(), whose records are for its downstream
-    // operators.
-    if (descriptor.kind !== 'repartition' && !operatorNames.includes(name)) continue
-    const sides = descriptor.kind.endsWith('stream-stream join') ? ['-left', '-right'] : ['']
-    for (const topic of sides.map((side) => `${applicationId}-${name}${side}-repartition`)) {
-      if (!topics.has(topic) || repartitionTopics.includes(topic)) continue
-      const text =
-        `The topology no longer reads the topic "${topic}", which may have unprocessed records for "${name}". Undo the change, ` +
-        `or pause the producers until the old version has processed all records, and start with retiredState: ['${name}']. ` +
-        'The stored state remains valid only if every key stays in its partition'
-      throw new StreamsError('incompatible-state', text)
-    }
+function checkRepartitions(topology: Topology, catalog: Catalog, { retiredState = [] }: Confirmations): void {
+  const { operatorNames, repartitionTopics, sinkTopics, stores } = topology
+  const written = new Set([...sinkTopics, ...stores.map(({ changelogTopic }) => changelogTopic)])
+  const explicit = Array.from(catalog.values()).flatMap((entry) =>
+    entry.type === 'state' && entry.descriptor.kind === 'repartition' ? entry.name : [],
+  )
+  for (const [topic, entry] of catalog) {
+    if (entry.type !== 'repartition' || entry.reader === undefined || repartitionTopics.includes(topic)) continue
+    const { name, feeds } = entry.reader
+    // The records of repartition() are never for that operator itself, and may be for a handler with side effects.
+    const isNeeded = operatorNames.includes(name) || explicit.includes(name) || feeds.some((fed) => written.has(fed))
+    if (!isNeeded || retiredState.includes(name)) continue
+    const text =
+      `The topology no longer reads the topic "${topic}", which may have unprocessed records for "${name}". Undo the change, ` +
+      `or pause the producers until the previous version has processed all records, and start once with retiredState: ['${name}']. ` +
+      'The stored state remains valid only if every key stays in its partition'
+    throw new StreamsError('incompatible-state', text)
   }
 }
 
 /** Throws if keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
-export function checkPartitioning({ applicationId, stores }: Topology, { catalog, retiredState = [] }: Stored): void {
+function checkPartitioning(
+  { applicationId, stores }: Topology,
+  catalog: Catalog,
+  { retiredState = [] }: Confirmations,
+): void {
   for (const { name, changelogTopic, descriptor } of stores) {
     const entry = catalog.get(changelogTopic)
     const stored = entry?.type === 'state' ? entry.descriptor.partitioning : undefined
     if (stored === undefined || stored === descriptor.partitioning || retiredState.includes(name)) continue
     const text =
       `The state "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}, so a key could reach a ` +
-      `task that does not have its state. Undo the change, or ${resetAdvice(applicationId)}. If every key keeps its bytes, and the ` +
+      `task that does not have its state. Undo the change, or ${resetAdvice(applicationId)}. If every key keeps its type and bytes, and the ` +
       `producers use the murmur2 partitioner, start once with retiredState: ['${name}'] to keep the state`
     throw new StreamsError('incompatible-state', text)
   }
@@ -79,9 +95,10 @@ export function checkPartitioning({ applicationId, stores }: Topology, { catalog
 /**
  * Throws if the topology uses stale state, which has missed records that another topology processed, unless `acceptStaleState` lists it.
  */
-export function checkStaleStates(
+function checkStaleStates(
   { applicationId, stores }: Topology,
-  { catalog, acceptStaleState = [] }: { catalog: Catalog; acceptStaleState: readonly string[] | undefined },
+  catalog: Catalog,
+  { acceptStaleState = [] }: Confirmations,
 ): void {
   const stale = stores.flatMap(({ name, changelogTopic }) => {
     const entry = catalog.get(changelogTopic)
@@ -95,10 +112,13 @@ export function checkStaleStates(
   throw new StreamsError('stale-state', text)
 }
 
-/** Returns the catalog entries whose status or partitioning changes when this topology begins to process records. */
-export function statusChanges({ stores }: Topology, catalog: Catalog): Map<string, StateEntry> {
-  const changes = new Map<string, StateEntry>()
+/** Returns the catalog entries whose status, partitioning or reader changes when this topology begins to process records. */
+export function statusChanges({ stores, repartitionReaders }: Topology, catalog: Catalog): Map<string, CatalogEntry> {
+  const changes = new Map<string, CatalogEntry>()
   for (const [topic, entry] of catalog) {
+    const reader = repartitionReaders.get(topic)
+    if (entry.type === 'repartition' && JSON.stringify(entry.reader) !== JSON.stringify(reader))
+      changes.set(topic, { type: 'repartition', ...(reader && { reader }) })
     if (entry.type !== 'state' || WATERMARK_KINDS.includes(entry.descriptor.kind)) continue
     const descriptor = stores.find(({ changelogTopic }) => changelogTopic === topic)?.descriptor
     if (descriptor === undefined) {
