@@ -2,7 +2,7 @@
  * Limits the memory that clients can make the broker allocate, for example for requests. Bytes are reserved here before they are allocated.
  *
  * Waiting callers are served in FIFO order, so small requests cannot starve a large one. A caller must release exactly the bytes that it
- * reserved, once. Bytes counted with `add` are released with `remove`.
+ * reserved, once. Bytes recorded with `add` are released with `remove`.
  */
 import { assert } from './assert.ts'
 
@@ -45,7 +45,7 @@ export class ByteBudget {
 
   /**
    * Reserves the bytes if they are available and no other caller is waiting. If nothing is reserved, always succeeds, even if the request
-   * exceeds the whole budget or bytes from `add` fill the budget, because the caller would otherwise wait forever.
+   * exceeds the whole budget or bytes recorded with `add` fill it, because the caller would otherwise wait forever.
    */
   tryTake(bytes: number): boolean {
     if (this.#waiters.length > 0 || !this.#fits(bytes)) return false

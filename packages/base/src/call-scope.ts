@@ -33,8 +33,8 @@ export class AsyncValue<Value> {
   readonly #storage = new AsyncLocalStorage<Value | null>()
 
   constructor() {
-    // Node 22 tracks promises only after the storage is first used. Inside an untracked promise, `enter` would set the value for unrelated
-    // code.
+    // Node 22 tracks promises only after the AsyncLocalStorage is first used. Inside an untracked promise, `enter` would set the value for
+    // unrelated code.
     this.#storage.run(null, () => {})
   }
 

@@ -1,6 +1,6 @@
 /**
- * Counters, gauges and histograms, which the broker's `metrics/` folder reads on each scrape. Recording a value does not allocate. Names,
- * labels and units are defined in `metrics/`.
+ * Counters, gauges and histograms, which the broker's metrics endpoint reads on each scrape. Recording a value does not allocate. Names,
+ * labels and units are defined in the broker's `metrics/` folder.
  */
 
 /** A monotonically increasing metric. */
@@ -59,7 +59,7 @@ export class Histogram {
     return this.#totals[2]!
   }
 
-  /** Returns the quantile for `share` (0 to 1), rounded up to its bucket's upper bound, or 0 if the histogram is empty. */
+  /** Returns the quantile given by `share` (0 to 1), rounded up to its bucket's upper bound, or 0 if the histogram is empty. */
   quantile(share: number): number {
     const wanted = Math.max(1, Math.ceil(this.count * share))
     let seen = 0

@@ -1,6 +1,6 @@
 /**
  * Translates Java regular expressions, which some Kafka settings use, to JavaScript. Constructs without an equivalent are rejected, because
- * JavaScript would interpret them differently and match nothing or too much.
+ * JavaScript would interpret them differently and match too few or too many strings.
  */
 
 /** Thrown if a pattern is invalid or uses unsupported Java syntax. */

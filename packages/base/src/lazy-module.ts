@@ -1,6 +1,6 @@
 /**
  * Loads native and large modules lazily. Loading all codecs at startup would cost tens of megabytes and milliseconds, and most processes
- * need few of them. A loader keeps only the loaded module, which never changes, so all brokers of a process can share it.
+ * need few of them. A loader's only state is the loaded module, which never changes, so all brokers of a process can share it.
  */
 import { createRequire } from 'node:module'
 
@@ -9,13 +9,13 @@ export class MissingModuleError extends Error {
   override readonly name = 'MissingModuleError'
 }
 
-/** Loads one module on first use. A failed load is not retried. */
+/** Loads a module on first use. A failed load is not retried. */
 export class LazyModule<T> {
   readonly #name: string
   readonly #runsHere: () => boolean
   #outcome: { readonly module: T } | { readonly error: MissingModuleError } | undefined
 
-  /** `runsHere` returns whether the CPU supports the module. If not, loading it would crash the process. */
+  /** `runsHere` returns whether the CPU supports the module. Loading an unsupported module would crash the process. */
   constructor(name: string, runsHere = () => true) {
     this.#name = name
     this.#runsHere = runsHere

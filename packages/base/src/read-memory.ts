@@ -13,7 +13,7 @@ export function allocateForReads(bytes: number): Buffer<ArrayBuffer> {
   return readMemoryIn(Buffer.allocUnsafeSlow(UNUSED_BYTES + bytes).buffer)
 }
 
-/** Reconstructs the Buffer that `allocateForReads` returned from its underlying memory. */
+/** Reconstructs a Buffer allocated by `allocateForReads` from its underlying memory. */
 export function readMemoryIn(memory: ArrayBufferLike): Buffer<ArrayBuffer> {
   return Buffer.from(memory as ArrayBuffer, UNUSED_BYTES)
 }

@@ -29,9 +29,9 @@ export function textEncoding(start: Uint8Array): MarkedEncoding | null {
 }
 
 /**
- * Decodes a whole file. In a file without a byte order mark, each line that is not valid UTF-8 is read as Windows-1252, which contains
- * Latin-1, the encoding of Java's properties files. The other lines are still read as UTF-8. So an old comment in another
- * encoding does not corrupt a path in the same file.
+ * Decodes a whole file. In a file without a byte order mark, each line that is not valid UTF-8 is read as Windows-1252, a superset of
+ * Latin-1, the encoding of Java's properties files. The other lines are still read as UTF-8. So an old comment in another encoding does not
+ * corrupt a path in the same file.
  */
 export function decodeText(bytes: Uint8Array): DecodedText {
   const marked = textEncoding(bytes) ?? 'utf-8'

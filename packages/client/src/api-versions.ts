@@ -90,7 +90,7 @@ export async function negotiateVersions(
 
 /**
  * Returns the version in which to decode a response. A broker that does not support the version of an ApiVersions request responds in
- * version 0 (KIP-511). The error code then follows the correlation id.
+ * version 0 (KIP-511). That case is detected by the error code, which directly follows the correlation id.
  */
 export function responseVersion(sent: { readonly api: AnyApi; readonly version: number }, frame: Buffer): number {
   const isUnsupported =

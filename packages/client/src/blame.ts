@@ -42,8 +42,8 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
 }
 
 /**
- * Classifies an error by its `blame` property or, for a ProtocolError, by its error code. An error with neither inherits the class of its
- * `cause`, or of the first of its `errors`. All other errors are `record`.
+ * Classifies an error by its `blame` property or, for a ProtocolError, by its error code. An error with neither a property nor a code
+ * inherits the class of its `cause`, or of the first of its `errors`. All other errors are classified as `record`.
  */
 export function blameOf(error: unknown): Blame {
   let next = error

@@ -20,7 +20,7 @@ export class BrokerEndpoint {
   readonly frameMemory: FrameMemory | undefined
   connection: BrokerConnection | null = null
   opening: Promise<BrokerConnection> | null = null
-  /** When the current connection attempt started, and how to abort it. */
+  /** The start time and abort controller of the current connection attempt. */
   openingSinceMs = 0
   openingAbort = new AbortController()
   failures = 0
@@ -37,7 +37,7 @@ export class BrokerEndpoint {
     return this.connection !== null && !this.connection.isClosed
   }
 
-  /** Whether a request, or the attempt to connect, has waited for UNRESPONSIVE_MS. */
+  /** Whether a request or a connection attempt has been pending for UNRESPONSIVE_MS. */
   isUnresponsive(nowMs: number): boolean {
     if (this.opening !== null) return nowMs - this.openingSinceMs >= UNRESPONSIVE_MS
     return this.isOpen && this.connection!.unresponsiveMs >= UNRESPONSIVE_MS

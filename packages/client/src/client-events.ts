@@ -41,7 +41,7 @@ export type ClientEventData =
       readonly recordCount: number
       readonly error: Error
     }
-  /** A consumer's position is out of range and was reset. Records may be skipped or read again. */
+  /** A consumer's position is out of range and was reset. Records may be skipped or redelivered. */
   | {
       readonly type: 'offset-reset'
       readonly topic: string
@@ -95,16 +95,16 @@ export type EventName = ClientEventData['type']
 export interface ClientMetrics {
   /** Connections that are open now. */
   readonly connectionCount: number
-  /** Uncompressed bytes of records that the application has sent and that are not yet acknowledged or failed. */
+  /** Uncompressed bytes of records that the application has sent, but that have not yet been acknowledged or rejected. */
   readonly bufferedBytes: number
-  /** Records that brokers have stored. */
+  /** Records that brokers have acknowledged. */
   readonly recordsSent: number
-  /** Uncompressed bytes of the records that brokers have stored. */
+  /** Uncompressed bytes of the records that brokers have acknowledged. */
   readonly bytesSent: number
   /** Records that could not be delivered. Their sends were rejected. */
   readonly recordsFailed: number
   readonly recordsFetched: number
-  /** Bytes of the fetched records, as transferred. */
+  /** The size of the fetched records on the wire, in bytes. */
   readonly bytesFetched: number
   readonly eventCounts: Readonly<Record<EventName, number>>
 }

@@ -51,8 +51,7 @@ export interface RequestOptions {
    */
   readonly waitMs?: number
   /**
-   * The lowest version that can express the request. A broker that does not support it fails the request with
-   * UnsupportedVersionError.
+   * The lowest API version that can express the request. If the broker does not support it, the request fails with UnsupportedVersionError.
    */
   readonly versionMin?: number
   /** The highest version to use. */

@@ -57,7 +57,7 @@ export class BrokerConnection {
   readonly #resetsOnClose: boolean
   readonly #onThrottled: ((throttleMs: number) => void) | undefined
   readonly #sasl: SaslOptions | SaslTokenOptions | undefined
-  /** The time after which the next request must wait for re-authentication. */
+  /** The time after which the connection must re-authenticate before it sends another request. */
   #reauthDueMs = Number.POSITIVE_INFINITY
   #isLoggingIn = false
   readonly #closed = deferred<Error>()
@@ -152,9 +152,8 @@ export class BrokerConnection {
   }
 
   /**
-   * Sends a request and resolves with its response, even if that contains error codes. Rejects with
-   * ConnectionClosedError, RequestTimeoutError, UnsupportedVersionError, OverloadError, EncodeError, or the signal's
-   * reason.
+   * Sends a request and resolves with its response, even if the response contains error codes. Rejects with ConnectionClosedError,
+   * RequestTimeoutError, UnsupportedVersionError, OverloadError, EncodeError, or the signal's reason.
    */
   async request<A extends AnyApi>(
     api: A,
@@ -241,7 +240,8 @@ export class BrokerConnection {
   async #logIn(options: RequestOptions): Promise<void> {
     if (this.#sasl === undefined) return
     const { logIn } = await import('./sasl.ts')
-    // The session lifetime is measured from the request, because the session starts on the broker before the response arrives.
+    // The session lifetime is measured from when the request was sent, because the session starts on the broker before the response
+    // arrives.
     const beganMs = this.#clock.monotonicMs()
     const request: BrokerConnection['request'] = (api, value, own) =>
       this.request(api, value, { ...options, ...own, isLogin: true })
@@ -297,7 +297,7 @@ export class BrokerConnection {
     else this.#stream.write(parts, () => this.#taken(pending))
   }
 
-  /** Called when the socket has accepted the request. This may happen after the connection was closed and the request has failed. */
+  /** Called when the socket has accepted the request. This may happen after the connection was closed and the request failed. */
   #taken(pending: Pending): void {
     if (!this.#pending.taken(pending)) return
     pending.response.resolve(undefined)

@@ -22,7 +22,7 @@ import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 
 /**
  * A lane is a separate connection to each broker for one kind of request. `main` carries requests that return immediately, `change` carries
- * cluster changes, which take longer, and `produce` carries the Produce requests of all non-transactional producers.
+ * admin requests that modify the cluster, which take longer, and `produce` carries the Produce requests of all non-transactional producers.
  *
  * Each reader has its own lane for its fetches. Each group member has its own lane, because a JoinGroup waits for the other members, which
  * may belong to the same application. Each transactional producer has its own lane, because the first records of a transaction wait for the
@@ -42,7 +42,7 @@ export interface ConnectionsOptions {
   readonly random: Random
   readonly bootstrap: readonly Address[]
   readonly clientId: string
-  /** Default: 10,000 ms. If there are several brokers to choose from, each attempt gets a third of this time. */
+  /** Default: 10,000 ms. If several brokers can be tried, each connection attempt is limited to a third of this timeout. */
   readonly connectTimeoutMs?: number
   /** Default: 30,000 ms. */
   readonly requestTimeoutMs?: number
@@ -95,8 +95,8 @@ export class Connections {
    * Updates the broker list, and closes the connections to addresses that are not in it.
    *
    * A bootstrap address may be an alias of a listed broker, so its connection is closed only if it is unresponsive. A hung or unreachable
-   * broker leaves the list when its session expires, long before its requests time out. Cluster changes may take arbitrarily long, so their
-   * lane is never considered unresponsive.
+   * broker leaves the list when its session expires, long before its requests time out. Requests that modify the cluster may take
+   * arbitrarily long, so the `change` lane is never considered unresponsive.
    */
   setBrokers(brokers: ReadonlyMap<number, Broker>): void {
     this.#brokers = brokers
@@ -172,8 +172,8 @@ export class Connections {
   }
 
   /**
-   * Creates a lane for one reader or producer, which must close it. `frameMemory` allocates the response buffers for all connections of the
-   * lane, on which responses may arrive concurrently.
+   * Creates a lane for one reader or producer, which is responsible for closing the lane. `frameMemory` allocates the response buffers for
+   * all connections of the lane, on which responses may arrive concurrently.
    */
   newLane(of: 'reader' | 'producer', frameMemory?: FrameMemory): Lane {
     const lane: Lane = `${of} ${++this.#laneCount}`
@@ -293,7 +293,10 @@ export class Connections {
     return this.#options.bootstrap.some((one) => addressText(one) === addressText(address))
   }
 
-  /** Schedules the next check for unresponsive brokers. All endpoints share one timer, which runs while any is open or connecting. */
+  /**
+   * Schedules the next check for unresponsive brokers. All endpoints share one timer, which runs while any endpoint is connected or
+   * connecting.
+   */
   #checkLater(): void {
     const { timers, clock, onUnresponsive } = this.#options
     if (this.#checkTimer !== null || onUnresponsive === undefined || this.isDisposed) return
@@ -302,7 +305,7 @@ export class Connections {
       const endpoints = [...this.#endpoints.values()]
       const nowMs = clock.monotonicMs()
       const isResponsive = (address: Address): boolean => !this.#isUnresponsive(address, nowMs)
-      // Trigger a metadata refresh only if at least one broker is responsive and can serve it.
+      // Trigger a metadata refresh only if at least one responsive broker can serve the request.
       if (endpoints.some((endpoint) => endpoint.isUnresponsive(nowMs)) && this.#candidates().some(isResponsive))
         onUnresponsive()
       if (endpoints.some((endpoint) => endpoint.isOpen || endpoint.opening !== null)) this.#checkLater()

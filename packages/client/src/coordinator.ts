@@ -97,8 +97,8 @@ export class Coordinator {
    * Like `request`, for a non-idempotent change such as a deletion.
    *
    * `mayBeDone` is true if an earlier attempt may have succeeded: its response was lost, or the coordinator was replaced before the change
-   * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if there
-   * never was anything to change.
+   * was committed. If the last response then reports that there is nothing to change, the change is treated as successful, even if the
+   * first attempt was also a no-op.
    */
   async change<A extends AnyApi>(call: RetryingCall<A>): Promise<{ response: ResponseOf<A>; mayBeDone: boolean }> {
     let mayBeDone = false

@@ -7,7 +7,7 @@ import { ProtocolError } from '@ottla/protocol'
 /**
  * The category of an error. It determines what `forEach` with `attempts` or `deadLetters` does when a handler throws the error:
  *
- * - `record`: the error uses up an attempt. After the last attempt, the record goes to `deadLetters`.
+ * - `record`: the error counts as an attempt. After the last attempt, the record goes to `deadLetters`.
  * - `transient`, such as a rebalance or an unreachable broker: the record is retried until the error clears.
  * - `environment`, such as a missing topic or ACL: `forEach` rejects after `attempts` such errors.
  * - `fatal`, such as a fenced producer: `forEach` rejects immediately.
@@ -40,7 +40,7 @@ export class RequestTimeoutError extends Error {
   readonly blame?: Blame = 'transient'
 }
 
-/** The broker and this client support no common version of the API, or none that can express the request. */
+/** The broker and this client have no API version in common, or no common version can express the request. */
 export class UnsupportedVersionError extends Error {
   override name = 'UnsupportedVersionError'
   /** Always `environment`. */
@@ -114,7 +114,7 @@ export class DisposedError extends Error {
 }
 
 /**
- * A schema registry request failed. This error is not used for a record whose schema the registry does not have. `code` gives the reason:
+ * A schema registry request failed. This error is not used if a record's schema is missing from the registry. `code` gives the reason:
  *
  * - `away`, `failing`: the registry is unreachable, or reports that it is unavailable. `isTemporary` is true for both.
  * - `refused`: the registry rejected the credentials, or the address is not that of a registry.

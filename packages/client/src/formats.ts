@@ -30,8 +30,8 @@ export interface AsyncFormat<In, Out = In> {
   /** Returns synchronously if possible. Throws or rejects if the value is invalid. */
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   /**
-   * Rejects with SchemaRegistryError if the bytes cannot be checked, in which case the record is not skipped. Any other error means that
-   * the bytes are invalid.
+   * Rejects with SchemaRegistryError if the bytes cannot be validated, in which case the record is not skipped. Any other error means
+   * that the bytes are invalid.
    */
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
 }
@@ -67,8 +67,8 @@ const bytes: Format<RecordBytes, Buffer> = { encode: (value) => value, decode: (
 const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8.decode(value) }
 
 /**
- * JSON. With a schema, values are validated when they are sent and when they are read. Without one, the type is not checked. The schema
- * must validate synchronously.
+ * JSON. With a schema, values are validated when they are sent and when they are read. Without a schema, the type is not checked. The
+ * schema must validate synchronously.
  */
 function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>

@@ -69,7 +69,7 @@ export class Kafka {
 
   /**
    * Joins a share group, which delivers each record to one member: see ShareConsumer.join. Resolves when the group's start offsets are
-   * initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not wait for partitions without a leader.
+   * initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not wait for leaderless partitions.
    */
   async shareConsumer(options: ShareConsumerOptions): Promise<ShareConsumer> {
     const consumer = ShareConsumer.join(await this.client(), options)
@@ -84,8 +84,8 @@ export class Kafka {
 
   /**
    * Returns the formats backed by a schema registry, without sending a request. Without `url`, it uses Ottla's built-in registry, with this
-   * client's TLS settings and credentials. Requests then fail over between the bootstrap brokers and those that the client has discovered.
-   * Rejects with TypeError for unknown options, and with TlsSettingsError.
+   * client's TLS settings and credentials. Requests then fail over between the bootstrap brokers and the brokers that the client has
+   * discovered. Rejects with TypeError for unknown options, and with TlsSettingsError.
    */
   async registry(options: Partial<SchemaRegistryOptions> = {}): Promise<SchemaRegistry> {
     // The module is imported lazily, so that applications without schemas do not load it.

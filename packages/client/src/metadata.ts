@@ -65,11 +65,11 @@ const REFRESH_INTERVAL_MS = 100
 const TOPIC_POLL_MS = 100
 /** How many brokers are queried to confirm a new topic id. */
 const CONFIRMING_BROKERS_MAX = 5
-/** If some brokers do not respond, a new topic id is accepted once the others have reported it for this long, in ms. */
+/** If some brokers do not respond, a new topic id is accepted once the responding brokers have reported it for this long, in ms. */
 const UNCONFIRMED_MS_MAX = 60_000
 /**
- * How long to wait for a broker if another is available, in ms. The broker must be considered unresponsive by then, or the next request
- * would go to it again. The margin covers the time to connect, and timers that fire early.
+ * The request timeout if there is another broker to fail over to, in ms. It must exceed the threshold for an unresponsive broker, or the
+ * next request would go to the same broker. The margin covers the time to connect, and timers that fire early.
  */
 const FAILOVER_MS = UNRESPONSIVE_MS + 500
 /** The maximum number of topics that one client can use. */
@@ -154,7 +154,7 @@ export class Metadata {
 
   /**
    * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the broker that rejected
-   * the request, which can then be retried immediately.
+   * the request, so that the request can be retried immediately.
    */
   learnLeader(place: PartitionRef, hint: LeaderHint): boolean {
     const { leaderId, leaderEpoch } = hint.leader
@@ -181,9 +181,8 @@ export class Metadata {
   }
 
   /**
-   * Returns a topic, and requests it if it is not known. From then on its metadata is kept fresh. A new topic takes a
-   * moment to reach all brokers, so a missing topic is requested again until `timeoutMs` has passed. Then the call
-   * rejects with ProtocolError.
+   * Returns a topic's metadata, fetching it if it is not cached. The topic is then included in each refresh. A new topic takes a moment to
+   * propagate to all brokers, so a missing topic is requested again until `timeoutMs` has passed. Then the call rejects with ProtocolError.
    */
   async find(
     name: string,
@@ -295,7 +294,10 @@ export class Metadata {
     return known !== ZERO_UUID && topicId !== ZERO_UUID && topicId !== known
   }
 
-  /** Returns the topics whose new id is confirmed by most brokers. The other topics are checked again at the next refresh. */
+  /**
+   * Returns the topics whose new id is confirmed by a majority of the queried brokers. The other topics are checked again at the next
+   * refresh.
+   */
   async #confirmed(
     topics: readonly TopicMetadata[],
     signal: AbortSignal | undefined,

@@ -123,7 +123,7 @@ async function queryUntil(
   }
 }
 
-/** Returns the start position of each partition. If all its records are older than the timestamp, this is its end offset. */
+/** Returns the start position of each partition. If all records of a partition are older than the timestamp, its end offset is returned. */
 export async function startOffsets(
   client: Client,
   places: readonly { readonly topic: string; readonly partition: number }[],
@@ -180,7 +180,7 @@ async function missingLeader(client: Client, query: OffsetQuery, options: Offset
   } catch (error) {
     return error
   }
-  // Now that the topic is known, the next round queries its leader.
+  // Now that the topic's metadata is cached, the next round queries the partition's leader.
   if (client.metadata.leader(name, partition) !== undefined) return null
   return new ProtocolError('LEADER_NOT_AVAILABLE', `Partition "${name}-${partition}" has no leader`)
 }

@@ -135,7 +135,7 @@ export const OPTION_NAMES = {
 /** Options that only Ottla's own tools and tests use. */
 const INTERNAL: readonly string[] = ['caller', 'ports']
 
-/** The names of the broker list option in other libraries, and in `Kafka` and `openClient`. */
+/** The names that other libraries, `Kafka` and `openClient` use for the broker list option. */
 const BROKERS = ['brokers', 'bootstrap', 'bootstrapservers']
 const FROM_BEGINNING = "write from: 'beginning'"
 const IDEMPOTENT = "idempotence is always enabled with acks 'all', which is the default"
@@ -155,7 +155,9 @@ const FOREIGN_OPTION_HINTS: ReadonlyMap<string, string> = new Map([
   ['partitionsconsumedconcurrently', 'write concurrency'],
 ])
 
-/** The allowed values of each enum-like option. Without validation, an invalid value would silently act as one of them. */
+/**
+ * The allowed values of each enum-like option. Without validation, an invalid value would silently be treated as one of the allowed values.
+ */
 const CHOICES: ReadonlyMap<string, readonly unknown[]> = new Map<string, readonly unknown[]>([
   ['acks', ['all', 1, 0]],
   ['from', ['beginning', 'end', 'error']],
@@ -176,8 +178,8 @@ const PREFIX_LENGTH_MIN = 3
  * Throws TypeError for an unknown option, even if its value is undefined, and RangeError for a value that is not one of an
  * option's choices.
  *
- * Except for `Kafka` and queues, a name that resembles no option is ignored: applications written before this check may pass an object with
- * additional fields.
+ * A name that does not resemble any option is ignored, except by `Kafka` and queues: applications written before this check may pass an
+ * object with additional fields.
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
   const known = Object.keys(OPTION_NAMES[of]).filter((name) => !INTERNAL.includes(name))

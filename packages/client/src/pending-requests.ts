@@ -41,8 +41,8 @@ export class PendingRequests {
   #timer: Timer | null = null
   #timerMs = 0
   /**
-   * When the broker last showed activity, by sending bytes or, while no response is due, by reading bytes. After an idle period, this is
-   * the time at which the first request was sent.
+   * When the broker last showed activity, by sending bytes or, if no response is outstanding, by reading bytes. After an idle period, this
+   * is the time at which the first request was sent.
    */
   #lastActivityMs = 0
   /** The broker throttles this client until this time (KIP-219). */

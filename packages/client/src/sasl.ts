@@ -87,7 +87,10 @@ async function authenticateScram(mechanism: ScramMechanism, user: SaslOptions, s
   scram.verify(await sendToken(scram.final(await sendToken(scram.first()))))
 }
 
-/** Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and the error once the client acknowledges it. */
+/**
+ * Performs the OAUTHBEARER exchange. On failure, the broker sends the reason first, and sends the error code once the client has
+ * acknowledged the reason.
+ */
 async function authenticateOAuthBearer(
   { token, extensions = {} }: SaslTokenOptions,
   sendToken: SendToken,

@@ -18,7 +18,10 @@ export interface SslOptions {
   readonly checkHostName?: boolean
 }
 
-/** Converts the `ssl` option to TLS settings. It uses the names of Kafka's settings, so that the same error messages apply to both. */
+/**
+ * Converts the `ssl` option to TLS settings. It uses the names of Kafka's settings, so that the same error messages apply to brokers and
+ * clients.
+ */
 export function tlsOf(ssl: true | SslOptions): ClientTls {
   const { ca, cert, key, passphrase, checkHostName = true } = ssl === true ? {} : ssl
   const settings: Readonly<Record<string, string | undefined>> = {

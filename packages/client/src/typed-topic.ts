@@ -87,8 +87,8 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   }
 
   /**
-   * Encodes a record and sends it with the producer or transaction, in call order. Also rejects if the key or value does not match the
-   * topic's format, and with SchemaRegistryError.
+   * Encodes a record and sends it with the producer or transaction, in call order. Besides send errors, rejects if the key or value does
+   * not match the topic's format, and with SchemaRegistryError if a registry request fails.
    */
   send(to: Sender, record: TypedRecord<KIn, VIn>): Promise<RecordMetadata> {
     let encoded: Encoded

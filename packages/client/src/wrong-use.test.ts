@@ -93,7 +93,7 @@ interface OptionTypes {
 
 type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], boolean> }
 
-// The first line does not compile if an option is missing from `OPTION_NAMES`, and the second if a name there is not an option.
+// The first line fails to compile if an option is missing from `OPTION_NAMES`. The second fails if `OPTION_NAMES` lists an unknown option.
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
 

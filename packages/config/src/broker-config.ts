@@ -45,7 +45,7 @@ export interface BrokerConfigParts {
   readonly listeners: readonly Listener[]
   /** The settings from files and the command line, by name, validated and in canonical form. */
   readonly written: ReadonlyMap<string, string>
-  /** Defaults that depend on the cluster. They replace the defaults in the configuration tables. */
+  /** Defaults that depend on the cluster's state. They replace the defaults in the configuration tables. */
   readonly defaults?: ReadonlyMap<string, string>
 }
 
@@ -89,7 +89,7 @@ export class BrokerConfig {
 
   /**
    * Returns all values of the setting and its synonyms, in order of precedence: per-broker dynamic, cluster-wide dynamic, static, default.
-   * The list starts with the setting itself, as in Kafka's DescribeConfigs.
+   * As in Kafka's DescribeConfigs, synonyms that precede the first value of the setting itself are omitted.
    */
   settings(name: string): ConfigSetting[] {
     const names = brokerSynonyms(name)
@@ -103,7 +103,7 @@ export class BrokerConfig {
     return first < 0 ? [] : found.slice(first)
   }
 
-  /** Whether the setting has a value from a file or a dynamic change, even if it equals the default. */
+  /** Whether the setting has a value from a file or a dynamic change, even if that value equals the default. */
   isSet(name: string): boolean {
     return this.#override(name) !== undefined
   }
@@ -139,8 +139,8 @@ export class BrokerConfig {
   }
 
   /**
-   * A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` overrides the listener's and the broker's
-   * value.
+   * A setting for one SASL mechanism of a listener: `listener.name.LISTENER.MECHANISM.NAME` overrides the per-listener and broker-wide
+   * values.
    */
   mechanismText(of: { readonly listener: string; readonly mechanism: string }, name: string): string | null {
     const own = this.ownListenerText(of.listener, `${of.mechanism.toLowerCase()}.${name}`)
@@ -210,7 +210,10 @@ export class BrokerConfig {
     return (this.text('inter.broker.listener.name') ?? this.text('security.inter.broker.protocol')!).toUpperCase()
   }
 
-  /** Whether this is the inter-broker listener and clients have a separate listener, so that clients cannot exhaust its connections. */
+  /**
+   * Whether this is the inter-broker listener and clients have a separate listener, so that clients cannot use up this listener's
+   * connection limit.
+   */
   isOnlyForBrokers(listener: string): boolean {
     return this.listeners.length > 1 && listener === this.interBrokerListenerName
   }
@@ -220,7 +223,7 @@ export class BrokerConfig {
     return this.text('authorizer.class.name') !== ''
   }
 
-  /** Whether topics can keep old segments in an object store. */
+  /** Whether topics can offload old segments to an object store. */
   get hasTieredStorage(): boolean {
     return this.boolean('remote.log.storage.system.enable') && (this.text('object.store') ?? '') !== ''
   }

@@ -14,7 +14,7 @@ const re2js = new LazyModule<Re2js>('re2js')
  * topic names.
  */
 export const PATTERN_SIZE_MAX = 20_000
-/** The maximum number of choices in an expression (see pattern-size.ts). With this many, a match takes about 20 ms. */
+/** The maximum number of choices in an expression (see pattern-size.ts). At this limit, a match takes about 20 ms. */
 export const PATTERN_CHOICES_MAX = 200
 
 /** Compiles the expression, or throws INVALID_REGULAR_EXPRESSION. `what` describes the expression in the error message. */

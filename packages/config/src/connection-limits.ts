@@ -1,4 +1,4 @@
-/** Checks that the connection limits allow at least some clients, and selects the limits that apply. */
+/** Checks that the connection limits let at least some clients connect, and selects the limits that apply. */
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting, NO_OVERRIDES } from './broker-config.ts'
 
 const PER_ADDRESS = 'max.connections.per.ip'
@@ -32,7 +32,7 @@ function hasAddress(config: BrokerConfig): boolean {
 
 /**
  * Whether the address overrides may be missing on other brokers. A cluster-wide change is validated on only one broker, and the other
- * brokers' files may lack this broker's address overrides.
+ * brokers' configuration files may lack this broker's address overrides.
  */
 function mayLackOverridesOnPeers(config: BrokerConfig): boolean {
   const [limit] = config.settings(PER_ADDRESS)

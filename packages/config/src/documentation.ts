@@ -6,8 +6,8 @@ import { GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 import { reasonGroupSettingIgnored, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'
 
 /**
- * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the text states that,
- * and `ottla broker alter` prints it.
+ * Returns a setting's documentation, or null for an unknown setting. If the setting has no effect with this value, the text includes a note
+ * to that effect, which `ottla broker alter` prints.
  */
 export function documentationOf(kind: string, { name, value }: { name: string; value: string | null }): string | null {
   const reason = ignoredReason(kind, { name, value: value ?? '' })

@@ -19,7 +19,7 @@ export function dynamicBrokerKey(name: string): ConfigKey | undefined {
   return BROKER_KEYS.get(name) ?? BROKER_DYNAMIC_ONLY_KEYS.get(name)
 }
 
-/** Whether the key may change while this broker runs. */
+/** Whether the setting can be changed dynamically on this broker. */
 export function isDynamic(key: ConfigKey): boolean {
   return key.updateMode === 'cluster-wide' || key.name === 'cordoned.log.dirs' || isHarmless(key.name)
 }
@@ -39,7 +39,7 @@ const THREAD_COUNTS: ReadonlySet<string> = new Set([
 
 /**
  * Returns why this change of a broker setting is rejected, or null if it is valid. A `value` of null removes the setting. With `cluster`,
- * the change applies to all brokers. `config` belongs to the broker that validates the change.
+ * the change applies to all brokers. `config` is the configuration of the broker that validates the change.
  */
 export function dynamicBrokerProblem(
   change: { name: string; value: string | null; cluster: boolean },

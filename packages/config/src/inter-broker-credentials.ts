@@ -16,9 +16,9 @@ export interface BrokerCredentials {
 const MECHANISM = 'sasl.mechanism.inter.broker.protocol'
 
 /**
- * Returns the credentials for another broker's listener of this name. If `sasl.mechanism.inter.broker.protocol` is not set, the first
- * mechanism that has a user is chosen. This fallback is needed because a broker may have to reach another broker on a listener that is not
- * yet its own inter-broker listener.
+ * Returns the credentials for connecting to the listener with this name on another broker. If `sasl.mechanism.inter.broker.protocol` is not
+ * set, the first mechanism that has a configured user name is chosen. This fallback is needed because a broker may have to reach another
+ * broker on a listener that is not yet its own inter-broker listener.
  */
 export function brokerCredentials(
   config: BrokerConfig,
@@ -38,7 +38,10 @@ export function brokerCredentials(
   )
 }
 
-/** Returns why brokers with this configuration could not authenticate to each other. Returns null if they can, or do not need to. */
+/**
+ * Returns why brokers with this configuration could not authenticate to each other. Returns null if they can, or if no authentication is
+ * needed.
+ */
 export function problemBetweenBrokers(config: BrokerConfig): string | null {
   const listener = config.interBrokerListenerName
   const chosen = config.listeners.find(({ name }) => name === listener)

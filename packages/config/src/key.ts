@@ -35,7 +35,7 @@ export interface ConfigKey {
 
 export interface BrokerSynonym {
   readonly name: string
-  /** The unit of the broker setting, if it is not milliseconds like the topic setting. */
+  /** The unit of the broker setting, if it differs from the topic setting's unit of milliseconds. */
   readonly unit?: 'minutes' | 'hours'
 }
 

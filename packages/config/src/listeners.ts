@@ -28,8 +28,8 @@ export interface ListenerTexts {
   readonly controllerListenerNames: string
   readonly interBrokerListenerName: string
   /**
-   * The host to advertise for a listener that specifies none. Null if every listener must specify a host, because other machines have to
-   * reach this one.
+   * The host to advertise for a listener that does not specify a host. Null if every listener must specify a host, because other machines
+   * have to reach this broker.
    */
   readonly hostName: string | null
 }
@@ -60,8 +60,8 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Returns warnings about advertised addresses, one sentence each. These are not errors, because both cases are valid if all clients run on
- * this machine, or if connections are forwarded to it.
+ * Returns warnings about advertised addresses, one sentence each. These are not errors, because such addresses are valid if all clients run
+ * on this machine, or if connections are forwarded to this machine.
  */
 export function misleadingAddresses(listeners: readonly Listener[], isAdvertisedGiven: boolean): string[] {
   return listeners.flatMap(({ name, bindHost, bindPort, advertisedHost, advertisedPort }) => {
@@ -94,8 +94,8 @@ export function resolveListeners(texts: ListenerTexts, problems: string[]): List
 }
 
 /**
- * Returns the host for an inter-broker listener that is not advertised. Other machines need an address for that listener, so the host that
- * is advertised to clients is used. Kafka fails to start in this case.
+ * Returns the host for an inter-broker listener that is missing from `advertised.listeners`. Other machines need an address for that
+ * listener, so the host that is advertised to clients is used. Kafka fails to start in this case.
  */
 function interBrokerHost(advertised: ReadonlyMap<string, EndPoint> | null, { hostName }: ListenerTexts): string {
   const advertisedEndPoint = advertised?.values().find(({ host }) => !isEveryAddress(host))
@@ -215,8 +215,8 @@ function protocolMap(
     }
     protocols.set(name, protocol as SecurityProtocol)
   }
-  // Each protocol name maps to itself by default. Kafka requires the map to list these entries too, but Ottla does not, because `--listen`
-  // replaces the listeners that the map in the configuration file was written for.
+  // Each protocol name maps to itself by default. Kafka requires the map to list these identity entries too, but Ottla does not, because
+  // `--listen` replaces the listeners that the map in the configuration file was written for.
   for (const name of PROTOCOLS) protocols.set(name, protocols.get(name) ?? (name as SecurityProtocol))
   // As in Kafka, the default map assigns PLAINTEXT to the controller listeners.
   if (!texts.protocolMapIsSet)

@@ -4,7 +4,7 @@ import { SECURITY_KEYS } from './broker-keys-security.ts'
 import type { ConfigKey } from './key.ts'
 import { ConfigError, type ConfigSources, loadConfig } from './load.ts'
 
-/** The settings of the file that ships with Kafka 4.2. */
+/** The settings in the configuration file that ships with Kafka 4.2. */
 const STOCK = `
 process.roles=broker,controller
 node.id=1

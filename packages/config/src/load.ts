@@ -22,7 +22,9 @@ export interface ConfigFile {
   /** The name to use in error messages. */
   readonly name: string
   readonly text: string
-  /** Whether the file only replaces values of settings in earlier files. Error messages then refer to the original locations. */
+  /**
+   * Whether the file only overrides the values of settings from earlier files. Error messages then refer to the locations in those files.
+   */
   readonly replacesValues?: true
 }
 
@@ -92,7 +94,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   return { config, ignored: withoutEffect(config, written, { hasHttps: sources.hasHttps ?? false }) }
 }
 
-/** Adds the file and line of the first setting that the message names, unless the message already includes them. */
+/** Adds the file name and line number of the first setting that the message names, unless the message already includes them. */
 function placed(problem: string, texts: Texts): string {
   const names = problem.match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
   const where = names.map((name) => texts.get(name)?.where).find((place) => place !== undefined && place !== '') ?? ''
@@ -190,14 +192,14 @@ const LIKE_SETTING = /^[a-z][a-z\d_-]*(\.[\w-]+)*$/
 
 function unknownKey(name: string, where: string, foreign: readonly string[]): string {
   const meant = nearest(name, [...BROKER_KEYS.keys(), ...foreign])
-  // Omit the name: otherwise a private key that lacks its line continuations would be written to the log.
+  // Omit the name: the lines of a private key without line continuations are parsed as setting names, and must not be logged.
   if (where !== '' && meant === null && !LIKE_SETTING.test(name)) {
     return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the line before, end that line with a backslash`
   }
   return `Unknown configuration key "${name}"${where}${meant === null ? '' : `: did you mean "${meant}"?`}`
 }
 
-/** Whether brokers on other machines may have to reach this one. */
+/** Whether brokers on other machines may have to connect to this broker. */
 function isMultiHostCluster(written: ReadonlyMap<string, string>): boolean {
   return textOf(written, 'metadata.store')?.startsWith('etcd') === true
 }
@@ -311,8 +313,8 @@ function settingProblem(prefix: string, setting: string, value: string): string 
 
 /**
  * Returns the setting that was probably meant if a prefix is missing or superfluous. A listener named SSL needs
- * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. A mechanism has only SASL settings, so `plain.ssl.client.auth` must
- * have been meant for the listener.
+ * `listener.name.ssl.ssl.client.auth`, and one `ssl` is easily omitted. Only SASL settings can have a mechanism prefix, so
+ * `plain.ssl.client.auth` must have been meant for the listener.
  */
 function suggestPrefixFix(name: string): string | undefined {
   const mechanism = MECHANISMS.find((one) => name.startsWith(`${one}.`))

@@ -37,7 +37,7 @@ export function withProvidedValues<T extends Given>(given: T, sources: ProviderS
     })
   const [found, foundSettings] = [changed(ofFiles), changed(ofSettings)]
   if (problems.length > 0) throw new ConfigError(problems)
-  // Resolved values from files keep the precedence of files, so that other sources still override them.
+  // Values that are resolved from a file's variables retain file-level precedence, so that other sources still override them.
   const more =
     found.length === 0 ? [] : [{ name: PROVIDERS, text: found.map(propertyOf).join(''), replacesValues: true as const }]
   return { ...given, files: [...files, ...more], settings: { ...settings, ...Object.fromEntries(foundSettings) } }

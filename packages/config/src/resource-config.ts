@@ -79,7 +79,10 @@ function patternProblem(matches: string): string | null {
   return null
 }
 
-/** Validates a cluster link's settings. Returns the first error message, or null. The message never includes a sensitive value. */
+/**
+ * Validates a cluster link's settings. Returns the first error message, or null if they are valid. The message never includes a sensitive
+ * value.
+ */
 export function linkConfigProblem(own: ReadonlyMap<string, string>): string | null {
   for (const [name, value] of own) {
     const key = LINK_RESOURCE_KEYS.get(name)

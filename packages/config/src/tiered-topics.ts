@@ -1,4 +1,7 @@
-/** Validates a topic's tiered storage settings: Kafka's rules (KIP-405, KIP-950, KIP-1241), and attaching existing objects. No I/O. */
+/**
+ * Validates a topic's tiered storage settings: Kafka's rules (KIP-405, KIP-950, KIP-1241), and the rules for attaching existing objects. No
+ * I/O.
+ */
 import type { BrokerConfig } from './broker-config.ts'
 
 type Values = ReadonlyMap<string, string>
@@ -93,8 +96,8 @@ export const ATTACHMENT = 'attach.objects'
 export interface Attachment {
   readonly topicId: string
   /**
-   * The initial leader epoch of all partitions. It is higher than 0 and than all epochs in the objects, so each leader reads its manifest
-   * before it appends.
+   * The initial leader epoch of all partitions. It is positive and exceeds all epochs in the attached objects, so each leader reads the
+   * partition's manifest before it appends.
    */
   readonly leaderEpoch: number
 }

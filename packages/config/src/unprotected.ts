@@ -1,6 +1,6 @@
 /**
  * Finds security settings that have no effect: they are empty, lack a prerequisite, or refer to a listener or mechanism that the broker
- * does not have. Kafka configuration files may contain them harmlessly, so they only cause warnings.
+ * does not have. Kafka configuration files may legitimately contain such settings, so they only cause warnings.
  */
 import type { BrokerConfig } from './broker-config.ts'
 import {
@@ -53,7 +53,7 @@ export function unprotected(
     ...tokenWithSasl(config),
     ...unusedProviderSettings(config, written),
   ]
-  // Keep only the first reason for each setting, because the others follow from it.
+  // Keep only the first reason for each setting, because any further reasons are consequences of the first.
   const reasons = new Map(found.toReversed())
   return Array.from(reasons, ([key, reason]) => ({ key, reason, isWarning: true as const })).toReversed()
 }
@@ -127,7 +127,7 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
 
 /**
  * Security settings that provide no protection when they are empty, typically because a variable is unset. An empty value does not fail
- * startup, because it is the default of Kafka or of earlier releases.
+ * startup, because it is the default in Kafka or in earlier Ottla releases.
  */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so authorization is disabled'],
@@ -262,8 +262,8 @@ const CLAIMS = [
 ] as const
 
 /**
- * Warns about unverified token claims. The reasoning is the same as in Kafka: an identity provider issues tokens to many applications, and
- * a token for another application would also be accepted here.
+ * Warns about unverified token claims. The reasoning is the same as Kafka's: an identity provider issues tokens to many applications, and a
+ * token for another application would also be accepted here.
  */
 function unverifiedTokenClaims(config: BrokerConfig): Found[] {
   const listeners = config.listeners.filter(({ name }) => mechanismsOf(config, name).includes('oauthbearer'))
@@ -295,7 +295,7 @@ function unusedProviderSettings(config: BrokerConfig, written: ReadonlyMap<strin
   })
 }
 
-/** Finds super users that no client's principal can match, so that the intended permissions are never granted. */
+/** Finds `super.users` entries that cannot match any client's principal, so that the intended permissions are never granted. */
 export function uselessSuperUsers({ hasAuthorizer, superUsers }: BrokerConfig): IgnoredKey[] {
   return superUsers.flatMap((principal) => {
     const reason = hasAuthorizer ? reasonOfPrincipal(principal) : null

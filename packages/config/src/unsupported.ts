@@ -1,6 +1,6 @@
 /**
  * Kafka settings that have no effect in Ottla. Most are accepted, so that Kafka's configuration files load, and are logged with the reason.
- * Settings that an operator relies on for security fail startup, because ignoring them would silently allow access.
+ * Unsupported security settings cause a startup failure, because ignoring them would silently allow access.
  */
 import { BROKER_KEYS, GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 
@@ -49,8 +49,8 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
 ]
 
 /**
- * Settings that are logged only if their value differs from Kafka's default, because operators do not expect a default value to have an
- * effect. Kafka's example file sets such values for internal topics that do not exist here yet.
+ * Settings that are logged only if their value differs from Kafka's default, because operators do not rely on a setting that they left at
+ * its default. Kafka's example file sets such values for internal topics that Ottla does not have yet.
  */
 const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/^num\.replica\.fetchers$/, 'a follower fetches all partitions from a leader over one connection'],
@@ -85,8 +85,8 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
 ]
 
 /**
- * Settings that Kafka has removed since 3.9. Old files still contain them, and Kafka ignores them. The address settings that predate
- * `listeners` (host.name, port …) are not in this list, because ignoring them would make the broker listen on a different address.
+ * Settings that Kafka has removed since 3.9. Old configuration files still contain them, and Kafka ignores them. The address settings that
+ * predate `listeners` (host.name, port …) are not in this list, because ignoring them would make the broker listen on a different address.
  */
 const REMOVED: ReadonlySet<string> = new Set([
   ...['auto.include.jmx.reporter', 'broker.id.generation.enable', 'control.plane.listener.name'],
@@ -128,8 +128,8 @@ export function reasonIgnored(key: string, value: string): string | null {
 }
 
 /**
- * Whether the setting may be changed dynamically although it has no effect. No operator relies on it for security, because it only controls
- * how a Java process refreshes its own credentials.
+ * Whether the setting may be changed dynamically although it has no effect. This is safe, because the setting only controls how a Java
+ * process refreshes its own credentials.
  */
 export function isHarmless(key: string): boolean {
   return /^sasl\.(kerberos|login\.refresh)\./.test(key)
@@ -149,8 +149,8 @@ export function reasonGroupSettingIgnored(key: string, value: string): string | 
 }
 
 /**
- * Whether Kafka recognizes a setting that is not in the configuration tables: either its name contains the name of a plug-in or listener,
- * or Kafka has removed it.
+ * Whether Kafka recognizes a setting that is not in the configuration tables: either the setting has a plug-in or listener prefix, or it
+ * was removed from Kafka.
  */
 export function isUnlistedKafkaSetting(key: string): boolean {
   return isRemoved(key) || /^(listener\.name\.[^.]+|rsm\.config|rlmm\.config|config\.providers)\../.test(key)

@@ -11,7 +11,8 @@ const INTEGER_BITS = { short: 16n, int: 32n, long: 64n } as const
 export const VALUE_LENGTH_MAX = 32767
 
 /**
- * Returns why the text is invalid for the setting, as a fragment that follows the value in an error message. Returns null if it is valid.
+ * Returns why the text is invalid for the setting, as a sentence fragment that follows the value in an error message. Returns null if it is
+ * valid.
  */
 export function violation(key: ConfigKey, text: string | null): string | null {
   if (text === null) return mayBeNull(key) ? null : `expected ${expected(key)}`

@@ -71,8 +71,8 @@ export function nameOfCode<Name extends string>(
 }
 
 /**
- * Whether the principal is the wildcard or can belong to a client. In Kafka, only custom Java classes give clients another principal
- * type.
+ * Whether the principal is the wildcard or has a type that a client can have. In Kafka, types other than `User` require a custom Java
+ * class.
  */
 export function isOfClients(principal: string): boolean {
   return /^User:./s.test(principal)

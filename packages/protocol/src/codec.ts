@@ -1,8 +1,8 @@
 /**
  * Compiles schema tables to codecs. A table describes a message with all its versions (types.ts). On first use of a version, this file
  * generates the source of a reader and a writer for exactly that version, and compiles it with `new Function`. The generated
- * code has no branches for versions. No generated files are needed. Only this file uses `any` and `new Function`. Tests compare
- * it with a simple interpreter of the same tables (testing/interpret.ts).
+ * code has no branches for versions. No generated files are needed. Only this file uses `any` and `new Function`. Tests compare the
+ * compiled code with a simple interpreter of the same tables (testing/interpret.ts).
  *
  * Guarantees of the compiled code:
  * - Reading throws only DecodeError. It checks counts before it allocates memory. Absent fields get new defaults, never shared
@@ -173,9 +173,9 @@ const bytesMin: Readonly<Record<string, number>> = {
 }
 
 /**
- * Generates one script for one version of one message. It has a pair of functions for each nested table and each array, with
- * numbered names. `r` is the Reader, `w` the Writer, `v` a struct, `e` one value. Field names are the only text from a table that
- * is inserted into the script, and they are validated.
+ * Generates the source code for one version of a message. The script has a pair of functions for each nested table and each array, with
+ * numbered names. `r` is the Reader, `w` the Writer, `v` a struct, `e` one value. Field names are the only text from a table that is
+ * inserted into the script, and they are validated.
  */
 class Compiler {
   readonly #label: string

@@ -245,7 +245,7 @@ export class ProtocolError extends Error {
 /**
  * Creates an error without a stack trace, for constants that are created at module load and returned often. Capturing a stack trace takes
  * longer than all other work for one topic or group. A stack trace would also retain the objects that were in use when it was captured,
- * which is a whole broker if the module is loaded during a request.
+ * which can include a whole broker if the module is loaded during a request.
  */
 export function errorWithoutStack(error: ErrorName): ProtocolError {
   const made = new ProtocolError(error)

@@ -77,7 +77,7 @@ export function writeResponseHeader(writer: Writer, version: 0 | 1, correlationI
 }
 
 /**
- * Encodes a whole request with its size, as a list of buffers for writev. Large record batches are referenced, not copied.
+ * Encodes a complete request, including its size prefix, as a list of buffers for writev. Large record batches are referenced, not copied.
  * The writer is reset first, so it can be reused.
  */
 export function encodeRequest<A extends AnyApi>(
@@ -126,12 +126,12 @@ export function decodeRequestBody<A extends AnyApi>(
   return value
 }
 
-/** Reads only the correlation id of a response, which identifies its request. `frame` starts after the size. */
+/** Reads only the correlation id of a response, which identifies its request. `frame` starts after the size prefix. */
 export function correlationIdOf(frame: Buffer): number {
   return new Reader(frame).int32()
 }
 
-/** Reads a whole response. `frame` starts after the size. Throws DecodeError if bytes are left over. */
+/** Reads a whole response. `frame` starts after the size prefix. Throws DecodeError if bytes are left over. */
 export function decodeResponse<A extends AnyApi>(api: A, apiVersion: number, frame: Buffer): ResponseOf<A> {
   const reader = new Reader(frame)
   reader.elementsMax = responseElementsMax

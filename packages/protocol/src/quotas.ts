@@ -4,8 +4,8 @@ export const QUOTA_ENTITY_TYPES = ['user', 'client-id', 'ip'] as const
 export type QuotaEntityType = (typeof QUOTA_ENTITY_TYPES)[number]
 
 /**
- * A user, a client id, both, or an IP address alone. A null name is the default entity, whose quota applies separately to each name without
- * its own quota.
+ * A user, a client id, both, or an IP address alone. A null name is the default entity, whose quota applies separately to each user, client
+ * id or IP address that has no quota of its own.
  */
 export type QuotaEntity = { readonly [type in QuotaEntityType]?: string | null }
 

@@ -1,12 +1,12 @@
 /**
- * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between
- * two of its ticks. There is one timer for all logs of a broker.
+ * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between two consecutive
+ * ticks. There is one timer for all logs of a broker.
  */
 import { PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
 import type { OpenSegments } from './segment/open-segments.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
 
-/** A log is unloaded after it was idle for this long, or up to twice as long. */
+/** A log is unloaded after it has been idle for between one and two of these intervals. */
 export const IDLE_MS = 30_000
 /**
  * The maximum number of logs unloaded per event loop iteration. Unloading a log closes one file and may write two, so thousands of logs in

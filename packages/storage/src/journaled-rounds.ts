@@ -1,9 +1,9 @@
 /**
  * Owns a log's journal state (journal/journal.ts): its incarnation, and the entry that a sync round adds to a group.
  *
- * A round uses the journal if it contains only new batches at the end of the active segment, totalling at most `rangeBytesMax`. Everything
- * else, such as the name of a new segment or an index, is fsynced directly, bypassing the journal. This always includes the first batches
- * of a segment, so each entry can refer to the batch before it.
+ * A round uses the journal if the round covers only new batches at the end of the active segment, totalling at most `rangeBytesMax`.
+ * Everything else, such as the name of a new segment or an index, is fsynced directly, bypassing the journal. The first batches of a
+ * segment are always fsynced directly too, so each entry can refer to the batch before it.
  */
 import { basename } from 'node:path'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -84,8 +84,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Called after a truncation. Discards the record of the last batch, which may have been removed, so that a round that starts before the
-   * next append does not refer to it.
+   * Called after a truncation. Discards the cached last batch, which may have been removed, so that no sync round refers to it before the
+   * next append.
    */
   truncated(): void {
     this.#last = null
@@ -93,8 +93,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Whether the round can use the journal; if not, counts a fallback. `unsynced` is the segment that the round has to make durable, or null
-   * if other files need an fsync too.
+   * Whether the round can use the journal; if not, increments the fallback counter. `unsynced` is the segment that the round has to make
+   * durable, or null if other files need an fsync too.
    */
   takes(unsynced: Segment | null): boolean {
     const { lastRound: last, journal } = this
@@ -125,8 +125,8 @@ export class JournaledRounds {
   }
 
   /**
-   * Called at the start of a round that fsyncs the segment files directly. Returns whether it created an incarnation file, whose name the
-   * round must make durable. If the file cannot be created, the next such round retries.
+   * Called at the start of a round that fsyncs the segment files directly. Returns whether it created an incarnation file, whose directory
+   * entry the round must make durable. If the file cannot be created, the next such round retries.
    */
   beginIncarnation(): boolean {
     if (this.#incarnation !== null) return false

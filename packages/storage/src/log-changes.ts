@@ -44,7 +44,8 @@ export class LogChanges {
     return this.#parts.state.stage === 'truncating'
   }
   /**
-   * Whether a truncation has failed. `logStartOffset` and `syncedOffset` then have their old values, and only the checkpoints are correct.
+   * Whether a truncation has failed. `logStartOffset` and `syncedOffset` then have their old values, and only the checkpointed offsets are
+   * correct.
    */
   get isPartlyTruncated(): boolean {
     return this.#failedTruncation !== null
@@ -86,9 +87,9 @@ export class LogChanges {
    * Deletes the oldest segment if it ends at or below `offset`, and then advances the log start offset past it. Never deletes the active
    * segment. Resolves to null if there is nothing to delete, or if the log is closed meanwhile.
    *
-   * This needs no free space. The deletion is durable before the start offset advances, and before the next deletion begins. So a crash
-   * leaves no hole, and the log starts at its first file. Rejects with DiskError if the disk operation fails, which leaves the log
-   * unchanged. Rejects with LogOfflineError if the log has failed.
+   * The deletion needs no free disk space. The deletion is durable before the start offset advances, and before the next deletion begins.
+   * So a crash leaves no hole, and the log starts at its first remaining segment. Rejects with DiskError if the disk operation fails, which
+   * leaves the log unchanged. Rejects with LogOfflineError if the log has failed.
    */
   async removeOldest(offset: number): Promise<RetainedSegment | null> {
     const { state } = this.#parts
@@ -104,8 +105,8 @@ export class LogChanges {
   }
 
   /**
-   * Whether the oldest segment can be deleted. The next segment must be durable, including its name and its producer snapshot, because that
-   * snapshot will then be the only copy of the producer state.
+   * Whether the oldest segment can be deleted. The next segment must be durable, including its directory entry and its producer snapshot,
+   * because that snapshot will then be the only copy of the producer state.
    */
   async #canDeleteOldest(offset: number): Promise<boolean> {
     const { state, writer, segments } = this.#parts
@@ -142,8 +143,8 @@ export class LogChanges {
   }
 
   /**
-   * Replaces the sources of a cleaned segment, durably. Resolves to false if the sources have changed since `compactableBelow`, or if
-   * the log cannot be used any more. Rejects with LogOfflineError.
+   * Durably replaces the source segments with the cleaned segment. Resolves to false if the sources have changed since `compactableBelow`,
+   * or if the log cannot be used any more. Rejects with LogOfflineError.
    */
   replaceCompacted(cleaned: CleanedSegment, sources: CompactionSources): Promise<boolean> {
     const { state, writer, segments, producers, tail } = this.#parts

@@ -35,13 +35,13 @@ export interface OpenedLog {
   readonly logEndOffset: number
   /** Whether the log was opened by recovery, so the files that a clean close writes may be missing. */
   readonly isRecovered: boolean
-  /** Resolves when the directory entry of the first segment is durable. Null if it already is. */
+  /** Resolves when the directory entry of the first segment is durable. Null if the entry is already durable. */
   readonly named: Promise<void> | null
   /** Whether `partition.metadata` is known to be durable. */
   readonly isOwnerDurable: boolean
 }
 
-/** All records of the log are durable when the promise resolves. Rejects with DiskError, CorruptLogError. */
+/** All records of the log are durable when the promise resolves. Rejects with DiskError or CorruptLogError. */
 export async function openLog(options: LogOptions): Promise<OpenedLog> {
   const logFiles = new LogFiles(options)
   if (options.remembered) return resume(options, logFiles, options.remembered)
@@ -75,8 +75,8 @@ function resume(options: LogOptions, logFiles: LogFiles, summary: LogSummary): O
 }
 
 /**
- * Creates an empty log. It may be used before its first segment's directory entry is durable, because thousands of these fsyncs take
- * seconds. Its other files become durable together with its first record.
+ * Creates an empty log. The log may be used before its first segment's directory entry is durable, because thousands of these fsyncs take
+ * seconds. The log's other files become durable together with its first record.
  */
 async function begin(options: LogOptions, logFiles: LogFiles): Promise<OpenedLog> {
   const { disk, directory, logStartOffset, clock, syncs } = options

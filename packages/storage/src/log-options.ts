@@ -1,6 +1,4 @@
-/**
- * Defines the options for opening a log: the broker's ports and shared memory, and the log's last known state.
- */
+/** Defines the options for opening a log: the broker's I/O interfaces and shared memory, and the log's last known state. */
 import type { Disk, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -34,13 +32,13 @@ export interface LogOptions {
   readonly logStartOffset: number
   /** The log is compacted below this offset, so offset gaps there do not indicate corruption. Default: 0. */
   readonly compactedOffset?: number
-  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again from there. */
+  /** The base offset of a lost segment. Recovery moves the later segments aside, so that the log is replicated again from that offset. */
   readonly lostSegment?: number | null
   /** Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch. Default: false. */
   readonly isReplicated?: boolean
   /**
-   * The synced offset at the time of a failed write or fsync, if one occurred while this process previously had the log open. A file in the
-   * directory normally records the same offset, unless that file could not be written; see files/failed-sync-file.ts.
+   * The synced offset at the time of a failed write or fsync, if such a failure occurred when this process last had the log open. A file in
+   * the directory normally records the same offset, unless that file could not be written; see files/failed-sync-file.ts.
    */
   readonly rewriteFrom?: number | null
   /** The log directory's journal. Without one, the log fsyncs its segment files directly. */

@@ -1,7 +1,7 @@
 /**
- * Owns the ordered list of a log's segments, the last of which is active. It changes the list together with the files when it rolls,
- * truncates, deletes and replaces segments. log-changes.ts decides when, and segment-reads.ts reads from them. Deletion is the only
- * operation whose cost grows with the number of segments.
+ * Owns the ordered list of a log's segments, the last of which is active. It updates both the list and the files when segments are rolled,
+ * truncated, deleted or replaced. log-changes.ts schedules these operations, and segment-reads.ts reads from the segments. Deletion is the
+ * only operation whose cost grows with the number of segments.
  */
 import { assert, firstIndex } from '@ottla/base'
 import type { CleanedSegment, SourceSegment } from './compaction/compaction-job.ts'
@@ -25,7 +25,7 @@ export interface LogSegmentsOptions {
 /** The segments to compact, and the log state needed to detect later whether they have changed. */
 export interface CompactionSources {
   readonly sources: readonly SourceSegment[]
-  /** The end offset of the last source. */
+  /** The end offset of the last source segment. */
   readonly endOffset: number
   readonly truncations: number
 }
@@ -68,7 +68,7 @@ export class LogSegments {
   get summaries(): SegmentSummary[] {
     return this.#segments.map((segment) => segment.summary)
   }
-  /** The number of truncations and replacements so far. A read that overlaps with either is retried. */
+  /** The number of truncations and replacements so far. A read that overlaps with a truncation or replacement is retried. */
   get changes(): number {
     return this.#changes
   }
@@ -81,7 +81,7 @@ export class LogSegments {
     this.#settings = settings
   }
 
-  /** The last segment that begins at or before the offset, or the first segment if all begin after it. */
+  /** The last segment that begins at or before the offset, or the first segment if all segments begin after the offset. */
   holding(offset: number): Segment {
     return this.#segments[this.#indexOf(offset)]!
   }
@@ -113,7 +113,7 @@ export class LogSegments {
     }
   }
 
-  /** Seals the active segment and creates the next. The next sync round makes both durable. */
+  /** Seals the active segment and creates a new one. The next sync round makes both segments durable. */
   roll(baseOffset: number, nowMs: number): void {
     const { logFiles, writer } = this.#options
     const sealed = this.active
@@ -202,9 +202,9 @@ export class LogSegments {
   }
 
   /**
-   * Replaces the sources of a cleaned segment, durably: see segment-swap.ts. New reads get the cleaned segment as soon as
-   * `onReplaced` is called, with its end offset. Resolves to false, and changes nothing, if the sources are not segments of the log
-   * any more. The caller neither truncates the log nor removes segments meanwhile. Rejects with DiskError.
+   * Durably replaces the source segments with the cleaned segment: see segment-swap.ts. New reads get the cleaned segment as soon as
+   * `onReplaced` is called, with its end offset. Resolves to false, and changes nothing, if the sources no longer belong to the log. The
+   * caller must not truncate the log or remove segments meanwhile. Rejects with DiskError.
    */
   async replace(
     cleaned: CleanedSegment,
@@ -309,14 +309,14 @@ function sealedBytesOf(segments: readonly Segment[]): number {
 }
 
 /**
- * Owns the segments retired from a log until their files can be removed: after `file.delete.delay.ms`, or when the last reader is done if
- * that is later. The files already have their `.deleted` names, so recovery removes them after a crash.
+ * Owns the segments retired from a log until their files can be removed: after `file.delete.delay.ms`, or when the last reader is done,
+ * whichever is later. The files already have their `.deleted` names, so recovery removes them after a crash.
  */
 class RetiredSegments {
   readonly #removals: DelayedRemovals
   /** Segments whose deletion delay has not started yet. */
   #retired: Segment[] = []
-  /** Segments whose delay has elapsed, but that a reader still uses. */
+  /** Segments whose deletion delay has elapsed, but that are still pinned by a reader. */
   #overdue: Segment[] = []
   #isAbandoned = false
 

@@ -44,7 +44,7 @@ const NEXT_STAGES: Readonly<Record<Stage, readonly Stage[]>> = {
 export class LogState {
   /** The owner's callbacks. Null until the owner registers them: see `Log.observe`. */
   observer: LogObserver | null = null
-  /** Why the log cannot be used until it is opened again. Only log-writer.ts sets it. */
+  /** The error that keeps the log offline until it is reopened. Only log-writer.ts sets this field. */
   failure: LogOfflineError | null = null
   /** Whether the log has changed since its last clean close. */
   isTouched: boolean

@@ -1,6 +1,6 @@
 /**
  * Truncates the segments of a log, and the state derived from their batches. `Log` first waits for all fsyncs. The caller must not append
- * until the truncation has ended. Reads that overlap with it are retried.
+ * until the truncation has ended. Reads that overlap with the truncation are retried.
  */
 import type { Clock } from '@ottla/base/time'
 import type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
@@ -40,7 +40,7 @@ export async function truncateLog(parts: TruncatedParts, offset: number, logStar
 
 /**
  * Removes the recovery checkpoint before a truncation. A crash may undo any individual unlink, and recovery must not trust a checkpoint in
- * a segment that follows a hole.
+ * a segment that follows a missing segment.
  */
 async function dropRecoveryCheckpoint(logFiles: LogFiles): Promise<void> {
   if (removeRecoveryCheckpoint(logFiles)) await logFiles.syncNames()

@@ -6,7 +6,7 @@
  * and the active segment (unsynced-files.ts). Only then does `syncedOffset` advance. At most one round runs at a time, and callers that
  * request a sync meanwhile share the next round. A round with only a few new batches makes them durable in the log directory's journal
  * instead (journaled-rounds.ts). `flushedOffset` is the offset up to which the segment files are durable. The journal's checkpoint advances
- * it through `flush`, concurrently with the rounds.
+ * that offset through `flush`, concurrently with the rounds.
  *
  * After a failed write or fsync the content of the file is unknown, because the kernel may have dropped the pages. So the writer does not
  * retry. All promises reject, and the log is offline until recovery reopens it.
@@ -90,7 +90,7 @@ export class LogWriter implements JournaledLog {
   #isOwnSyncDue = false
   #written: Deferred<void> | null = null
   #isRoundDue = false
-  /** Null if no caller is waiting for the next round. A leader does not wait, because it is notified of each sync as the log's observer. */
+  /** Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is notified of each sync. */
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
   #round: Round | null = null
@@ -150,8 +150,8 @@ export class LogWriter implements JournaledLog {
   configure(settings: LogSettings): void {
     const cachesNoMore = this.#settings.writeCaching && !settings.writeCaching
     this.#settings = settings
-    // Write caching has just been disabled, so the records that were acknowledged without an fsync must now become durable, like all later
-    // records.
+    // Write caching has just been disabled, so the records that were acknowledged without an fsync must now become durable, as must all
+    // later records.
     if (cachesNoMore && this.#syncedOffset < this.#state.logEndOffset) this.startSync()
   }
 
@@ -163,7 +163,7 @@ export class LogWriter implements JournaledLog {
       last.to = chunk.usedBytes
     } else {
       const range = { segment, chunk, from, to: chunk.usedBytes }
-      // Avoid `push`, which would allocate 17 elements although most writes have only one range.
+      // Avoid `push`, which would allocate space for 17 elements although most writes have only one range.
       this.#pending = last === undefined ? [range] : [...this.#pending, range]
     }
     this.#pendingBytes += chunk.usedBytes - from
@@ -224,8 +224,8 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Called before the log is truncated or compacted, so that no journal replay can restore its current batches. Rejects with
-   * LogOfflineError.
+   * Called before the log is truncated or compacted, so that no journal replay can restore batches that are about to be removed. Rejects
+   * with LogOfflineError.
    */
   async leaveJournal(): Promise<void> {
     if (this.journaling === null) return
@@ -302,8 +302,8 @@ export class LogWriter implements JournaledLog {
   }
 
   /**
-   * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs of the log wait,
-   * because the kernel reports a write error to only one of several concurrent fsyncs.
+   * Fsyncs the segment whose batches are durable only in the journal. Journal rounds continue meanwhile. Other fsyncs of the log are
+   * deferred, because the kernel reports a write error to only one of several concurrent fsyncs.
    */
   async flush(): Promise<void> {
     const offset = this.#syncedOffset
@@ -390,7 +390,7 @@ export class LogWriter implements JournaledLog {
     if (!this.#mayBeginRound()) return null
     const round = this.#beginRound()
     try {
-      // Recheck that the round fits the journal: the log may have changed while waiting, or a recovery checkpoint may have added files.
+      // Recheck that the round fits the journal: the log may have changed during the wait, or a recovery checkpoint may have added files.
       if (group === null) this.journaling!.journal.fallbacks.error.add()
       else if (this.#fitsJournal()) return this.journaling!.addTo(group)
     } catch (error) {
@@ -441,7 +441,8 @@ export class LogWriter implements JournaledLog {
   async #syncFiles(round: Round): Promise<void> {
     round.isOwn = true
     if (this.#flushing !== null) await this.#flushing
-    // The round may have waited for a journal group or a flush. Write the batches that were appended meanwhile, so that it covers them too.
+    // The round may have waited for a journal group or a flush. Write the batches that were appended meanwhile, so that the round covers
+    // them too.
     this.writeNow()
     if (this.isOffline) return this.#endRound(round)
     round.offset = this.#writtenOffset

@@ -1,8 +1,8 @@
 /**
- * The log of one partition replica. Appends to it, and ties its components together: tail/ (the newest batches in memory), log-writer.ts
- * (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state derived from the batches), log-changes.ts
- * (truncation, deletion and replacement of segments), log-opening.ts and log-closing.ts. It is independent of topics, clients and other
- * replicas.
+ * The log of one partition replica. Handles appends, and ties these components together: tail/ (the newest batches in memory),
+ * log-writer.ts (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state derived from the batches),
+ * log-changes.ts (truncation, deletion and replacement of segments), log-opening.ts and log-closing.ts. It is independent of topics,
+ * clients and other replicas.
  *
  * Invariants: flushedOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
  *
@@ -127,7 +127,7 @@ export class Log {
     return new Log(options, await openLog(options))
   }
 
-  /** Registers the owner's callbacks. If the log has failed since it was opened, it reports that immediately. */
+  /** Registers the owner's callbacks. If the log has failed since it was opened, the failure is reported immediately. */
   observe(observer: LogObserver): void {
     this.#state.observer = observer
     if (this.#state.failure !== null) observer.failed(this.#state.failure)
@@ -169,8 +169,8 @@ export class Log {
     return this.#writer.releasedOffset
   }
   /**
-   * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is waiting for one. A
-   * lost marker would block `read_committed` consumers indefinitely.
+   * Whether written batches can be acknowledged without an fsync: with `write.caching`, unless a transaction marker is waiting for an
+   * fsync. A lost marker would block `read_committed` consumers indefinitely.
    */
   get isCaching(): boolean {
     return this.#settings.writeCaching && this.#lastMarkerOffset < this.syncedOffset
@@ -235,8 +235,8 @@ export class Log {
   }
 
   /**
-   * Appends the batch at `at` of `source` and returns its base offset. The caller has validated the batch and checked
-   * its sequence. It is written to the file at the end of the event loop iteration. Throws LogOfflineError.
+   * Appends the batch at `at` of `source` and returns its base offset. The caller has validated the batch and checked its sequence. The
+   * batch is written to the file at the end of the event loop iteration. Throws LogOfflineError.
    */
   append(source: Buffer, at: number, options: { leaderEpoch: number; appendTimeMs: number }): number {
     const baseOffset = this.logEndOffset
@@ -315,8 +315,8 @@ export class Log {
   }
 
   /**
-   * Rolls the active segment before it is full. Does nothing if the segment is empty, or if the disk is full, which would take the log
-   * offline although no producer is writing to it. Throws LogOfflineError.
+   * Rolls the active segment before it is full. Does nothing if the segment is empty, or if the disk is full, because a failed roll would
+   * take an idle log offline. Throws LogOfflineError.
    */
   roll(): void {
     this.#state.assertUsable()
@@ -381,8 +381,8 @@ export class Log {
 
   /**
    * Reads complete batches, starting with the batch that contains `offset`, from memory if possible and otherwise from a file. Returns
-   * batches of one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log. Returns an
-   * empty lease if there is nothing to read.
+   * batches from one segment only, and at most 1 MB from a file, so it may return less than `maxBytes` before the end of the log. Returns
+   * an empty lease if there is nothing to read.
    */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     this.#state.throwIfFailed()
@@ -410,8 +410,8 @@ export class Log {
   }
 
   /**
-   * The first record with this timestamp or a larger one, or null. Decompresses the batch that contains it. `load` fetches the records of a
-   * diskless reference.
+   * Returns the first record at or after this timestamp, or null. Decompresses the batch that contains the record. `load` fetches the
+   * records of a diskless reference.
    */
   async offsetForTimestamp(timestamp: number, load?: LoadRecords): Promise<TimestampOffset | null> {
     this.#writer.writeNow()
@@ -432,7 +432,7 @@ export class Log {
     return this.#reads.timestampsOf(baseOffset)
   }
 
-  /** Reads the retention time of the segment at this index in `retainedSegments`. Rejects with DiskError, CorruptLogError. */
+  /** Reads the retention time of the segment at this index in `retainedSegments`. Rejects with DiskError or CorruptLogError. */
   async learnRetentionTime(index: number): Promise<void> {
     if (!this.changes.canShrink) this.#state.assertUsable()
     await this.#reads.learnRetentionTime(index)
@@ -476,8 +476,9 @@ export class Log {
   }
 
   /**
-   * All records below the returned offset are non-transactional, or in a transaction that ended below `highWatermark`. Producer state that
-   * is not in memory is considered only if `isExact` is set. It is then loaded, which throws like `producers`.
+   * Returns the last stable offset: all records below it are non-transactional, or in a transaction that ended below `highWatermark`.
+   * Producer state that is not in memory is considered only if `isExact` is set. In that case the state is loaded, which may throw the same
+   * errors as `producers`.
    */
   lastStableOffset(highWatermark: number, { isExact }: { isExact: boolean }): number {
     if (!(isExact ? this.#producers.areAny : this.#producers.areInMemory)) return highWatermark

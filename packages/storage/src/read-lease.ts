@@ -10,7 +10,7 @@ import {
 } from '@ottla/protocol/records'
 
 /**
- * What a file read does while the response memory budget is exhausted: wait for memory, read nothing, or exceed the budget. A reader that
+ * What a file read does while the response memory budget is exhausted: wait for memory, skip the read, or exceed the budget. A reader that
  * already holds memory must not wait for more, because readers could then deadlock.
  */
 export type WhenFull = 'wait' | 'skip' | 'exceed'
@@ -51,8 +51,8 @@ export function forClients(lease: ReadLease): ReadLease {
 }
 
 /**
- * Mirroring ends in a later leader epoch than all mirrored batches, and before the topic accepts records from producers. So within one
- * epoch the end marker never follows records, and most reads need not scan their batches.
+ * The mirror end marker is written in a later leader epoch than all mirrored batches, and before the topic accepts records from producers.
+ * So within one epoch the end marker never follows records, and most reads need not scan their batches.
  */
 function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   for (const part of parts) {

@@ -35,8 +35,8 @@ export class RecoveryCheckpointer {
   }
 
   /**
-   * Called when a sync round starts. If a checkpoint is due, the round also fsyncs the files that it depends on, and the caller writes the
-   * checkpoint with the returned function after the round.
+   * Called when a sync round starts. If a checkpoint is due, the round also fsyncs the files that the checkpoint depends on, and the caller
+   * writes the checkpoint with the returned function after the round.
    */
   begin(): (() => void) | null {
     const { logFiles, writer, segments, clock, rule, producers } = this.#options

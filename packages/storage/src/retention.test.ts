@@ -45,7 +45,7 @@ test('time-based retention deletes the oldest segments whose newest record is ol
     [[[5, YOUNG], [5, YOUNG]], 'from 0'], // biome-ignore format: a table
     [[[5, OLD], [5, YOUNG]], 'time 1, from 10'], // biome-ignore format: a table
     [[[5, OLD], [5, OLD], [5, YOUNG]], 'time 2, from 20'], // biome-ignore format: a table
-    // An expired segment after a retained one is retained too, so that the log has no holes.
+    // An expired segment that follows a retained segment is retained too, so that the log has no holes.
     [[[5, YOUNG], [5, OLD], [5, YOUNG]], 'from 0'], // biome-ignore format: a table
     // The active segment is deleted too if all its records have expired.
     [[[5, OLD], [5, OLD]], 'time 2, from 20'], // biome-ignore format: a table

@@ -5,18 +5,19 @@
  * retained. Three rules apply in turn, each to the remaining segments:
  *
  * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
- * 2. size, if the policy contains delete: without the segment the log still has `retention.bytes` or more.
+ * 2. size, if the policy contains delete: the log is still at least `retention.bytes` in size without the segment.
  * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record has a timestamp, the
  *    file's modification time is used.
  *
- * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk it is retained.
+ * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the active segment is
+ * retained.
  */
 import { assert } from '@ottla/base'
 
 export interface RetainedSegment {
   readonly baseOffset: number
   readonly bytes: number
-  /** The largest timestamp, or the file's modification time if no record has one; null if it has not been read yet. */
+  /** The largest timestamp, or the file's modification time if no record has a timestamp; null if the value has not been read yet. */
   readonly retentionTimeMs: number | null
 }
 
@@ -82,8 +83,9 @@ export function decideRetention(log: RetainedLog, rules: RetentionRules, nowMs: 
 }
 
 /**
- * Returns the future timestamp that prevents the deletion of the oldest segment, and thus of all later segments regardless of their age, or
- * null if there is none. The active segment is ignored, because its newest records may come from a clock that is slightly ahead.
+ * Returns the future timestamp of the oldest segment, or null if it has none. Such a timestamp blocks the deletion of that segment and of
+ * all later segments, regardless of their age. The active segment is ignored, because its newest records may come from a clock that is
+ * slightly ahead.
  */
 export function blockingFutureTimestamp(
   { segments }: Pick<RetainedLog, 'segments'>,
@@ -101,7 +103,8 @@ export function blockingFutureTimestamp(
 export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): readonly RetainedSegment[] {
   if (segments.every(({ retentionTimeMs }) => (retentionTimeMs ?? 0) <= nowMs)) return segments
   const dated: RetainedSegment[] = []
-  // If the clock was ahead for a while, a later segment may have an earlier creation time. Use the earliest as the tighter bound.
+  // If the clock was ahead for a while, a later segment may have an earlier creation time. Use the earliest creation time as the tighter
+  // bound.
   let closedMs = Number.POSITIVE_INFINITY
   for (const segment of segments.toReversed()) {
     const { baseOffset, bytes, retentionTimeMs, createdMs } = segment
@@ -143,8 +146,8 @@ function timeBreach(log: RetainedLog, from: number, cutoffMs: number): Breach & 
 }
 
 /**
- * Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must not exceed the high
- * watermark.
+ * Whether the segment may be deleted. Records beyond the high watermark are not committed, so the log start offset must not advance past
+ * the high watermark.
  */
 function isDeletable(log: RetainedLog, index: number): boolean {
   const segment = log.segments[index]

@@ -9,7 +9,7 @@ export interface LogSettings {
    * time.
    */
   readonly segmentJitterMs: number
-  /** `segment.index.bytes`: the maximum size of an index. A full index rolls its segment. */
+  /** `segment.index.bytes`: the maximum size of an index. A segment is rolled when its index is full. */
   readonly segmentIndexBytes: number
   /** `index.interval.bytes`: the approximate number of bytes between two index entries. */
   readonly indexIntervalBytes: number
@@ -22,7 +22,7 @@ export interface LogSettings {
   /** The broker's `producer.id.expiration.ms`: how long a producer's state is retained after its last batch. */
   readonly producerIdExpirationMs: number
   /**
-   * `remote.storage.enable`: an object store has the records below the log start offset, so the log retains their leader epochs until its
+   * `remote.storage.enable`: an object store holds the records below the log start offset, so the log retains their leader epochs until its
    * owner discards them.
    */
   readonly isTiered: boolean

@@ -91,7 +91,7 @@ test('a log tracks its open and aborted transactions across truncations, closes 
         entries.push(entry)
       }
       assert.equal(log.logEndOffset, entries.length, `act ${act}, choice ${choice}`)
-      // The high watermark only increases, like a partition's. For a reopened log it starts at the log end offset.
+      // The high watermark only increases, as in a real partition. For a reopened log it starts at the log end offset.
       if (choice > 1 && choice <= 4) highWatermark = log.logEndOffset
       highWatermark = Math.min(highWatermark, log.logEndOffset)
       highWatermark += random.below(entries.length - highWatermark + 1)

@@ -1,6 +1,6 @@
 /**
  * Tracks what the next sync round makes durable: the segments that were written to, sealed segments with their indexes, snapshots, the
- * leader epochs, and the log's directory entries. log-writer.ts decides when a round starts, and which offsets it advances.
+ * leader epochs, and the log's directory entries. log-writer.ts decides when a round starts, and which offsets the round advances.
  */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -46,8 +46,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from its
-   * batches.
+   * Whether the checkpoint file has all epochs that recovery needs. Recovery reads the epochs that begin in the active segment from that
+   * segment's batches.
    */
   get #areEpochsSynced(): boolean {
     const { leaderEpochs } = this.#options
@@ -76,7 +76,7 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** Records that the directory, or its `partition.metadata`, may be new. */
+  /** Records that the directory or its `partition.metadata` may be newly created, and so not durable yet. */
   ownerChanged(): void {
     this.#isOwnerChanged = true
     this.#areNamesChanged = true
@@ -88,7 +88,10 @@ export class UnsyncedFiles {
     this.#areNamesChanged = true
   }
 
-  /** Takes the files for the round that begins now. The caller passes them to `sync`, and then calls each file's `synced` callback. */
+  /**
+   * Removes and returns the files for the round that is starting. The caller passes them to `sync`, and then calls each file's `synced`
+   * callback.
+   */
   take(): UnsyncedFile[] {
     const files = this.#files
     this.#files = []
@@ -96,8 +99,8 @@ export class UnsyncedFiles {
   }
 
   /**
-   * Makes the files from `take`, the segments and the changed directory entries durable. Adds the files that it opens to `files`. All
-   * batches below `offset` are already durable.
+   * Fsyncs the files from `take`, the segments and the changed directory entries. Adds the files that it opens to `files`. All batches
+   * below `offset` are already durable.
    */
   sync(files: UnsyncedFile[], offset: number): Promise<void> {
     this.#pinSegments(files)

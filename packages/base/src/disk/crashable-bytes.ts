@@ -1,10 +1,10 @@
 /**
  * The content of a simulated file, including the earlier versions that it may revert to in a crash.
  *
- * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation, and at random
- * writes, because the kernel may write back data at any time. A generation records the file size at its start, and the old content of each
- * 512-byte sector that it changes. So a sector has one version per generation, plus the current one, and a crash picks one version for each
- * sector. When an fsync completes, the generations before it are dropped, because their versions cannot reappear.
+ * The history of unsynced changes is a list of generations. A new generation starts at each fsync, at each truncation, and at randomly
+ * chosen writes, because the kernel may write back data at any time. A generation records the file size at its start, and the old content
+ * of each 512-byte sector that it changes. So a sector has one version per generation, plus the current one, and a crash picks one version
+ * for each sector. When an fsync completes, the generations before it are dropped, because their versions cannot reappear.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'

@@ -8,7 +8,7 @@ import type { Random } from '../random.ts'
 import type { Timers } from '../time/timers.ts'
 import { DiskError } from './disk.ts'
 
-/** Whether each operation can affect the post-crash state. Such operations are counted, and a read-only disk rejects them. */
+/** Whether each type of operation can affect the post-crash state. Such operations are counted, and a read-only disk rejects them. */
 const IS_CHANGING = {
   create: true,
   write: true,

@@ -156,7 +156,7 @@ export class MemoryDisk implements BlockingDisk {
 
   // The members below are for tests.
 
-  /** Crashes and restarts the machine. Files that were open become stale. */
+  /** Crashes and restarts the machine. Open file handles become stale. */
   crash(): void {
     assert(this.#random !== null, 'Simulating a disk crash requires a random source')
     this.#names.crash(this.#random)

@@ -70,7 +70,7 @@ export class MemoryFile {
     this.#bytes.crash()
   }
 
-  /** Drops the handles of a process that has exited. The file must still have a directory entry. */
+  /** Drops the handles of a process that has exited. Requires that the file still has a directory entry. */
   abandoned(): void {
     this.#handles = 0
     this.#isNamed = true
@@ -167,7 +167,7 @@ export class MemoryFileHandle implements DiskFile {
   close(): void {
     if (!this.#isOpen) return
     this.#isOpen = false
-    // The crash has already closed the handles that were open before it.
+    // Handles that were open at the time of a crash are already closed.
     if (this.#boot === this.#options.device.boot) this.#file.closed()
   }
 
@@ -181,8 +181,8 @@ export class MemoryFileHandle implements DiskFile {
   }
 
   /**
-   * Records a failed fsync. Failures of stale handles and of the crash itself are ignored, because they do not affect the file after the
-   * crash.
+   * Records a failed fsync. Failures caused by a stale handle or by the crash itself are ignored, because they do not affect the post-crash
+   * file.
    */
   #syncFailed(error: unknown): void {
     if (error instanceof CrashError) return

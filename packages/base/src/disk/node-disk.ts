@@ -50,9 +50,9 @@ export class NodeDisk implements BlockingDisk {
   }
 
   /**
-   * Restricts a file to its owner, and creates it first if requested. If that fails, for example for another user's file, nothing changes,
-   * and the next open reports whether the file is usable. Never opens an existing file, because closing it would release SQLite's locks on
-   * it.
+   * Restricts a file to its owner, and creates it first if requested. If that fails, for example for another user's file, the permissions
+   * stay unchanged, and the next open reports whether the file is usable. Never opens an existing file, because closing it would release
+   * SQLite's locks on it.
    */
   makePrivate(path: string, { create = false } = {}): void {
     const { O_CREAT, O_EXCL, O_RDWR } = fs.constants

@@ -15,7 +15,9 @@ import { Counter } from '../counters.ts'
 import { type Deferred, deferred } from '../deferred.ts'
 import { type Disk, DiskError, type DiskFile } from './disk.ts'
 
-/** The default limit on concurrent fsyncs. The rest of libuv's 16 threads stay available for reading old records and deleting files. */
+/**
+ * The default limit on concurrent fsyncs. The remainder of libuv's 16 threads stays available for reading old records and deleting files.
+ */
 export const SYNC_CONCURRENCY_DEFAULT = 12
 
 /** The queue capacity. It is never reached in practice: each file or directory is queued at most once, and open files are limited. */
@@ -162,7 +164,7 @@ export class SyncQueue {
     try {
       this.#disk.remove(path)
     } catch (error) {
-      // Ignore a failed removal, which may have the same cause as the failed replacement. The caller gets the replacement error.
+      // Ignore a failed removal, which may have the same cause as the failed replacement. The caller receives the original error.
       if (!(error instanceof DiskError)) throw error
     }
   }

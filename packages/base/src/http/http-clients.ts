@@ -1,5 +1,5 @@
 /**
- * Tracks the open connections of an HTTP server and which of them are idle, so that a server at its connection limit can evict idle ones.
+ * Tracks an HTTP server's open and idle connections, so that the server can evict idle connections when it reaches its connection limit.
  */
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'

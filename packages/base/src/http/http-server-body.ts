@@ -38,8 +38,8 @@ export function isTooSlow(bytes: number, elapsedMs: number): boolean {
 }
 
 /**
- * Responds with 408 to a client that sends its body too slowly, and closes the connection if the rest of the body does not arrive after the
- * response.
+ * Responds with 408 to a client that sends its body too slowly, and closes the connection if the rest of the body does not arrive in time
+ * after the response.
  */
 export function watchBody(message: IncomingMessage, response: ServerResponse, { clock, timers }: BodyTime): void {
   const { headers, socket } = message

@@ -20,12 +20,12 @@ import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.
 /** Maximum number of queued requests per connection. A connection that exceeds it is closed. */
 export const WAITING_REQUESTS_MAX = 100
 
-/** A client is disconnected unless it reads TAKEN_BYTES_MIN, or the rest of the response, within this time. */
+/** A client is disconnected unless it reads TAKEN_BYTES_MIN bytes, or the rest of the response, within this time. */
 export const STALL_TIMEOUT_MS = 60_000
 const TAKEN_BYTES_MIN = 16 * 1024
 /**
- * The statuses No Content and Not Modified. These responses omit Content-Length, which would refer to the client's cached content or be
- * rejected by a proxy.
+ * The status codes 204 (No Content) and 304 (Not Modified). These responses omit Content-Length, which would refer to the client's cached
+ * content or be rejected by a proxy.
  */
 const WITHOUT_CONTENT: readonly number[] = [204, 304]
 
@@ -53,7 +53,7 @@ export interface HttpRequest {
   readonly principal: string | null
   /** Aborts when the client closes the connection or the response is complete. */
   readonly gone: AbortSignal
-  /** Reads the body. Resolves with null if it exceeds `bytesMax`, or if `admit` rejects the size that has arrived so far. */
+  /** Reads the body. Resolves with null if it exceeds `bytesMax`, or if `admit` rejects the number of bytes received so far. */
   body(bytesMax: number, admit?: (bytes: number) => boolean): Promise<Buffer | null>
 }
 
@@ -78,7 +78,9 @@ const HEADERS_TIMEOUT_MS = 10_000
 /** Interval at which Node checks for header timeouts. */
 const HEADERS_CHECK_MS = 5_000
 const HEADER_BYTES_MAX = 65_536
-/** The connection limit. It is further capped at an eighth of the open file limit, so that monitoring cannot lock out Kafka clients. */
+/**
+ * The connection limit. It is further capped at an eighth of the open file limit, so that monitoring clients cannot lock out Kafka clients.
+ */
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
 /** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */

@@ -38,7 +38,10 @@ export type TaskName = keyof typeof SHOWN_MS
 
 export const TASK_NAMES = Object.keys(SHOWN_MS) as readonly TaskName[]
 
-/** The maximum number of failures shown per task. The metric is capped at this value, and further failures appear when earlier ones end. */
+/**
+ * The maximum number of failures shown per task. The metric is capped at this value, and further failures appear when earlier ones are
+ * resolved.
+ */
 export const FAILURES_MAX = 100
 
 export interface TaskFailure {

@@ -6,9 +6,9 @@ import { Duplex } from 'node:stream'
 import type { Connection } from './network.ts'
 
 export interface ConnectionStreamOptions {
-  /** The bytes that the connection's previous owner has already read. Null if there are none. */
+  /** The bytes that the connection's previous owner has already read, or null if there are none. */
   readonly begin: Buffer | null
-  /** The principal from the client certificate. Null if the certificate provides none. */
+  /** The principal from the client certificate, or null if the certificate has no principal. */
   readonly principal: string | null
   /** Called once, when the connection has closed. */
   readonly closed: () => void
@@ -88,7 +88,7 @@ export class ConnectionStream extends Duplex {
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
     clearTimeout(this.#timeout)
-    // After `end`, the connection closes by itself once the peer has received the last bytes.
+    // After `end`, the connection closes automatically once the peer has received the last bytes.
     if (!this.writableFinished) this.#connection.destroy()
     done(error)
   }
@@ -102,7 +102,7 @@ export class ConnectionStream extends Duplex {
   #send(parts: readonly Buffer[], written: () => void): void {
     this.#connection.write(parts, () => {
       this.#moved()
-      // A connection whose peer has disconnected drops all writes immediately, so yield to the event loop to let it close.
+      // A connection whose peer has disconnected drops all writes immediately, so yield to the event loop so that the connection can close.
       setImmediate(written)
     })
   }

@@ -1,7 +1,7 @@
 /**
- * Connects to a host whose name has several addresses, for example one for IPv4 and one for IPv6 ("happy eyeballs", RFC 8305). The
- * next address is tried 250 ms after the previous one, or as soon as that attempt fails. The first connection wins. The earlier
- * attempts continue, unlike in Node's own implementation, which ends each attempt except the last after half a second.
+ * Connects to a host whose name has several addresses, for example one for IPv4 and one for IPv6 ("happy eyeballs", RFC 8305). The next
+ * address is tried 250 ms after the previous one, or as soon as the previous attempt fails. The first connection wins. The earlier attempts
+ * continue, unlike in Node's own implementation, which aborts each attempt except the last after half a second.
  */
 
 import { isIP, type Socket } from 'node:net'

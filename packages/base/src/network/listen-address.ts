@@ -6,7 +6,7 @@
 import { isIP } from 'node:net'
 import { deferred } from '../deferred.ts'
 
-/** Returns an IP address unchanged, and likewise the empty string, which means all interfaces. Rejects with the system's error. */
+/** Resolves a host name. An IP address or the empty string (all interfaces) is returned unchanged. Rejects with the resolver's error. */
 export async function listenAddress(host: string): Promise<string> {
   if (host === '' || isIP(host) !== 0) return host
   const { promise, resolve, reject } = deferred<string>()

@@ -1,7 +1,6 @@
 /**
- * One end of a connection of the MemoryNetwork. Owns the bytes that this end has written and the peer has not read. Like a kernel it
- * has two queues: writes that wait for space, and bytes in flight. At most IN_FLIGHT_BYTES_MAX are in flight while the peer is
- * paused.
+ * One end of a connection of the MemoryNetwork. Owns the bytes that this end has written and the peer has not read. Like a kernel it has
+ * two queues: writes that wait for buffer space, and bytes in flight. At most IN_FLIGHT_BYTES_MAX are in flight while the peer is paused.
  */
 import { assert } from '../assert.ts'
 import type { Random } from '../random.ts'
@@ -28,9 +27,9 @@ export interface ConnectionPair {
 
 /** A batch of writes in transit. It is delivered once its network delay has elapsed and all earlier writes have been delivered. */
 interface InTransitBatch {
-  /** The index of the last write in this group, counted from the start of the connection. */
+  /** The index of the last write in this batch, counted from the start of the connection. */
   writes: number
-  /** Whether the group has an extra delay, so that later writes need a separate `InTransitBatch`. */
+  /** Whether this batch has an extra delay, so that later writes need a separate `InTransitBatch`. */
   readonly isLong: boolean
   isOver: boolean
 }
@@ -189,7 +188,7 @@ export class MemoryConnection implements Connection {
     while (this.#inTransit[0]?.isOver) this.#writesDue = this.#inTransit.shift()!.writes
     if (this.#hasReset) return
     if (this.#peer.#hasReset) {
-      // The peer sends the reset, so it cannot arrive while traffic from the peer is blocked by a network partition.
+      // The reset comes from the peer, so it cannot arrive while traffic from the peer is blocked by a network partition.
       if (this.#pair.isPartitioned(this.remoteAddress, this.localHost)) return
       this.#close(new NetworkError(`Connection to ${this.remoteAddress} was reset`, 'ECONNRESET'))
       return
@@ -203,7 +202,7 @@ export class MemoryConnection implements Connection {
     if (this.#isEnded && isNoticed && this.#writes.length === 0 && this.#inFlight.length === 0) this.#finish()
   }
 
-  /** Sends all writes except the newest `underWay`, which are still delayed. */
+  /** Sends all writes except the newest `underWay` writes, whose network delay has not elapsed. */
   #sendWhatFits(underWay = 0): void {
     while (this.#writes.length > underWay) {
       const write = this.#writes[0]!

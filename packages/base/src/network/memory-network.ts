@@ -93,7 +93,7 @@ export class MemoryNetwork {
     }
   }
 
-  /** Breaks the connections to `other` only for `host`. Bytes that `host` has sent still arrive. */
+  /** Breaks the connections to `other` on `host`'s side only. Bytes that `host` has sent still arrive. */
   giveUp(host: string, other: string): void {
     for (const connection of [...this.#connections]) {
       if (connection.localHost === host && connection.remoteAddress === other) connection.giveUp()
@@ -108,7 +108,7 @@ export class MemoryNetwork {
     for (const attempt of [...this.#attempts]) attempt()
   }
 
-  /** Kills the process of the host. Its name may be reused immediately. */
+  /** Kills the host's process. The host name may be reused immediately. */
   crash(host: string): void {
     for (const name of [...this.#listeners.keys()]) {
       if (name.startsWith(`${host}:`)) this.#listeners.delete(name)

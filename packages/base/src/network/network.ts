@@ -30,7 +30,7 @@ export interface ListenOptions {
 }
 
 export interface Listening {
-  /** The bound port, even if port 0 was requested. */
+  /** The port that was actually bound, which differs from the requested port if that was 0. */
   readonly port: number
   /** Stops accepting connections. Established connections stay open. */
   stop(): Promise<void>
@@ -103,7 +103,7 @@ export class NetworkError extends Error {
   }
 }
 
-/** Indicates that TLS negotiation failed or that one side rejected the other. This error is not retriable. */
+/** Indicates that TLS negotiation failed or that one side rejected the other's certificate. This error is not retriable. */
 export class HandshakeError extends NetworkError {
   override name = 'HandshakeError'
 }

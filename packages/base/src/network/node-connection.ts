@@ -18,7 +18,7 @@ import { handshakeProblem } from './tls/handshake-problem.ts'
  * peer may lose the last response.
  */
 const LINGER_MS_MAX = 1_000
-/** After `end`, a connection is closed if the kernel accepts none of its pending bytes for this long. */
+/** After `end`, the connection is closed if its pending writes make no progress for this long. */
 const UNSENT_MS_MAX = 10_000
 
 export interface ConnectionOnSocketOptions {
@@ -67,8 +67,8 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Calls `close` when the peer has half-closed, but not while the connection is paused, because its owner may hold unhandled requests that
-   * would be dropped.
+   * Calls `close` when the peer has half-closed, but not while the connection is paused, because the connection's owner may hold
+   * unprocessed requests that would be dropped.
    */
   closeAfterPeer(close: () => void): void {
     this.#socket.allowHalfOpen = true
@@ -95,8 +95,7 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Returns whether Node should continue to read. Unless this returns false, Node reads as long as the kernel has bytes, even after a
-   * pause.
+   * Returns whether Node should continue to read. Node drains the socket's receive buffer, even after a pause, unless this returns false.
    */
   #onRead(bytes: Buffer): boolean {
     const socket = this.#socket

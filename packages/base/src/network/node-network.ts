@@ -38,7 +38,10 @@ const CLOSED_PER_TURN_MAX = 200
 
 const HANDSHAKE_MS_MAX = 10_000
 
-/** The TCP keepalive time. The system default is two hours. Firewalls drop idle connections much earlier, without notifying either side. */
+/**
+ * The TCP keepalive time. The system default of two hours is too long: firewalls drop idle connections much earlier, without notifying
+ * either side.
+ */
 const KEEP_ALIVE_MS = 60_000
 
 export interface NodeNetworkOptions {

@@ -47,8 +47,8 @@ export function takenBytesOf(socket: Socket): number {
  * Makes a connected socket read into the caller's buffers. With `'data'` events, each read allocates a Buffer, and V8 collects its whole
  * heap after about 60 MB of such allocations, which doubles or triples the CPU time for each byte.
  *
- * This is Node's `onread` option, which Node accepts neither for accepted sockets nor for TLS on an existing socket. So this function sets
- * the three fields that the option would set. If they are missing, the socket is unchanged, and continues to emit `'data'` events.
+ * This is Node's `onread` option, which Node supports neither for accepted sockets nor for TLS on an existing socket. So this function sets
+ * the three fields that the option would set. If those fields do not exist, the socket is unchanged, and continues to emit `'data'` events.
  */
 export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedReads): void {
   const internals = socket as unknown as Internals
@@ -62,7 +62,7 @@ export function reuseReadBuffers(socket: Socket, { nextBuffer, onRead }: ReusedR
   internals[callback] = onRead
   internals[generator] = nextBuffer
   handle.useUserBuffer(internals[buffer])
-  // With these fields, the socket's own `read` restarts reading even if the socket is paused and its stream is full. The stream calls `read`
-  // one tick after each `resume`, so a connection that was paused again in between would buffer without a bound.
+  // With these fields, the socket's own `read` restarts reading even if the socket is paused and its stream is full. The stream calls
+  // `read` one tick after each `resume`, so a connection that was paused again in between would buffer an unbounded amount of data.
   socket.read = Readable.prototype.read
 }

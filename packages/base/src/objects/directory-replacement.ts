@@ -1,6 +1,6 @@
 /**
- * Replaces a file in a shared directory only if it has the expected version. A file system cannot do that atomically, so all
- * processes take a lock. In Node only SQLite can take such a lock, and it blocks on the file system, so the work runs in a dedicated thread
+ * Replaces a file in a shared directory only if it has the expected version. A file system has no atomic compare-and-swap, so all processes
+ * take a lock. In Node only SQLite can take such a lock, and SQLite blocks on the file system, so the work runs in a dedicated thread
  * (replacement-thread.ts). A hung file server then blocks only these calls.
  */
 import { type Deferred, deferred } from '../deferred.ts'
@@ -48,7 +48,7 @@ export class DirectoryReplacement implements AsyncDisposable {
       onMessage: (response) => this.#onResponse(response as ReplacementResponse),
       onFailure: (error) => this.#failed(error),
     })
-    // The process must not exit while it waits for a replacement.
+    // Keep the process alive while a replacement is pending.
     this.#thread.keepProcess()
     this.#thread.post({ ...replacement, id } satisfies ReplacementRequest)
     return replaced.promise
@@ -72,7 +72,7 @@ export class DirectoryReplacement implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     const ended = this.#thread?.[Symbol.asyncDispose]()
     this.#thread = null
-    // Wait for the thread only if it is idle. A thread that hangs in a file system call is left to end with the process.
+    // Wait for the thread only if it is idle. A thread that hangs in a file system call is abandoned, and terminates with the process.
     if (this.#waiting.size === 0) await ended
   }
 }

@@ -1,8 +1,8 @@
 /**
  * An ObjectStore in a directory, for tests and for shared file systems (NFS). The key is the path of the file.
  *
- * A new object is written to `~uploads`, fsynced, and only then given its name, so readers never see a partial object. No key contains `~`.
- * All calls run in the thread pool or in a dedicated thread, because a file server may be slow or hang.
+ * A new object is written to `~uploads`, fsynced, and only then moved to its final path, so readers never see a partial object. No key
+ * contains `~`. All calls run in the thread pool or in a dedicated thread, because a file server may be slow or hang.
  */
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
@@ -32,7 +32,10 @@ import {
 } from './object-store.ts'
 
 const UPLOADS = '~uploads'
-/** The maximum number of attempts to create a file. Another process may remove the newly created parent directory while it is empty. */
+/**
+ * The maximum number of attempts to create a file. Another process may remove the newly created parent directory while that directory is
+ * empty.
+ */
 const ATTEMPTS_MAX = 10
 
 const CHUNK_BYTES = 1_048_576
@@ -100,7 +103,7 @@ export class DirectoryObjectStore implements ObjectStore {
         return await (onlyIfAbsent ? link(upload, path) : rename(upload, path))
       } catch (error) {
         // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is missing. So check whether
-        // the object is in fact this upload.
+        // the existing object is the file that was just uploaded.
         if ((await statIfPresent(path))?.ino === stats.ino) return
         if (codeOf(error) === 'EEXIST') throw preconditionFailed(object.key, 'it exists')
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error

@@ -1,10 +1,10 @@
 /**
  * The object store interface. s3-store.ts implements it for S3 and compatible stores, directory-store.ts for a directory, and
- * memory-object-store.ts in memory. All pass the tests of object-contract.ts. faulty-store.ts adds the faults of real stores, for the
- * simulator.
+ * memory-object-store.ts in memory. All pass the tests of object-contract.ts. The simulator wraps a store to inject the faults of
+ * real stores.
  *
  * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never visible.
- * - A change that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate of its request can be
+ * - A write that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate of its request can be
  *   in flight for minutes. So give each object a unique key, never reuse a deleted key, and use `list` to find out what exists.
  * - A key consists of names separated by `/`. A key with other keys below it (`a` and `a/b`) cannot be an object.
  */
@@ -12,13 +12,13 @@ import { assert } from '../assert.ts'
 
 export interface ObjectStore extends AsyncDisposable {
   /**
-   * Tests the store with real requests, if this kind of store needs it. Rejects with `denied` and the reason if a policy or an
+   * Tests the store with real requests, if the implementation requires such a check. Rejects with `denied` and the reason if a policy or an
    * incompatibility makes the store unusable.
    */
   probe?(): Promise<void>
   /**
-   * Stores an object, replacing any object with this key. Rejects with `precondition-failed` if a condition does not hold. Resolves
-   * with the version of the new object. Rejects with ObjectSourceError if the source fails.
+   * Stores an object, replacing any object with this key. Rejects with `precondition-failed` if a write condition is not met. Resolves with
+   * the version of the new object. Rejects with ObjectSourceError if the source fails.
    */
   put(key: string, source: ObjectSource, options?: PutOptions): Promise<string>
   /**
@@ -36,9 +36,9 @@ export interface ObjectStore extends AsyncDisposable {
    */
   list(prefix: string, options?: ListOptions): Promise<readonly ObjectEntry[]>
   /**
-   * Removes incomplete uploads that started before this time, such as those of a crashed process, and aborts them if they are still
-   * running. Their parts cost as much as objects, and `list` does not show them. Uploads outside `prefix` are left alone, because other
-   * applications may share the bucket.
+   * Removes incomplete uploads that started before this time, such as those of a crashed process, and aborts any that are still running.
+   * Their parts are billed like objects, and `list` does not show them. Uploads outside `prefix` are left alone, because other applications
+   * may share the bucket.
    */
   removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void>
 }
@@ -62,7 +62,8 @@ export interface PutOptions {
   /** Stores the object only if the key's current version matches. */
   readonly ifMatch?: string
   /**
-   * Set if a client is waiting for the upload. The object must fit in memory. It is sent in one request, bypassing the upload queue.
+   * Set if a client is waiting for the upload. The object must fit in memory. The object is sent in one request, bypassing the upload
+   * queue.
    */
   readonly isUrgent?: boolean
   /** Aborts the upload. The object may still be stored. */

@@ -2,7 +2,7 @@
  * The hooks through which the simulator observes and steers a broker's internals. A production broker has no probes, so a call site
  * (`probes?.reach('…')`) costs one comparison with `undefined`, and no file of this folder is loaded.
  *
- * Each area has a table of its probes in this folder. docs/internals/fault-testing.md explains how the simulator's fault search uses them.
+ * This folder has one probe table per subsystem. docs/internals/fault-testing.md explains how the simulator's fault search uses them.
  */
 import type { CORE_PROBES } from './core-probes.ts'
 import type { REMOTE_PROBES } from './remote-probes.ts'
@@ -25,7 +25,7 @@ export type BranchName = Tables['branches'][number]
 export type KnobName = KeysOf<Tables['knobs']>
 
 export interface Probes {
-  /** Reports that the broker has reached a state. Has no effect until the current event loop iteration ends. */
+  /** Reports that the broker has reached a state. Any injected fault takes effect only after the current event loop iteration. */
   reach(state: StateName): void
   /** Whether to take the rare branch this time (FoundationDB's BUGGIFY). */
   buggify(branch: BranchName): boolean

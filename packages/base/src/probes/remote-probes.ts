@@ -1,4 +1,4 @@
-/** The simulator probes for tiered and diskless topics. See `ProbeTable` in probes.ts. */
+/** Defines the simulator probes for tiered and diskless topics. See `ProbeTable` in probes.ts. */
 export const REMOTE_PROBES = {
   states: [
     'remote.upload-begun',
@@ -37,7 +37,7 @@ export const REMOTE_PROBES = {
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
     /** This value is also used as the quarantine period and as the interval between checks of the manifest. */
     'remote.orphan-scan-interval-ms': [2000, 6000],
-    /** This value is both the interval of the controller's scan and the time for which it retains the objects of an unknown topic. */
+    /** This value is both the controller's scan interval and the retention time for objects of unknown topics. */
     'remote.deleted-topic-delay-ms': [2000, 5000],
     'remote.follower-manifest-age-ms': [0, 1000],
   },

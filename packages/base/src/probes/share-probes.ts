@@ -1,4 +1,4 @@
-/** The simulator probes for share groups. See `ProbeTable` in probes.ts. */
+/** Defines the simulator probes for share groups. See `ProbeTable` in probes.ts. */
 export const SHARE_PROBES = {
   states: [
     'share.init-begun',

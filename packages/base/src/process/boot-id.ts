@@ -1,6 +1,6 @@
 /**
- * Reads the boot id of the machine, which changes at each boot. If it is unchanged, the machine has not restarted, so data that a
- * killed process had written but not synced is still there.
+ * Reads the boot id of the machine, which changes at each boot. If it is unchanged, the machine has not restarted, so data that a killed
+ * process had written but not synced is still in the page cache.
  */
 import { fs } from '../node-modules.ts'
 

@@ -11,7 +11,7 @@ export function memoryBytesMax(): number {
   return containerBytes > 0 ? Math.min(containerBytes, os.totalmem()) : os.totalmem()
 }
 
-/** The limit on open files and sockets. At startup Node raises the soft limit to the hard limit. */
+/** The limit on open files and sockets. At startup Node raises the soft limit to match the hard limit. */
 export function openFilesMax(): number {
   return presentOpenFilesMax() ?? reportedOpenFilesMax()
 }

@@ -4,7 +4,7 @@
  *
  * If the reader of the output is slow, `write` returns a promise. If the output fails, `outputClosed` aborts and later output is
  * dropped; `write` does not throw. A reader that closes the pipe (`| head`) is normal. Any other failure, such as a full disk,
- * means lost output, which `outputFailure` returns.
+ * loses output, and `outputFailure` returns that error.
  */
 import { createReadStream } from 'node:fs'
 import { readFile } from 'node:fs/promises'
@@ -66,7 +66,7 @@ async function* fileChunks(path: string): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: FILE_CHUNK_BYTES })
 }
 
-/** Returns the error that caused output to be lost (ENOSPC, EIO …). Null if none was lost, or if the reader had closed the pipe. */
+/** Returns the error that caused output to be lost (ENOSPC, EIO …). Null if no output was lost, or if the reader had closed the pipe. */
 export function outputFailure({ outputClosed }: Pick<Stdio, 'outputClosed'>): Error | null {
   if (!outputClosed.aborted) return null
   const error: NodeJS.ErrnoException = outputClosed.reason

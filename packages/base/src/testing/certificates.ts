@@ -51,8 +51,8 @@ interface CertificateOptions {
 }
 
 /**
- * Returns a key and certificate for both server and client use. `hosts` uses openssl's subjectAltName syntax, and `::1` is the only
- * supported IPv6 address.
+ * Returns a key and certificate that are valid for both server and client use. `hosts` uses openssl's subjectAltName syntax, and `::1` is
+ * the only supported IPv6 address.
  */
 export function selfSigned(name: string, hosts = 'IP:127.0.0.1,DNS:localhost'): TlsIdentity {
   const extensions = [extension('subjectAltName', hosts.split(',').map(hostName))]
@@ -87,7 +87,7 @@ function identityWith(options: CertificateOptions): TlsIdentity {
   const nowMs = Date.now()
   const signed = sequence(
     der(TAG.version, der(TAG.integer, Buffer.of(X509_V3))),
-    // The serial number. Its first byte keeps it positive.
+    // The serial number. Its first byte is chosen so that the number is positive.
     der(TAG.integer, Buffer.of(1), randomBytes(8)),
     algorithm,
     name,

@@ -15,7 +15,10 @@ import { sleepWith, type Timer, type Timers } from '../time/timers.ts'
 const TURNS_MAX = 100_000
 /** The default timeout of a wait, in simulated time. */
 const WAIT_MS_MAX = 120_000
-/** With `isAlone`, every 100th drain yields to the real event loop, so that unhandled rejections and signals are reported. */
+/**
+ * With `isAlone`, every 100th drain of the promise queue yields to the real event loop, so that unhandled rejections and signals are
+ * reported.
+ */
 const DRAINS_A_TURN = 100
 
 export class FakeTime implements Clock, Timers {
@@ -82,7 +85,7 @@ export class FakeTime implements Clock, Timers {
     return this.#heap.reduce((count, timer) => count + (timer.cancelled ? 0 : 1), 0)
   }
 
-  /** The total number of timer and deferred callbacks that have run. Callers compare it to detect activity. */
+  /** The total number of timer and deferred callbacks that have run. Callers compare successive values to detect activity. */
   get callbacks(): number {
     return this.#callbacks
   }
@@ -95,7 +98,7 @@ export class FakeTime implements Clock, Timers {
   advance(byMs: number): void {
     const untilMs = this.#nowMs + byMs
     while (this.#fireNext(untilMs)) {
-      // Each call fires one timer, which may add others that are due before the end.
+      // Each call fires one timer, whose callback may schedule further timers that are due before the target time.
     }
     this.#nowMs = untilMs
   }

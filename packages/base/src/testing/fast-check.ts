@@ -23,7 +23,7 @@ export function assert<Values>(
   property: IAsyncProperty<Values> | IProperty<Values>,
   { numRuns = 100 }: Options = {},
 ): Promise<void> | void {
-  // Several test files may share a process, so the calling file is taken from the stack trace.
+  // Several test files may share a process, so the calling file is determined from the stack trace.
   const file = /file:\S+\.test\.ts/.exec(new Error().stack!)?.[0] ?? import.meta.url
   const reporter = (run: RunDetails<Values>): void => {
     if (!run.failed) return

@@ -1,6 +1,6 @@
 /**
- * For tests: finds the objects that are still reachable after a garbage collection. Process memory is unreliable for this purpose, because
- * it depends on when the collector and its threads run, and on everything else in the process.
+ * For tests: finds the objects that are still reachable after a garbage collection. Process memory usage is unreliable for this purpose,
+ * because it depends on when the collector and its threads run, and on everything else in the process.
  */
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
@@ -25,7 +25,7 @@ export class HeldObjects<T extends object> {
   }
 }
 
-/** The bytes of all buffers in the process that are in use. */
+/** The total size of all live buffers in the process. */
 export function usedBufferBytes(): number {
   collect()
   // Another thread frees buffer memory after a collection. The second collection waits until that thread has finished.

@@ -30,8 +30,8 @@ export interface SeededSuite {
 
 /**
  * Calls `run` with each seed in turn. If a seed fails, the error names the seed and the command that replays it. Returns whether the
- * default seeds of `npm test` were used. Only then may a test assert on a total across all seeds, because other seeds may not reach that
- * total by chance.
+ * default seeds of `npm test` were used. Only then may a test assert on a count summed over all seeds, because other seeds may happen to
+ * produce a lower count.
  */
 export async function eachSeed(
   { file, count }: SeededSuite,

@@ -18,7 +18,7 @@ export interface StartMessage {
   readonly exportName: string
   readonly input: unknown
   readonly costPerSecondMax: number
-  /** A shared int32 flag. The value 1 requests that the job stop. */
+  /** A shared int32 flag. The value 1 signals the job to stop. */
   readonly stop: Int32Array
 }
 

@@ -41,8 +41,8 @@ export interface RunOptions<Report> {
 
 export interface Threads extends AsyncDisposable {
   /**
-   * Runs one job at a time; later jobs wait. Resolves after `onReport` has been called for all reports. Rejects with
-   * JobStoppedError when a job whose signal aborted has stopped, and with JobError if the job or its thread failed.
+   * Runs one job at a time; later jobs wait. Resolves after `onReport` has been called for all reports. Rejects with JobStoppedError once
+   * an aborted job has stopped, and with JobError if the job or its thread failed.
    */
   run<Input, Report, Result>(
     job: ThreadJob<Input, Report, Result>,

@@ -98,7 +98,7 @@ describe('systemTimers', () => {
   test('sleep leaves no pending timer, whether it completes or is aborted', async () => {
     const timerCount = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length
     await systemTimers.sleep(1)
-    // Other tests of this process may have left timers.
+    // Other tests in this process may have left timers running.
     const before = timerCount()
     const reason = new Error('enough')
     await assert.rejects(systemTimers.sleep(60_000, { signal: AbortSignal.abort(reason) }), reason)

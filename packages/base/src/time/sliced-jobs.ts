@@ -26,8 +26,8 @@ export class SlicedJobs {
   readonly #clock: Clock
   readonly #timers: Timers
   /**
-   * The queued jobs. The callers bound their number: there is one job for each state that is being loaded, and one for each key of a state
-   * machine's background work.
+   * The queued jobs. The callers bound their number: there is one job for each state machine that is being loaded, and one for each key of
+   * a state machine's background work.
    */
   readonly #jobs: SlicedJob[] = []
   #isTurnScheduled = false

@@ -28,8 +28,8 @@ export interface Outcome {
 }
 
 /**
- * Tracks the retries of one idempotent change. If the response is lost, the request is retried. If the cluster then reports that there is
- * nothing to change, the first attempt succeeded.
+ * Tracks the retries of one idempotent change. If the response is lost, the request is retried. If the cluster then reports that the change
+ * is already in place, the first attempt is considered successful.
  */
 export class RetryState {
   /** The error of an attempt that received no response, or null if every attempt received one. */
@@ -123,8 +123,8 @@ interface ThrottledOutcomes<One extends Outcome> {
 }
 
 /**
- * Retries items that exceeded the controller mutation quota after the throttle time, as the Java admin client does. Stops retrying if the
- * timeout would expire first.
+ * Waits for the throttle time, and then retries items that exceeded the controller mutation quota, as the Java admin client does. Stops
+ * retrying if the timeout would expire first.
  */
 export async function withinQuota<Item extends string | { readonly name: string }, One extends Outcome>(
   client: Client,

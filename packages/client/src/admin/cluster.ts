@@ -25,7 +25,7 @@ export interface ClusterDescription {
   }[]
 }
 
-/** The first version that can return fenced brokers (KIP-1073). */
+/** The first API version that can return fenced brokers (KIP-1073). */
 const FENCED_VERSION_MIN = 2
 
 export interface LogDirectory {
@@ -41,7 +41,7 @@ export interface LogDirectory {
     readonly topic: string
     readonly partition: number
     readonly sizeBytes: number
-    /** How many records the replica lags behind the high watermark, or behind the replica that it will replace. */
+    /** The replica's lag in records, relative to the high watermark or to the replica that it will replace. */
     readonly offsetLag: number
     readonly isFuture: boolean
   }[]
@@ -82,7 +82,7 @@ export async function describeCluster(
   }
 }
 
-/** Unregisters a permanently removed broker. Rejects if the broker is not registered, or if it is alive. */
+/** Unregisters a permanently removed broker. Rejects if the broker is not registered, or is still running. */
 export async function unregisterBroker(client: Client, nodeId: number, options: AdminOptions = {}): Promise<void> {
   const retryState = new RetryState()
   const call = { api: UnregisterBroker, request: { brokerId: nodeId }, reads: false, retryState }

@@ -137,7 +137,7 @@ export async function alterGroupOffsets(
 
 /**
  * Resets a group's offsets in all partitions of the topics to the beginning, to the end, or to the first record at or after a timestamp. A
- * partition whose records are all older is reset to the end. The group must be empty.
+ * partition whose records are all older than the timestamp is reset to the end. The group must be empty.
  */
 export async function resetGroupOffsets(
   client: Client,

@@ -12,7 +12,7 @@ import { deleteGroups, describeGroups, removeMembers } from './groups.ts'
 /** The outcome of the first attempt. With `lost`, the request is executed, and the connection closes before the response. */
 type First = 'answered' | 'lost' | ErrorName
 
-/** The coordinator of group `g` with the members `a` and `b`, each of which can be removed once. */
+/** Creates a coordinator for group `g`, whose members `a` and `b` can each be removed once. */
 async function fixture(first: First) {
   const { broker, open, time } = await fakeCluster()
   const [groups, members] = [new Set(['g']), new Set(['a', 'b'])]

@@ -1,6 +1,6 @@
 /**
  * Checks what a cluster link's principal may describe and read in the source cluster. Kafka omits from its listings the resources that a
- * user may not describe, so a listing alone never proves that nothing is missing.
+ * user may not describe, so a listing alone never proves that all resources are visible.
  */
 import { matchesWildcards } from '@ottla/base'
 import { errorName, ProtocolError } from '@ottla/protocol'
@@ -25,7 +25,7 @@ export interface SourceSurvey {
   readonly groups: readonly GroupListing[]
   /** Permissions that the user is known to lack. */
   readonly denied: readonly LinkDifference[]
-  /** Patterns that may match resources which the source cluster has not listed. */
+  /** Patterns that may match resources missing from the source cluster's listings. */
   readonly uncertain: readonly LinkDifference[]
 }
 
@@ -92,8 +92,8 @@ export async function surveySource(
 }
 
 /**
- * Reports that the group listing is incomplete if a partition of `__consumer_offsets` has no leader, because no broker lists the groups of
- * that partition.
+ * Reports that the group listing is incomplete if a partition of `__consumer_offsets` has no leader, because no broker then lists that
+ * partition's groups.
  */
 function offlineGroups(topics: readonly TopicDescription[]): LinkDifference[] {
   const offline = topics.find(({ name }) => name === '__consumer_offsets')?.partitions.find(({ leader }) => leader < 0)
@@ -129,7 +129,7 @@ async function storedTopics(source: Client, options: AdminOptions): Promise<stri
   return [...names].filter((name) => !/^__(consumer_offsets|transaction_state|share_group_state)$/.test(name))
 }
 
-/** Returns dummy resource names for probing permissions, one for each pattern that matches nothing in a possibly incomplete listing. */
+/** Returns dummy resource names for probing permissions, one for each pattern that has no match in a possibly incomplete listing. */
 function probes(patterns: readonly string[], names: readonly string[], isComplete: boolean): string[] {
   if (isComplete) return []
   const unmatched = patterns.filter((pattern) => !names.some((name) => matchesWildcards(pattern, name)))

@@ -21,7 +21,7 @@ export interface LinkDifference {
 export interface LinkComparison {
   /** The topics that were compared. */
   readonly topics: readonly string[]
-  /** The number of groups in the source cluster that have committed offsets for these topics. */
+  /** The number of groups in the source cluster that have committed offsets for the compared topics. */
   readonly groupCount: number
   readonly differences: readonly LinkDifference[]
 }

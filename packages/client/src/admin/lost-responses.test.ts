@@ -8,7 +8,7 @@ import { CreatePartitions } from '@ottla/protocol/apis/37-create-partitions.ts'
 import { fakeCluster, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
-/** What happens to the first request. In both cases, the connection closes before the response arrives. */
+/** Whether the first request is executed. Either way, the connection closes before the response arrives. */
 const FATES = ['carried out', 'lost'] as const
 
 /** A cluster with the topic `old`, which has one partition. */

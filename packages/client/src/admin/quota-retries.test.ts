@@ -10,7 +10,7 @@ import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
 const PAUSE_MS = 5000
 
-/** A broker that allows one topic in each request, and rejects the others. */
+/** A broker that accepts one topic per request, and rejects the rest for exceeding the quota. */
 async function fixture() {
   const { time, broker, open } = await fakeCluster()
   const requested: string[][] = []

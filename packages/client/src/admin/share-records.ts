@@ -14,15 +14,15 @@ export interface ShareRecords extends GroupPartition {
   readonly waiting: number
   /** Records whose delivery delay has not elapsed yet. */
   readonly delayed: number
-  /** Records that were rejected or reached the delivery limit since the group started reading from this leader. */
+  /** Records that were rejected or reached the delivery limit since the group started consuming from the current leader. */
   readonly archived: number
   /** @deprecated Use `archived`. */
   readonly givenUp: number
 }
 
 /**
- * Returns the record counts of each partition. Omits a partition if no member reads it, or if its leader does not respond or is not Ottla.
- * The timeout applies to each broker.
+ * Returns the record counts of each partition. Omits a partition if no member reads it, or if its leader does not respond or is not an
+ * Ottla broker. The timeout applies to each broker.
  */
 export async function describeShareRecords(
   client: Client,

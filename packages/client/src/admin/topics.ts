@@ -66,8 +66,8 @@ const DEFAULTS_VERSION_MIN = 4
 /**
  * Creates topics. Resolves with an outcome for each topic, whose `error` is null if the topic was created.
  *
- * If the response is lost, the request is retried. A topic that then exists is treated as created if it has the requested partition count
- * and replication factor.
+ * If the response is lost, the request is retried. If the retry finds that the topic exists, the topic is treated as created if it has the
+ * requested partition count and replication factor.
  */
 export async function createTopics(
   client: Client,
@@ -106,7 +106,7 @@ async function create(client: Client, topics: readonly NewTopic[], options: Admi
   return { outcomes: settled, throttleTimeMs: response.throttleTimeMs }
 }
 
-/** After a lost response, determines which topics the earlier attempt has created. */
+/** After a lost response, determines which topics the earlier attempt created. */
 async function asCreated(
   client: Client,
   { topics, outcomes }: { topics: readonly NewTopic[]; outcomes: readonly CreatedTopic[] },
@@ -132,8 +132,8 @@ async function asCreated(
 /**
  * Deletes topics. Resolves with an outcome for each topic, whose `error` is null if the topic was deleted.
  *
- * If the response is lost, the request is not retried, because it could delete a new topic of the same name. A topic that no longer exists
- * is then treated as deleted.
+ * If the response is lost, the request is not retried, because it could delete a new topic of the same name. Instead, the deletion is
+ * treated as successful if the topic no longer exists.
  */
 export async function deleteTopics(
   client: Client,
@@ -193,7 +193,7 @@ async function areGone(client: Client, names: readonly string[], options: AdminO
   }
 }
 
-/** Adds partitions to topics. `total` is the new partition count. Keys may map to different partitions afterwards. */
+/** Adds partitions to topics. `total` is the new partition count. Record keys may map to different partitions afterwards. */
 export async function createPartitions(
   client: Client,
   topics: readonly { readonly name: string; readonly total: number }[],

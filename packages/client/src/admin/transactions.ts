@@ -45,7 +45,7 @@ export interface TransactionDescription {
   readonly timeoutMs: number
   /** The start time of the transaction in ms since the Unix epoch, or −1 before the first transaction. */
   readonly startMs: number
-  /** Partitions of the open transaction, or partitions that still wait for their marker. */
+  /** The partitions of the open transaction, or those whose transaction marker has not been written yet. */
   readonly partitions: readonly GroupPartition[]
 }
 
@@ -70,7 +70,7 @@ export interface PartitionProducers extends GroupPartition {
 export interface TransactionToAbort extends GroupPartition {
   readonly producerId: number
   readonly producerEpoch: number
-  /** The value returned by `describeProducers`. */
+  /** The producer state, as returned by `describeProducers`. */
   readonly coordinatorEpoch: number
 }
 

@@ -22,7 +22,7 @@ export interface Assignment {
 
 export interface AssignedConsumerOptions extends FetchOptions {
   readonly assignments: readonly Assignment[]
-  /** Partitions that are added to these topics later are also read, from their beginning and without an end. */
+  /** Partitions that are added to these topics later are also read, from the beginning and with no end position. */
   readonly addedPartitionsOf?: readonly string[]
 }
 
@@ -71,8 +71,8 @@ export class AssignedConsumer {
 
   /**
    * Calls the handler for each record. Resolves when every partition has reached its `until` or, without an end position, when the consumer
-   * or its client is closed. If the handler throws, the call rejects with that error, and the next read resumes at that record. Otherwise
-   * rejects like `batches`. The signal is checked between records.
+   * or its client is closed. If the handler throws, the call rejects with that error, and the next read resumes at that record. Other
+   * errors are the same as for `batches`. The signal is checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
     for await (const read of this.#reads(options)) {
@@ -117,8 +117,8 @@ export class AssignedConsumer {
   }
 
   /**
-   * Like `batches`, but yields single records. If a loop stops in the middle of a batch, the next read gets the rest. If the loop body
-   * throws, the record is treated as read, whereas `forEach` would redeliver it.
+   * Like `batches`, but yields single records. If a loop stops in the middle of a batch, the next read returns the remaining records. If
+   * the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     return new RecordIterator(this.#reads(options), () => this.#fetcher.share.next())
@@ -185,7 +185,7 @@ export class AssignedConsumer {
     return added.map(({ partition }) => ({ topic, partition, from: 'beginning' }))
   }
 
-  /** Stops fetching. An active reader ends, and fails with DisposedError if all its partitions have an `until`. Idempotent. */
+  /** Stops fetching. An active read ends, with DisposedError if every partition has an `until`. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()
@@ -221,8 +221,8 @@ class BatchRead implements RecordSource {
 }
 
 /**
- * Rejects a missing or negative start position, which would make the partition appear fully read. −1 is allowed and means the end, because
- * `listOffsets` returns it if all records are older than a timestamp.
+ * Rejects a missing or negative start position, which would make the partition appear fully read. −1 is allowed and means the end offset,
+ * because `listOffsets` returns it if all records are older than the requested timestamp.
  */
 function checkStart({ topic, partition, from }: Assignment): void {
   if (typeof from === 'number' ? from >= -1 : from != null) return
@@ -249,7 +249,7 @@ async function resolvePositions(
       spec === undefined ? Number.POSITIVE_INFINITY : typeof spec === 'number' ? spec : found.shift()!.offset,
     )
   }
-  // Requests end offsets only if necessary: a missing leader would delay the partitions of other leaders.
+  // Requests end offsets only if necessary: a leaderless partition would delay all other partitions.
   const ends = await resolve((assignment) => (needsEnd(client, assignment) ? 'end' : undefined))
   const from = await resolve((assignment) => assignment.from)
   const until = await resolve((assignment) => assignment.until)

@@ -1,6 +1,6 @@
 /**
  * Makes a reader yield to the event loop. Prefetched records are available without waiting, so synchronous handlers would otherwise block
- * the event loop until all are processed. This could delay heartbeats, commits, other requests and signals for minutes.
+ * the event loop until all prefetched records are processed. This could delay heartbeats, commits, other requests and signals for minutes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -14,10 +14,10 @@ export class EventLoopShare {
   readonly #ports: { readonly clock: Clock; readonly timers: Timers }
   /** Resolves on the next event loop iteration. Null if the event loop has run since the clock was last read. */
   #turn: Deferred<void> | null = null
-  /** When `#turn` was requested. */
+  /** The time at which `#turn` was created. */
   #busySinceMs = 0
   #checkedMs: number
-  /** The number of records between clock reads, and how many of them are left. */
+  /** The number of records between clock reads, and the number remaining until the next read. */
   #records = 1
   #left = 1
 

@@ -45,8 +45,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and each turn covers the batches that
-   * were buffered when the turn began.
+   * Takes the next batch, and locks its partition until `release`. Partitions are served round-robin, and a partition's turn covers the
+   * batches that were buffered when the turn began.
    */
   shift(): FetchedBatch | undefined {
     const queue = this.#ready.shift()
@@ -58,8 +58,8 @@ export class FetchBuffer {
   }
 
   /**
-   * Takes further batches of the same partition, up to `recordsMax` records and JOINED_BYTES_MAX including `batch`. Batches are not joined
-   * if offsets go backwards: in that case the log was truncated and rewritten.
+   * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and JOINED_BYTES_MAX bytes.
+   * Batches are not joined if offsets go backwards: in that case the log was truncated and rewritten.
    */
   takeMore(batch: FetchedBatch, recordsMax: number): FetchedBatch[] {
     const more: FetchedBatch[] = []
@@ -107,7 +107,7 @@ export class FetchBuffer {
     if (queue !== undefined) this.#offer(queue)
   }
 
-  /** Drops the batches of paused partitions, except those that were put back. They are fetched again after `resume`. */
+  /** Drops the batches of paused partitions, except for requeued batches. The dropped batches are fetched again after `resume`. */
   dropPaused(): void {
     for (const queue of this.#queues.values()) {
       const { position } = queue
@@ -175,7 +175,7 @@ class PartitionQueue {
   turnLeft = 0
   /**
    * The queued batches. Slots before `#at` are set to null once their batches are taken, because a batch retains the whole fetch response,
-   * and a reader that always lags never empties the queue.
+   * and the queue of a lagging reader may never become empty.
    */
   #batches: (FetchedBatch | null)[] = []
   #at = 0

@@ -1,6 +1,6 @@
 /**
  * Decides which partition errors are fatal to a reader. Most errors are transient, caused by a leader change or a starting broker. A
- * persistent error must reach the application, or its lag would grow for no visible reason.
+ * persistent error must reach the application, or consumer lag would grow for no visible reason.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { type TopicMetadata, topicError } from '../metadata.ts'
@@ -25,7 +25,7 @@ export interface FetchFailure {
   readonly failingMs: number
   /** The topic's metadata. Undefined if it was never fetched, or was evicted. */
   readonly known: TopicMetadata | undefined
-  /** How long the topic, or the partition, may be missing, in ms. */
+  /** How long the topic or partition may be missing before the reader fails, in ms. */
   readonly topicTimeoutMs: number
 }
 

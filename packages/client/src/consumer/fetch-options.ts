@@ -22,7 +22,7 @@ export interface FetchOptions {
   readonly partitionBytesMax?: number
   /**
    * The maximum size of prefetched batches, in bytes. Default: 32 MiB. It may be exceeded by one response per broker. If partitions are
-   * processed concurrently, the batches being processed may use the same amount in addition.
+   * processed concurrently, the batches being processed may use the same amount of memory again.
    */
   readonly bufferBytesMax?: number
   /**
@@ -36,7 +36,9 @@ export interface FetchOptions {
   readonly rewindsRecreated?: boolean
   /** Whether control batches are also delivered. Default: false. @internal */
   readonly showsControl?: boolean
-  /** Wakes a waiting reader after each response, because positions also advance without records. Default: false. @internal */
+  /**
+   * Wakes a waiting reader after each response, because positions can advance even if no records are returned. Default: false. @internal
+   */
   readonly reportsProgress?: boolean
   /** Receives an error that is fatal to one partition, which is then removed. By default, such an error stops all partitions. @internal */
   readonly onPartitionError?: (position: PartitionPosition, error: Error) => void

@@ -28,7 +28,7 @@ export interface FetchedPartition {
   readonly response: PartitionResponse
   /** The leader epoch in the request. */
   readonly leaderEpoch: number
-  /** Whether the partition has an error and the response contains a hint for a new leader (KIP-951). */
+  /** Whether the response has a partition error with a new leader hint (KIP-951). */
   readonly namesLeader: boolean
 }
 
@@ -68,7 +68,7 @@ export async function fetchFrom(
   const { brokerId, positions, settings, lane, session, signal } = call
   const connection = await client.connections.to(brokerId, lane, { signal })
   // The leader may have changed while the client was connecting, so partitions that have moved are omitted. If the request carried the new
-  // leader's epoch, the old leader would accept it, but might lack records and return OFFSET_OUT_OF_RANGE.
+  // leader's epoch, the old leader would accept it, but might lack the newest records and return OFFSET_OUT_OF_RANGE.
   const requested = positions.filter((one) => isReadAt(client, one, brokerId)).map((one) => requestedOf(client, one))
   if (requested.length === 0) return []
   const byName = requested.some(({ topicId }) => topicId === ZERO_UUID)
@@ -99,8 +99,8 @@ export async function fetchFrom(
 }
 
 /**
- * Closes the fetch session without awaiting the response; otherwise the broker would keep it for minutes. The request uses the main lane:
- * on the reader's lane it would wait for a long poll, and the broker would keep that connection open until then.
+ * Closes the fetch session without awaiting the response; otherwise the broker would cache the session for minutes. The request uses the
+ * main lane: on the reader's lane it would wait for a long poll, and the broker would keep that connection open until then.
  */
 export function endSession(client: Client, session: FetchSession, brokerId: number): void {
   const end = session.end()

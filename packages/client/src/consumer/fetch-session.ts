@@ -2,8 +2,9 @@
  * The client side of an incremental fetch session (KIP-227): requests and responses contain only the partitions that have changed. No I/O.
  * Each request is built with `next`, and ends with `onResponse`, `onError` or `lost`.
  *
- * A broker may evict a session at any time, or decline to create one. The next request is then a full fetch. So is the request after a lost
- * response, because it is unknown whether the broker advanced the session epoch. A full fetch also closes the old session.
+ * A broker may evict a session at any time, or decline to create one. The next request is then a full fetch. The request after a lost
+ * response is also a full fetch, because it is unknown whether the broker advanced the session epoch. A full fetch also closes the old
+ * session.
  */
 import type { ErrorName } from '@ottla/protocol'
 
@@ -44,7 +45,7 @@ export class FetchSession {
 
   /** Builds the request for these partitions; all others are removed from the session. With `usesIds`, topics are identified by id. */
   next(rows: readonly SessionRow[], { usesIds }: { usesIds: boolean }): SessionRequest {
-    // A session cannot switch between topic names and topic ids, so a switch starts a new session.
+    // A session cannot switch between topic names and topic ids, so a new session is started.
     if (this.#epoch > FIRST_EPOCH && usesIds !== this.#usesIds) this.lost()
     this.#usesIds = usesIds
     const isFull = this.#epoch <= FIRST_EPOCH
@@ -91,7 +92,10 @@ export class FetchSession {
   }
 }
 
-/** Whether the partition stays in the session. Without topic ids a recreated topic must stay, because removal is by name. */
+/**
+ * Whether the partition stays in the session. Without topic ids, a recreated topic's partitions must stay, because they would be removed by
+ * topic name.
+ */
 function isStillRequested(next: SessionRow | undefined, before: SessionRow, usesIds: boolean): boolean {
   return next !== undefined && (!usesIds || next.topicId === before.topicId)
 }

@@ -22,7 +22,8 @@ import {
  */
 const COPY_BYTES_MAX = 64 * 1024
 /**
- * The size threshold for a large record. Only large records need GC accounting, because smaller ones trigger minor GCs often enough.
+ * The size threshold for a large record. Only large records need GC accounting, because allocating small records triggers minor GCs often
+ * enough.
  */
 const LARGE_RECORD_BYTES = 512
 
@@ -57,7 +58,7 @@ export interface FetchedBatchOptions {
   /** The partition's high watermark when the batch was fetched. */
   readonly highWatermark: number
   readonly isAborted?: boolean
-  /** The reader position for which the batch was fetched. */
+  /** The fetch position at which the batch was requested. */
   readonly position?: ReaderPosition
 }
 
@@ -115,7 +116,7 @@ export class FetchedBatch {
     return new FetchedBatch({ ...same, ...requested, bytes: parts[0]!, parts, ...changes })
   }
 
-  /** The reader position for which the batch was fetched, or null. @internal */
+  /** The fetch position at which the batch was requested, or null. @internal */
   get position(): ReaderPosition | null {
     return this.#position
   }
@@ -139,8 +140,8 @@ export class FetchedBatch {
   }
 
   /**
-   * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all of them, and the other fields are
-   * those of the first.
+   * The batch header. For joined batches, the sizes, counts, last offset and maximum timestamp cover all batches, and the other fields come
+   * from the first batch.
    */
   get header(): BatchHeader {
     const all = this.#parts.map((bytes) => readBatchHeader(bytes, 0))
@@ -231,7 +232,7 @@ export class SingleRecords {
   /** Whether the records were decompressed into a private buffer. */
   #isDecompressed = false
   #hasLargeRecords = false
-  /** The cursor position up to which records are in a small buffer of their own, which the application can safely retain. */
+  /** The cursor position up to which records have been copied into a small buffer that the application can safely retain. */
   #copiedTo = 0
   readonly #garbage = new YoungGarbage()
 

@@ -1,8 +1,8 @@
 /**
- * Prefetches records for a reader. One fetch is in flight to each broker, on a dedicated connection. The next is sent when the response
- * arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes, and fetches from a replica in its own rack if
- * the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several partitions
- * concurrently (fetch-buffer.ts).
+ * Prefetches records for a reader. One fetch is in flight to each broker, on a dedicated connection. The next fetch is sent when the
+ * response arrives, unless more than `bufferBytesMax` is buffered. The fetcher follows leader changes, and fetches from a replica in its
+ * own rack if the leader selects one. Its owner adds and removes partitions while it runs. A reader may process batches of several
+ * partitions concurrently (fetch-buffer.ts).
  */
 
 import { assert, getOrInsert, Notifier } from '@ottla/base'
@@ -78,7 +78,7 @@ export class Fetcher {
   }
 
   /**
-   * Sets how many partitions the reader processes concurrently. If the buffer holds nothing else, the partitions being processed may
+   * Sets how many partitions the reader processes concurrently. If no other partition has buffered data, the partitions being processed may
    * together buffer up to `bufferBytesMax`.
    */
   readSideBySide(partitionsMax: number): void {
@@ -128,8 +128,8 @@ export class Fetcher {
 
   /**
    * Returns the next batch, in order within each partition, waiting if necessary. The next batch of the same partition becomes available
-   * after `release`. With `ends`, returns undefined when every position has reached its end. Rejects with a non-retriable error, or with
-   * the signal's reason.
+   * after `release`. With `ends`, returns undefined when every position has reached its end offset. Rejects with a non-retriable error, or
+   * with the signal's reason.
    */
   async next(options: { ends: boolean; signal?: AbortSignal }): Promise<FetchedBatch | undefined> {
     for (;;) {
@@ -195,7 +195,7 @@ export class Fetcher {
     this.#buffer.putBack(rest)
   }
 
-  /** Reports this error to the reader after the batches that are already buffered. Only the first error is kept. */
+  /** Reports this error to the reader after the batches that are already buffered. Only the first error is reported. */
   fail(error: Error): void {
     this.#error ??= error
     this.#changes.notifyAll()
@@ -209,7 +209,7 @@ export class Fetcher {
     onPartitionError(position, error)
   }
 
-  /** Stops fetching. A current reader gets DisposedError. Idempotent. */
+  /** Stops fetching. A waiting reader is rejected with DisposedError. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#disposing.abort(new DisposedError('consumer'))
     this.#buffer.clear()
@@ -227,7 +227,7 @@ export class Fetcher {
     connections.closeLane(this.#lane)
   }
 
-  /** Sends a fetch to each broker that has none in flight and leads a partition to be read. */
+  /** Sends a fetch to each broker that has no fetch in flight and leads a partition to be read. */
   #fetch(): void {
     // The reader may be waiting although the buffer is full, because the buffered batches belong to partitions that it is processing or has
     // paused. Fetching must then continue for the other partitions.
@@ -361,8 +361,8 @@ export class Fetcher {
   }
 
   /**
-   * Schedules the next fetch attempt. The timer keeps the process alive, because a consume-only application has no other active handle
-   * while no broker is reachable.
+   * Schedules the next fetch attempt. The timer keeps the process alive, because a consume-only application has no other active event loop
+   * handle while no broker is reachable.
    */
   #wakeAt(atMs: number): void {
     const { signal } = this.#disposing
@@ -387,9 +387,9 @@ function brokerFor({ metadata, connections }: Client, position: PartitionPositio
 }
 
 /**
- * Whether this consumer, or its group's committed offset, has a later leader epoch than the metadata. The old leader may be unaware that
- * it was replaced, and would report these records as out of range. After RETRY_MS_MAX the old leader is used anyway, because the records
- * may belong to a deleted topic.
+ * Whether this consumer, or its group's committed offset, has a later leader epoch than the metadata. The old leader may be unaware that it
+ * was replaced, and would report the fetch offset as out of range. After RETRY_MS_MAX the old leader is used anyway, because the epoch may
+ * belong to a deleted topic.
  */
 function isDeposed({ leaderEpoch }: PartitionMetadata, position: PartitionPosition, nowMs: number): boolean {
   if (leaderEpoch < 0 || leaderEpoch >= position.lastEpoch) return false

@@ -48,7 +48,7 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly onRevoked?: (partitions: readonly GroupPartition[]) => void | Promise<void>
   /**
    * Called instead of `onRevoked` when other members may already own these partitions, or may receive records that the application is still
-   * processing: after a session expires, and after `processingTimeoutMs`.
+   * processing. This happens when the session or `processingTimeoutMs` expires.
    */
   readonly onLost?: (partitions: readonly GroupPartition[]) => void | Promise<void>
 }
@@ -69,7 +69,7 @@ export interface KeyedConcurrency {
 
 /** The options of `forEach` and `forEachBatch`. */
 export interface ForEachOptions {
-  /** Rejects the call with the signal's reason once the current records or batches are processed. */
+  /** Aborting this signal rejects the call with the signal's reason, once the records or batches in progress are processed. */
   readonly signal?: AbortSignal
   /**
    * How many partitions are processed concurrently, each in order. Default: 1. A value above the number of assigned partitions has no
@@ -86,7 +86,7 @@ export interface ForEachOptions {
    * same partition only.
    */
   readonly backoff?: Backoff
-  /** Where records go after their last failed attempt. They are then treated as processed. */
+  /** The destination for records whose last attempt has failed. A record that was sent there is treated as processed. */
   readonly deadLetters?: DeadLetterOptions
 }
 

@@ -57,8 +57,8 @@ export class GroupConsumer {
 
   /**
    * Finds the coordinator and starts joining the group. `from: 'end'` means the end offsets at this moment, so a group's only member misses
-   * no record sent after this resolves. Until the group has committed an offset for a partition, another member that is assigned it starts
-   * at the end offset as of its own join. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if the
+   * no record sent after this resolves. If a partition has no committed offset and moves to another member, that member starts at the end
+   * offset that it recorded when it joined. Partitions are assigned later; `ready` waits for them. Rejects with ProtocolError, or if the
    * brokers are unreachable.
    */
   static async join(
@@ -114,8 +114,8 @@ export class GroupConsumer {
   /**
    * Calls the handler for each record, across rebalances, at least once. A record is processed when its handler has returned. If the
    * handler throws, the call rejects with that error, and the record is redelivered: to the next read on this consumer, or to the
-   * partition's next owner. Otherwise rejects like `batches`. The signal is checked between records. Resolves when the consumer has left
-   * because of `leave` or `kafka.close`.
+   * partition's next owner. Other errors are the same as for `batches`. The signal is checked between records. Resolves when the consumer
+   * has left because of `leave` or `kafka.close`.
    *
    * The call can be retried after an error. If the consumer has left its group meanwhile, the next call rejoins. The only permanent errors
    * are ProtocolError FENCED_INSTANCE_ID, and DisposedError for a call after `leave`.
@@ -124,11 +124,11 @@ export class GroupConsumer {
    * has finished.
    *
    * With `concurrency`, handlers run concurrently for different partitions, and in order within a partition. If a handler throws, the call
-   * rejects when the others have finished. With `concurrency: { keys }`, only records with the same key are handled in order. Offsets are
-   * committed up to the first unprocessed record, so the next owner may receive some later records again.
+   * rejects once the other handlers have finished. With `concurrency: { keys }`, only records with the same key are handled in order.
+   * Offsets are committed up to the first unprocessed record, so the next owner may receive some later records again.
    *
    * With `attempts`, a record whose handler has thrown is retried after a backoff. With `deadLetters`, it goes to another topic after the
-   * last attempt. Only errors caused by the record use up attempts: see `Blame`.
+   * last attempt. Only errors caused by the record count as attempts: see `Blame`.
    */
   async forEach(
     handler: (record: ConsumerRecord, context: HandlerContext) => unknown,
@@ -188,7 +188,7 @@ export class GroupConsumer {
 
   /**
    * Replaces the subscription. The member stays in its group, and keeps consuming the partitions that it retains. Rejects with RangeError
-   * if the consumer joined with a pattern, or if the brokers are unreachable; the subscription is then unchanged.
+   * if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On failure the subscription is unchanged.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
     const { pattern, group } = this.#joining.options
@@ -218,7 +218,7 @@ export class GroupConsumer {
     this.#member.partitions.pause(partitions === undefined ? null : this.#owned(partitions, 'pause'))
   }
 
-  /** Resumes these partitions, or all. Partitions that are no longer assigned are ignored. */
+  /** Resumes the given partitions, or all partitions by default. Partitions that are no longer assigned are ignored. */
   resume(partitions?: readonly GroupPartition[]): void {
     const { partitions: owned } = this.#member
     owned.resume(partitions === undefined ? null : owned.find(partitions))
@@ -227,8 +227,8 @@ export class GroupConsumer {
   /**
    * Moves the position of these partitions, or of all assigned partitions. The new position is committed as usual. When called in a
    * handler, the current record or batch is neither treated as processed nor redelivered. May be called in `onAssigned`. Without
-   * `partitions`, a member with no assignment first waits for one, like `ready`. Rejects with RangeError for an unassigned partition or a
-   * negative offset, and with the error that was fatal to the member.
+   * `partitions`, a member with no assignment first waits for an assignment, like `ready`. Rejects with RangeError for an unassigned
+   * partition or a negative offset, and with the error that was fatal to the member.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
@@ -241,10 +241,10 @@ export class GroupConsumer {
   }
 
   /**
-   * Commits these offsets, or those of all processed records. That includes the record or batch that a loop has received. A running
-   * handler's record is included only if that handler is the caller, and never with `concurrency: { keys }`; `context.commit()` includes it
-   * explicitly. Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the member.
-   * Rejects with RangeError for a negative offset.
+   * Commits these offsets, or those of all processed records. Processed records include the record or batch that a loop has received. A
+   * running handler's record is included only if that handler is the caller, and never with `concurrency: { keys }`; `context.commit()`
+   * includes it explicitly. Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the
+   * member. Rejects with RangeError for a negative offset.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
@@ -258,9 +258,9 @@ export class GroupConsumer {
 
   /**
    * Commits the processed records, unless autoCommit is false, and leaves the group. First waits for a running handler of `forEach` or
-   * `forEachBatch`, so that no other member receives its record as well. If that wait times out, the handler's partition is lost, not
-   * revoked. Each step has a timeout of 5 seconds. Idempotent. Within one of the consumer's callbacks, the call only starts leaving, which
-   * continues after the callback. Within a handler, the call does not wait for that handler.
+   * `forEachBatch`, so that no other member also receives the record in progress. If that wait times out, the handler's partition is
+   * reported as lost, not as revoked. Each step has a timeout of 5 seconds. Idempotent. Within one of the consumer's callbacks, the call
+   * returns immediately, and the consumer leaves after the callback. Within a handler, the call does not wait for that handler.
    */
   async leave(): Promise<void> {
     this.#hasLeft = true
@@ -416,9 +416,9 @@ function checkedCount(count: number): number {
 
 /**
  * Determines the record limit for merging small buffered batches into one. Applications that send records one at a time produce
- * single-record batches, and a consumer that runs a transaction or a database call per batch would fall behind. So batches are joined,
- * up to a limit that grows while the application keeps up. A slow application receives batches individually, because it must request more
- * within `processingTimeoutMs`.
+ * single-record batches, and a consumer that runs a transaction or a database call per batch would fall behind. So batches are joined, up
+ * to a limit that grows while the application keeps up. A slow application receives batches individually, because it must request the next
+ * batch within `processingTimeoutMs`.
  */
 class BatchSize {
   readonly #quickMs: number

@@ -2,7 +2,7 @@
  * Reads raw batches from offset ranges of partitions, and reports for each batch whether its transaction was aborted or is still open.
  *
  * Up to the last stable offset, the broker lists the aborted transactions. Beyond it, only the transaction markers show the outcome, and a
- * marker comes after its records. That part of the log is therefore read twice, the first time to collect the markers.
+ * marker follows the records of its transaction. That part of the log is therefore read twice, the first time to collect the markers.
  */
 import { getOrInsert } from '@ottla/base'
 import {
@@ -40,7 +40,7 @@ export interface MarkedOptions extends Pick<FetchOptions, 'rack'> {
 
 /**
  * Yields batches in order within each partition. Rejects like AssignedConsumer. Beyond the current end of a partition, waits for records
- * and for the end of their transactions.
+ * and for their transactions to complete.
  */
 export async function* markedBatches(
   client: Client,
@@ -110,8 +110,8 @@ interface End {
 }
 
 /**
- * The transaction markers in a range of the log. Memory use grows with the number of switches between commit and abort, not with the number
- * of transactions.
+ * The transaction markers in a range of the log. Memory use grows with the number of alternations between commit and abort, not with the
+ * number of transactions.
  */
 class TransactionEnds {
   /** The markers of each partition and producer, in offset order. Of consecutive markers with the same outcome, only the last is kept. */

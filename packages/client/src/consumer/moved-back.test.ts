@@ -68,7 +68,7 @@ test('redelivers a failed batch even if the log end offset is below the committe
 
 test('records are not skipped if the log is truncated twice before any record is read', async () => {
   const { time, broker, open } = await fakeCluster()
-  // The end offset of epoch 0. Each new leader has fewer records of that epoch, followed by records from its new epoch.
+  // The end offset of epoch 0. Each new leader has fewer records of that epoch, followed by records of its own epoch.
   let [epoch, end] = [1, 6]
   const response = metadataResponse({ names: ['t'], partitions: 1 })
   broker.on(Metadata, () => ({

@@ -66,7 +66,10 @@ export class PartitionPosition {
   topicId: string = ZERO_UUID
   /** The next offset to fetch. */
   offset: number
-  /** The leader epoch of the last fetched record, or −1 before the first. It is sent to a new leader in the next request (KIP-320). */
+  /**
+   * The leader epoch of the last fetched record, or −1 if no record has been fetched. It is sent to a new leader in the next request
+   * (KIP-320).
+   */
   lastEpoch = -1
   /** The epoch of the leader that sent the newest record. */
   leaderEpoch = -1
@@ -76,14 +79,14 @@ export class PartitionPosition {
   responseCount = 0
   lastStableOffset = -1
   logStartOffset = -1
-  /** The end of the backoff after an error, in ms. */
+  /** The time at which the backoff after an error ends, in ms. */
   notBeforeMs = 0
   failures = 0
   failingSinceMs = 0
   isFetching = false
   /** Whether fetching and delivery are suspended for this partition. */
   isPaused = false
-  /** The number of seeks. A response to a request from before a seek is dropped. */
+  /** The number of seeks. Responses to requests that were sent before a seek are dropped. */
   moves = 0
   /** The preferred read replica, and when it expires (KIP-392). */
   #nearest: { readonly brokerId: number; readonly untilMs: number } | null = null

@@ -11,7 +11,7 @@ import type { ConsumerRecord } from './fetched-batch.ts'
 export interface RecordSource {
   /** Marks the previous record as processed and returns the next, or null at the end. */
   nextRecord(): ConsumerRecord | null
-  /** Marks the previous record as processed when the application has to wait for the next. */
+  /** Marks the previous record as processed when the application has to wait for the next record. */
   confirm?(): void
 }
 

@@ -16,7 +16,7 @@ import { PartitionPosition } from './partition-position.ts'
 const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
 const HOSTS = ['broker', 'b2', 'b3']
 const END = 10
-/** The time to refresh the metadata and confirm it with other brokers. */
+/** The time needed to refresh the metadata and confirm it with other brokers. */
 const REFRESH_MS = 5000
 
 /** `reportedIds` holds the topic id that each broker reports. The last listed broker is the leader, and has ten records. */

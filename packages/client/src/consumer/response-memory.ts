@@ -1,7 +1,7 @@
 /**
- * Pools the buffers of fetch responses. Reading record by record yields copies, so once the application has read all batches of a response
- * that way, the buffer is reused for the next response. Allocating fresh memory takes longer than decoding the records, because the OS
- * zeroes each page. It also makes V8 run a full garbage collection every 60 MB (see packages/base/src/free-buffer.ts).
+ * Pools the buffers of fetch responses. Records that are read one at a time are copies, so a buffer can be reused once all its batches have
+ * been read in that way. Allocating fresh memory takes longer than decoding the records, because the OS zeroes each page. It also makes V8
+ * run a full garbage collection every 60 MB (see packages/base/src/free-buffer.ts).
  *
  * A response buffer is left to the garbage collector if the application may hold a view of it, or if some of its batches were dropped.
  */
@@ -23,7 +23,7 @@ export class ResponseMemory {
   /** The buffers that are available for reuse. */
   #spares: Buffer[] = []
 
-  /** Returns memory for the next response, with a size between `bytes` and twice that. */
+  /** Returns a buffer for the next response, with a size between `bytes` and 2 × `bytes`. */
   take(bytes: number): Buffer {
     if (bytes >= OWN_BYTES_MIN) {
       const index = this.#spares.findIndex(({ length }) => length >= bytes && length <= 2 * bytes)

@@ -47,7 +47,7 @@ async function fixture() {
     const row = { partitionIndex: 0, errorCode: 0, acknowledgeErrorCode: 0, currentLeader: NO_LEADER }
     return { ...baseResponse, responses: [{ topicId: TOPIC_ID, partitions: [{ ...row, records, acquiredRecords }] }] }
   })
-  /** The consumer's requests, one line each, and the responses that the test delays. */
+  /** A log of the consumer's requests, one line each, and the responses that the test is delaying. */
   const requestLog: string[] = []
   const held: Deferred<Rejection>[] = []
   broker.on(ShareAcknowledge, async ({ shareSessionEpoch, topics }) => {

@@ -21,8 +21,8 @@ export interface ShareConsumerOptions {
   /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. */
   readonly topics: readonly string[]
   /**
-   * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as many as its handlers
-   * can start immediately, or within 20 ms if they are fast.
+   * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as many records as its
+   * handlers can start immediately, or within 20 ms if the handlers are fast.
    */
   readonly recordsMax?: number
 }
@@ -43,7 +43,8 @@ const RECORDS_MAX = 100
 /** The timeout for pending requests to finish, and for each step of leaving, in ms. */
 const LEAVE_MS_MAX = 5_000
 /**
- * How long to wait for the start offsets, in ms. Apache Kafka assigns partitions to a new group with the second heartbeat, after 5 seconds.
+ * How long to wait for the start offsets, in ms. Apache Kafka assigns partitions to a new group only in the second heartbeat response,
+ * after 5 seconds.
  */
 const START_MS_MAX = 15_000
 const START_CHECK_MS_MAX = 200
@@ -67,14 +68,14 @@ export class ShareConsumer {
   readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
   /** The number of times that each delivery was retried after an error that the record did not cause. */
   readonly #retries = new WeakMap<Delivery, number>()
-  /** The topics for which `topic-denied` has been emitted since records were last received. */
+  /** The topics for which `topic-denied` has been emitted since the consumer last received records. */
   readonly #denied = new Set<string>()
   #assigned: readonly SharedPartition[] = []
   /** The partitions that the member reads, grouped by leader. */
   #partitions = new Map<number, SharedPartition[]>()
   #leaving: Promise<void> | null = null
   #isRefreshing = false
-  /** The number of `forEach` calls in progress. Locks are renewed only while there is at least one. */
+  /** The number of `forEach` calls in progress. Locks are renewed only while at least one call is in progress. */
   #forEachCount = 0
 
   /** Starts joining the group. If joining fails, `forEach` and `records` reject. */
@@ -89,7 +90,7 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error uses up a delivery attempt
+   * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error counts as a delivery attempt
    * only if it is caused by the record.
    */
   static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
@@ -134,8 +135,8 @@ export class ShareConsumer {
   }
 
   /**
-   * @internal Resolves when the group has start offsets, when the member has ended, or after START_MS_MAX. The application must not read
-   * records before then.
+   * @internal Resolves when the group has start offsets, when the member has failed or left, or after START_MS_MAX. The application must
+   * not read records before then.
    */
   async started(): Promise<void> {
     const { timers } = this.#client.ports
@@ -149,13 +150,13 @@ export class ShareConsumer {
   }
 
   /**
-   * Calls the handler for each record, and accepts the record when the handler returns. If it throws, the event `record-released` reports
-   * the error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. The consumer
-   * renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts.
+   * Calls the handler for each record, and accepts the record when the handler returns. If the handler throws, the event `record-released`
+   * reports the error, and the record is released after `backoffMs`. A handler may also call `accept`, `release` or `reject` itself. The
+   * consumer renews the lock for as long as the handler runs. If the lock is lost anyway, `record.signal` aborts.
    *
    * Resolves when the consumer has left because of `leave` or `kafka.close`; a later call rejects with DisposedError. Rejects with the
-   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that it is not authorized
-   * to read.
+   * signal's reason, or if the consumer cannot be a member of the group. The event `topic-denied` reports a topic that the consumer is not
+   * authorized to read.
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
@@ -175,8 +176,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Yields records one at a time. The application must accept, release or reject each before its lock expires. Terminates in the same
-   * way as `forEach`.
+   * Yields records one at a time. The application must accept, release or reject each record before its lock expires. Terminates in the
+   * same way as `forEach`.
    */
   async *records({
     signal = new AbortController().signal,
@@ -196,8 +197,8 @@ export class ShareConsumer {
   }
 
   /**
-   * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if some were too late, or
-   * with another error if a broker's response is lost. The group may then redeliver these records.
+   * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if some arrived after
+   * their locks had expired, or with another error if a broker's response is lost. The group may then redeliver these records.
    */
   async commit(): Promise<void> {
     const flushed = await Promise.allSettled(
@@ -209,7 +210,7 @@ export class ShareConsumer {
 
   /**
    * Commits the acknowledgements, releases the other records, and leaves the group. Takes a few seconds at most. Idempotent. Let `forEach`
-   * finish first, or the records of running handlers go to other members.
+   * finish first, or the records that handlers are still processing are redelivered to other members.
    */
   async leave(): Promise<void> {
     this.#leaving ??= this.#leave()

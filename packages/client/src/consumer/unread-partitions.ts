@@ -48,7 +48,7 @@ export class UnreadPartitions {
 
   /**
    * Handles log truncation, in which the new leader lacks records that this consumer has read (KIP-320). The leader returns the last epoch
-   * that it has in common with the consumer. The position keeps that epoch, because otherwise the next leader could not detect a further
+   * that it has in common with the consumer. The fetch position retains that epoch, so that the next leader can detect a further
    * truncation.
    */
   async truncated(position: PartitionPosition, { epoch, endOffset }: { epoch: number; endOffset: number }) {
@@ -66,9 +66,9 @@ export class UnreadPartitions {
   }
 
   /**
-   * Handles OFFSET_OUT_OF_RANGE. The leader compares epochs first (KIP-320), so this error means that the log starts after the offset. The
-   * replica that then returns the log start offset may have deleted fewer records, so the position is never moved back. The next request
-   * carries no epoch, because on an older broker the error may instead mean that the log ends before the offset.
+   * Handles OFFSET_OUT_OF_RANGE. The leader compares epochs first (KIP-320), so this error means that the fetch offset is below the log
+   * start offset. The replica that then returns the log start offset may have deleted fewer records, so the position is never moved back.
+   * The next request carries no epoch, because on an older broker the error may instead mean that the log ends before the offset.
    */
   async #onOutOfRange(position: PartitionPosition, reason: string): Promise<void> {
     const { moves } = position

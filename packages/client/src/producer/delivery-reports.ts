@@ -6,7 +6,7 @@ import type { Delivery, Stored } from './producer-batch.ts'
 export interface RecordMetadata {
   readonly topic: string
   readonly partition: number
-  /** The offset of the record, or −1 if `acks` is 0 or the broker no longer knows the offset. */
+  /** The offset of the record, or −1 if `acks` is 0 or the broker no longer has the offset of a duplicate batch. */
   readonly offset: number
   /** The broker's timestamp in ms since the Unix epoch if the topic uses LogAppendTime, otherwise −1. */
   readonly logAppendTimeMs: number
@@ -30,7 +30,7 @@ export interface Report<T> extends Delivery {
   readonly outcome: Promise<T>
 }
 
-/** A completion callback that receives the first error of a send, or null. With it, the returned promise can be ignored. */
+/** A completion callback that receives the first error of a send, or null. If a callback is given, the returned promise can be ignored. */
 export type OnSettled = (error: Error | null) => void
 
 export class RecordReport implements Report<RecordMetadata> {

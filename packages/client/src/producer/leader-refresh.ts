@@ -1,7 +1,7 @@
 /**
- * Schedules a producer's metadata refreshes for missing or changed leaders. The backoff after each refresh grows with the time for which a
- * leader has been missing. A new leader is thus found quickly after a fast election, and a thousand producers do not flood a cluster during
- * a long outage.
+ * Schedules a producer's metadata refreshes for missing or changed leaders. The backoff after each refresh grows the longer a partition
+ * stays leaderless. A new leader is thus found quickly after a fast election, and a thousand producers do not flood a cluster during a long
+ * outage.
  */
 import type { Client } from '../client.ts'
 import { jittered } from '../retry.ts'
@@ -21,7 +21,7 @@ export class LeaderRefresh {
   readonly #options: LeaderRefreshOptions
   #isRefreshing = false
   #backoffCount = 0
-  /** The time since which a leader has been missing, or null if every partition with buffered records has a leader. */
+  /** The time at which a partition became leaderless, or null if every partition with buffered records has a leader. */
   #missingSinceMs: number | null = null
 
   constructor(options: LeaderRefreshOptions) {

@@ -3,16 +3,16 @@
  * without network or timers: the sender polls it for batches, and reports the results.
  *
  * Order is preserved with several batches in flight, because a broker accepts an idempotent producer's batches only in sequence order. If
- * one fails, the broker rejects the later ones as out of order, and all are retried, oldest first. While a batch awaits a retry, no new
- * batch gets a sequence. A broker caches the last five batches, so it deduplicates a batch whose response was lost. Therefore at most
- * five may be in flight, including those that were stored after the oldest one was sent.
+ * one batch fails, the broker rejects the later ones as out of order, and all are retried, oldest first. While a batch awaits a retry, no
+ * new batch gets a sequence. A broker caches the last five batches, so it deduplicates a batch whose response was lost. Therefore at most
+ * five batches may be in flight, counting those that were stored after the oldest one was sent.
  *
  * All in-flight batches go to the same broker. A new leader without state for the producer accepts any sequence, so it could store a later
  * batch before an earlier one that the old leader has yet to reject.
  *
- * If the broker's sequence and the producer's differ, because the broker has lost records or the producer has failed a batch, the epoch is
- * bumped for this partition and the pending batches restart at sequence 0 (KIP-360, KIP-588). Brokers track epochs per producer and
- * partition, so other partitions are not affected.
+ * If the sequence numbers of the broker and the producer diverge, because the broker has lost records or the producer has failed a batch,
+ * the epoch is bumped for this partition and the pending batches restart at sequence 0 (KIP-360, KIP-588). Brokers track epochs per
+ * producer and partition, so other partitions are not affected.
  */
 import { assert } from '@ottla/base'
 import type { NewRecord } from '@ottla/protocol/records'
@@ -67,8 +67,8 @@ export class PartitionQueue {
   /** The topic id with which the latest batch was sent. A recreated topic has no producer state. */
   #topicId = ''
   /**
-   * The number of failed attempts of the oldest batch since a batch was last stored. Failures of later batches are a consequence, and are
-   * not counted.
+   * The number of failed attempts for the oldest batch since the last successful send. Failures of later batches result from that failure,
+   * and are not counted.
    */
   failures = 0
 
@@ -91,7 +91,7 @@ export class PartitionQueue {
     return this.failures > 0 && !this.isEmpty
   }
 
-  /** Whether the sender has to provide a producer id before it can send anything. */
+  /** Whether the queue needs a producer id from the sender before it can send any batch. */
   get needsIdentity(): boolean {
     return this.#options.idempotent && this.#identity === null && !this.isEmpty
   }
@@ -135,8 +135,8 @@ export class PartitionQueue {
   }
 
   /**
-   * Returns the batch to send to this broker now, or null, and marks it as in flight. `topicId` is the current id of
-   * the topic. With `flushing`, an open batch is ready immediately. With `isFull`, it does not linger.
+   * Returns the batch to send to this broker now, or null, and marks it as in flight. `topicId` is the current id of the topic. With
+   * `flushing`, an open batch is ready immediately. With `isFull`, the batch does not linger.
    */
   next(nowMs: number, options: NextOptions): ProducerBatch | null {
     const { nodeId, topicId } = options
@@ -215,7 +215,7 @@ export class PartitionQueue {
   }
 
   /**
-   * Handles a mismatch between the broker's sequence and the producer's. All pending batches get a new epoch or, with `renew`, a new
+   * Handles a sequence number mismatch between the broker and the producer. All pending batches get a new epoch or, with `renew`, a new
    * producer id.
    */
   loseSequence(options: { renew: boolean }): void {
@@ -225,9 +225,7 @@ export class PartitionQueue {
     this.#mustBumpEpoch = !isOver
   }
 
-  /**
-   * Removes and returns the batches whose delivery timeout started before `sinceMs`. Those in flight may still be stored.
-   */
+  /** Removes and returns the batches whose delivery timeout started before `sinceMs`. In-flight batches may still be stored. */
   expire(sinceMs: number): ProducerBatch[] {
     const expired = [...this.#pending, ...this.#closed].filter((batch) => batch.sinceMs < sinceMs)
     for (const batch of expired) this.#remove(batch)

@@ -39,8 +39,8 @@ export class Partitioner {
   }
 
   /**
-   * Whether the sticky partition should be abandoned. This runs for each record, so it checks each version of the metadata only once. That
-   * is sufficient because the metadata is refreshed after each failure.
+   * Whether the sticky partition should be abandoned. This runs for each record, so it checks each metadata snapshot only once. That is
+   * sufficient because the metadata is refreshed after each failure.
    */
   #isUnavailable(view: PartitionView): boolean {
     if (view.metadata === this.#checkedMetadata) return false
@@ -58,8 +58,8 @@ export class Partitioner {
   }
 
   /**
-   * Chooses at random among the partitions whose leader accepts records; failing that, among those with a leader, or else among all. The
-   * previous partition is chosen only if there is no other.
+   * Chooses at random among the partitions whose leader accepts records; if there are none, among the partitions that have a leader, or
+   * else among all partitions. The previous partition is chosen only if it is the sole candidate.
    */
   #choose(view: PartitionView): void {
     const all = Array.from({ length: view.partitionCount }, (_, partition) => partition)

@@ -61,13 +61,16 @@ export class ProducerBatch {
   /** The sequence number of the first record, or −1 until one is assigned. */
   baseSequence = -1
   isInFlight = false
-  /** The number of later batches stored while this one is pending. After too many, the broker can no longer deduplicate this one. */
+  /**
+   * The number of later batches that were stored while this batch was pending. If there are too many, the broker can no longer deduplicate
+   * this batch.
+   */
   storedAfter = 0
   isSettled = false
   /** Whether the batch was acknowledged, so that its memory can be reused. */
   wasStored = false
   lastError: Error | null = null
-  /** The error that compression failed with, if any. */
+  /** The compression error, if any. */
   compressionError: Error | null = null
   readonly #options: ProducerBatchOptions
   #state: 'open' | 'compressing' | 'ready' = 'open'

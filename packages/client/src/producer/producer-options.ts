@@ -22,7 +22,7 @@ export interface ProducerOptions {
   readonly requestBytesMax?: number
   /** The maximum size of a record, in bytes. A record larger than requestBytesMax is sent alone. Default: requestBytesMax. */
   readonly recordBytesMax?: number
-  /** The maximum size of buffered records, including those in flight. Above it, send and sendBatch wait. Default: 32 MiB. */
+  /** The maximum size of buffered records, including those in flight. Above this limit, send and sendBatch wait. Default: 32 MiB. */
   readonly bufferBytesMax?: number
   /** The maximum number of calls that wait for buffer space. Further calls fail with OverloadError. Default: 100,000. */
   readonly waitingSendsMax?: number

@@ -129,8 +129,8 @@ export class Producer {
   }
 
   /**
-   * Sends many records with one promise, which resolves when all are acknowledged. On failure, rejects with the first error once every
-   * record has succeeded or failed. To bound memory use, await each call, or await `writable` between calls.
+   * Sends many records with one promise, which resolves when all records are acknowledged. On failure, rejects with the first error once
+   * every record has succeeded or failed. To bound memory use, await each call, or await `writable` between calls.
    */
   sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
     if (!Array.isArray(records)) return Promise.reject(notAnArray(topic))
@@ -187,7 +187,8 @@ export class Producer {
     this.#end(new DisposedError('producer'))
     if (this.#transactionProtocol === null) return
     this.#client.connections.closeLane(this.#lane)
-    // The promise is stored because the abort needs a new connection, so `Kafka.close` and a second call must wait for it.
+    // The abort takes time, because it opens a new connection. Its promise is stored so that `Kafka.close` and a second call can wait for
+    // it.
     this.#leaving ??= this.#transactionProtocol.leave()
     this.#client.parts.add(this)
     await this.#leaving.finally(() => this.#client.parts.delete(this))

@@ -25,7 +25,7 @@ export interface SendCall {
   readonly delivery: Delivery
   /** The number of records that have been appended to a batch or have failed. */
   taken: number
-  /** The time of the call if it had to be queued. If null, the current time is used. */
+  /** The time at which the call was made, if the call had to be queued. If null, the current time is used. */
   readonly sinceMs: number | null
   /** Whether the metadata was refreshed since the call was made, to discover new partitions. */
   hasRefreshed: boolean

@@ -1,7 +1,7 @@
 /**
  * Two instances of an application use the same transactional id. The first instance begins its next transaction as soon as the previous one
- * has ended or failed. On Apache Kafka, and in this test, it may do so even after the second instance has aborted its transaction
- * (KIP-890).
+ * has ended or failed. On Apache Kafka, and in this test, the first instance may do so even after the second instance has aborted its
+ * transaction (KIP-890).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ import type { Producer } from './producer.ts'
 const SEEDS = 5
 const FENCED_MS_MAX = 3000
 const STEP_MS = 100
-/** The time until the marker has been written to all partitions of a transaction. */
+/** The time it takes to write the markers to all partitions of a transaction. */
 const MARKERS_MS = 1
 const PAUSE_MS_MAX = 3
 const WORK_MS_MAX = 12

@@ -1,6 +1,6 @@
 /**
- * Sends batches to the brokers. Groups the due batches into one Produce request per leader, with at most five requests in flight to each,
- * and passes each result to the partition's queue.
+ * Sends batches to the brokers. Groups the due batches into one Produce request per leader, with at most five requests in flight per
+ * broker, and passes each result to the partition's queue.
  *
  * Each send pass checks all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was started, after
  * each response, and when a delay expires. All delays share one timer.
@@ -71,7 +71,7 @@ interface Target {
   readonly connection: BrokerConnection
 }
 
-/** The broker that responded, and the endpoints in its response. */
+/** The broker that responded, and the leader endpoints listed in its response. */
 type ResponseSource = Omit<LeaderHint, 'leader'>
 
 export class Sender {
@@ -175,7 +175,7 @@ export class Sender {
       if (group === undefined) groups.set(leader, [{ queue, batch, topicId }])
       else group.push({ queue, batch, topicId })
       bytes.set(leader, (bytes.get(leader) ?? 0) + batch.bytes().length)
-      // Move the queue to the end of the list, so that the same partitions are not starved whenever a request is full.
+      // Move the queue to the end of the list, so that no partition is starved when requests are full.
       this.#active.delete(queue)
       this.#active.add(queue)
     }
@@ -423,7 +423,7 @@ function produceError(
   )
 }
 
-/** Whether the error means that the broker's sequence does not match the producer's. */
+/** Whether the error indicates a sequence number mismatch between the broker and the producer. */
 function isSequenceLost(error: Error): boolean {
   return isFenced(error) || isOneOf(error, ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID'])
 }

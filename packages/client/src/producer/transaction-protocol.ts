@@ -73,7 +73,7 @@ const LEAVE_TIMEOUT_MS = 5_000
 
 const FENCED: readonly ErrorName[] = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH']
 /**
- * These errors mean that this producer has no open transaction: the coordinator received no write, the transaction was committed after all,
+ * These errors mean that this producer has no open transaction: the coordinator received no write, the transaction was already committed,
  * or the transactional id has expired (transactional.id.expiration.ms).
  */
 const NOTHING_OPEN: readonly ErrorName[] = ['INVALID_TXN_STATE', 'INVALID_PRODUCER_ID_MAPPING']
@@ -107,7 +107,8 @@ export class TransactionProtocol {
   #isAborted = false
   #isAdding = false
   /**
-   * Cancels requests that add partitions or offsets. If one arrived after the transaction had ended, it would open a new transaction.
+   * Cancels requests that add partitions or offsets. If such a request arrived after the transaction had ended, it would open a new
+   * transaction.
    */
   #adding = new AbortController()
   #fenced: ProducerFencedError | null = null
@@ -129,7 +130,7 @@ export class TransactionProtocol {
     return this.#isVersion2 ? { versionMin: PRODUCE_VERSION_2_MIN } : { versionMax: PRODUCE_VERSION_1_MAX }
   }
 
-  /** Obtains a producer id and epoch, unless the producer already has usable ones. Rejects with ProducerFencedError. */
+  /** Obtains a producer id and epoch, unless the producer already has a valid id and epoch. Rejects with ProducerFencedError. */
   async begin(): Promise<void> {
     if (this.#fenced !== null) throw new ProducerFencedError(this.#fenced.message, { cause: this.#fenced.cause })
     // The previous transaction is still open, or its outcome is unknown, so it is aborted first.
@@ -234,7 +235,8 @@ export class TransactionProtocol {
 
   /**
    * With version 2, a commit is rejected as fenced in two cases: another producer has taken over, or the coordinator has aborted the
-   * transaction after transactionTimeoutMs. An abort distinguishes them: in the first case it rejects with ProducerFencedError.
+   * transaction after transactionTimeoutMs. An abort request distinguishes the two cases: in the first case, the abort rejects with
+   * ProducerFencedError.
    */
   async #timedOut(): Promise<ProtocolError> {
     await this.abort()

@@ -52,8 +52,8 @@ export class Transaction {
   }
 
   /**
-   * Like `send`, for a record that is still being encoded. The transaction waits for it, even after the function has returned, and fails if
-   * encoding fails. @internal
+   * Like `send`, for a record that is still being encoded. The transaction waits for it, even after the transaction callback has returned,
+   * and fails if encoding fails. @internal
    */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
     coming.catch(() => {})
@@ -91,9 +91,9 @@ export class Transaction {
   }
 
   /**
-   * Commits a group's offsets as part of the transaction, or `offsets` if given. For a handler's context, this is the offset after its
-   * record or batch. For a consumer, these are the offsets that its `commit` would commit; with `concurrency`, a handler sends only the
-   * offset of its own partition.
+   * Commits a group's offsets as part of the transaction. If `offsets` is omitted, it defaults to the offset after the current record or
+   * batch for a handler's context, and to the offsets that `commit` would commit for a consumer. With `concurrency`, a handler sends only
+   * the offset of its own partition.
    *
    * The call rejects with RangeError in these cases:
    *
@@ -149,8 +149,8 @@ export class Transaction {
   }
 
   /**
-   * Records that the commit has failed. An attempt whose response was lost may still have succeeded, whatever later attempts returned, so
-   * consumers fetch their committed offsets before they redeliver records. @internal
+   * Records that the commit has failed. An attempt whose response was lost may still have succeeded, regardless of what later attempts
+   * returned, so consumers fetch their committed offsets before they redeliver records. @internal
    */
   markCommitInDoubt(): void {
     for (const pending of this.#committing) pending.markCommitInDoubt()

@@ -7,7 +7,7 @@ import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } 
 import { Transaction, type TransactionHost } from './transaction.ts'
 import type { TransactionProtocol } from './transaction-protocol.ts'
 
-/** The producer's records, all of which belong to the open transaction. */
+/** The producer's buffered records, all of which belong to the open transaction. */
 export interface TransactionRecords {
   readonly take: TransactionHost['take']
   /** Sends all records without lingering. Resolves when each record is acknowledged or has failed. */
@@ -79,7 +79,7 @@ export class Transactions {
       await protocol.commit()
     } catch (error) {
       transaction.markCommitInDoubt()
-      // After DeliveryTimeoutError, the transaction may have been committed. `#prepare` resolves it.
+      // After DeliveryTimeoutError, the transaction may have been committed. `#prepare` resolves the outcome.
       const isOpen = !(error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError)
       throw isOpen ? await this.#abort(transaction, error) : error
     }

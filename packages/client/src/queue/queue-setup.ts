@@ -1,6 +1,6 @@
 /**
- * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates what is missing, and keeps every
- * setting that an operator has configured.
+ * Sets up a queue's resources: a topic and a share group named after it, and a dead-letter topic. Creates any missing resources, and
+ * preserves every setting that an operator has configured.
  */
 import { ProtocolError } from '@ottla/protocol'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
@@ -63,8 +63,8 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
 }
 
 /**
- * Checks that the queue's topic exists after a step of `setUpQueue` was denied. If it does not exist, rejects with the denial and the list
- * of required ACLs.
+ * Checks that the queue's topic exists after a step of `setUpQueue` was denied. If the topic does not exist, rejects with the authorization
+ * error and the list of required ACLs.
  */
 export async function requireTopic(client: Client, name: string, denial: ProtocolError): Promise<void> {
   try {

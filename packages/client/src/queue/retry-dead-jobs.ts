@@ -1,8 +1,8 @@
 /**
- * Moves dead letters back to their topics. One transaction adds the jobs and commits the offsets after their dead letters, so each is
+ * Moves dead letters back to their topics. One transaction adds the jobs and commits the dead-letter topic's offsets, so each job is
  * requeued exactly once, even after a crash or with a concurrent call. Dead letters are deleted after each commit, because they would be
- * requeued again when the offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove those of a later
- * call.
+ * requeued again when the offsets expire. The offsets are never deleted: DeleteGroups is not fenced, and could remove the offsets of a
+ * later call.
  */
 import { abortOf } from '../abort.ts'
 import { deleteRecords } from '../admin/records.ts'
@@ -21,7 +21,7 @@ import { deadRanges, type OffsetRange, retryGroupOf, topicsOf } from './job-coun
 import { groupSettings } from './queue-setup.ts'
 
 export interface RetryDeadOptions {
-  /** The maximum number of dead letters to retry, the oldest of each partition first. Default: all. */
+  /** The maximum number of dead letters to retry, starting with the oldest in each partition. Default: all. */
   readonly countMax?: number
   /** Aborts the call with the signal's reason. Jobs that were already moved stay in the queue. */
   readonly signal?: AbortSignal
@@ -81,7 +81,7 @@ class DeadJobMover {
     this.#client = client
     this.#queue = queue
     this.#topics = topics
-    // The producer's size limit is raised so that only the topics' limits apply.
+    // The producer's size limit is raised so that only the topics' size limits apply.
     const options = { autoCreateTopics: false, recordBytesMax: BYTES_MAX }
     this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
     this.#plain = new Producer(client, options)

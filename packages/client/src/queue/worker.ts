@@ -38,8 +38,8 @@ export interface WorkOptions {
   /** How many handlers run at the same time. Default: 1. */
   readonly concurrency?: number
   /**
-   * The maximum number of attempts before the job is dead-lettered. Default: the group's `share.delivery.count.limit` (5). A larger
-   * number raises that setting, up to the broker's `group.share.max.delivery.count.limit`, 10 by default.
+   * The maximum number of attempts before the job is dead-lettered. Default: the group's `share.delivery.count.limit` (5). A larger number
+   * raises that setting, up to the broker's `group.share.max.delivery.count.limit`, which is 10 by default.
    */
   readonly attempts?: number
   /**
@@ -140,7 +140,10 @@ export class Worker<Value> {
     }
   }
 
-  /** Runs one job. If this rejects, the job runs again after its backoff, which uses up an attempt only if the job caused the error. */
+  /**
+   * Runs one job. If this rejects, the job runs again after its backoff, and the failure counts as an attempt only if the job caused the
+   * error.
+   */
   async #handle(record: ShareRecord): Promise<void> {
     let isLast = record.deliveryCount >= this.#options.attempts
     try {
@@ -151,7 +154,7 @@ export class Worker<Value> {
       if (record.value === null) throw new TypeError('The job has no value')
       await this.#attempt(record, value as Value)
     } catch (error) {
-      // If the lock is lost, the broker redelivers the job to another worker, so this worker does nothing more with it.
+      // If the lock is lost, the broker redelivers the job to another worker, so this worker abandons the job.
       if (record.signal.aborted) throw error
       const blame = blameOf(error)
       if (blame === 'fatal') this.#failing.abort(error)

@@ -47,7 +47,7 @@ export class CopyModel {
   readonly #remembered: string[] = []
   #memberEpoch = 1
   #isCalm = false
-  /** True from when the application receives records until it has processed them, including between two attempts. */
+  /** True from when the application receives records until it has processed them, including the time between two attempts. */
   #isHandling = false
   #program: Program | null = null
 
@@ -80,7 +80,7 @@ export class CopyModel {
     script.after = (api) => (this.#chance(12) ? this.#hangUp(`after ${api}`) : null)
   }
 
-  /** Runs the application under faults, and then until it has processed everything. Throws if an invariant is violated. */
+  /** Runs the application with fault injection, and then without it until all records are processed. Throws if an invariant is violated. */
   async run(): Promise<void> {
     this.#log.append(5)
     await this.#start()
@@ -139,7 +139,7 @@ export class CopyModel {
 
   /**
    * Recreates the topic. Open transactions must end first, because they identify the topic by name rather than by id, so the coordinator
-   * could store an offset of the old topic for the new one.
+   * could store an offset of the old topic for the recreated topic.
    */
   async #createAgain(): Promise<void> {
     if (this.#processing === 'transactions') await this.#until(() => this.#missing.length === 0 && !this.#isHandling)

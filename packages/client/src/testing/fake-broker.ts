@@ -157,7 +157,7 @@ export function metadataResponse(options: { names: readonly string[]; partitions
 
 /** Runs all pending work, advancing the fake time by `forMs`. Throws if the promise has not settled by then. */
 export async function settled<T>(time: FakeTime, promise: Promise<T>, forMs = 0): Promise<T> {
-  // This prevents an unhandled rejection. The caller receives the error below, after the time has passed.
+  // This prevents an unhandled rejection. The caller receives the error below, after the simulated time has elapsed.
   promise.catch(() => undefined)
   await time.run(forMs)
   return await time.until(promise, { withinMs: 0 })

@@ -1,6 +1,6 @@
 /**
- * A test model of an application whose handlers run concurrently, fail and stall, while it pauses and its group rebalances. It tracks
- * which record must come next in each partition, and checks each delivery and each commit.
+ * A test model of an application whose handlers run concurrently, fail and stall, while it pauses partitions and its group rebalances. It
+ * tracks which record must come next in each partition, and checks each delivery and each commit.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '@ottla/base'
@@ -314,7 +314,7 @@ export class HandlingModel {
     await consumer.seek(offset, places(partition))
   }
 
-  /** Temporarily reassigns some partitions to another member, which processes records in them. */
+  /** Temporarily reassigns some partitions to another member, which processes some of their records. */
   async #rebalance(consumer: GroupConsumer): Promise<void> {
     const retained = PARTITIONS.filter(() => this.#random.below(2) === 0)
     const gone = PARTITIONS.filter((partition) => !retained.includes(partition))

@@ -36,7 +36,7 @@ export class FakeTransactionalId {
   epoch = -1
   state: State = 'Empty'
   readonly partitions = new Set<string>()
-  /** Whether the commit of a timed-out transaction is fenced, as brokers do since KAFKA-20785. */
+  /** Whether the commit of a timed-out transaction is rejected as fenced, as in brokers since KAFKA-20785. */
   fencesLateCommits = false
   readonly log: Row[][] = [[], [], []]
   /** The next sequence by partition, and the producer id and epoch that it belongs to. */

@@ -1,7 +1,6 @@
 /**
- * Tracks the names of deleted topics that no client has requested since their deletion. An application that deletes a topic often checks
- * that it is gone with a Metadata request that allows auto-creation. That request must see the topic as deleted, rather than create a new
- * topic with the same name.
+ * Tracks the names of deleted topics that no client has requested since their deletion. An application that deletes a topic often verifies
+ * the deletion with a Metadata request that allows auto-creation. That request must report the topic as unknown, rather than recreate it.
  */
 import { emptyImage, type MetadataImage } from './metadata-image.ts'
 import { imageChange } from './topic-changes.ts'

@@ -96,9 +96,12 @@ const FEATURES_SCHEMA_VERSION = 2
 const MOVING_SCHEMA_VERSION = 2
 export const DOCUMENT_PARTITIONS_MAX = 64
 export const PARTITIONS_BYTES_MAX = 16 * 1024
-/** The hard size limit of a partitions document. It applies when partitions gain more replicas than their document was sized for. */
+/**
+ * The hard size limit of a partitions document. It matters when a reassignment gives partitions more replicas than their document was sized
+ * for.
+ */
 const PARTITIONS_BYTES_LIMIT = 64 * 1024
-/** The size limit of one partition's row. A document that is full of such rows stays within PARTITIONS_BYTES_LIMIT. */
+/** The size limit of one partition's row. A document that is full of maximum-size rows stays within PARTITIONS_BYTES_LIMIT. */
 export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its replica lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
@@ -169,8 +172,8 @@ export interface TopicDocument {
   readonly partitionCount: number
   readonly configs: ReadonlyMap<string, string>
   /**
-   * The revision at which the topic was created. Omitted when the document is first written, because it then equals the document's own
-   * revision.
+   * The revision at which the topic was created. Omitted when the document is first written, because the value then equals the document's
+   * own revision.
    */
   readonly createdRevision?: number | undefined
 }
@@ -289,7 +292,7 @@ export function decodeSession(key: string, text: string): SessionDocument {
   return { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
 }
 
-/** Encodes a report of an unresponsive broker. It includes the session key's revision, so it cannot apply to a later session. */
+/** Encodes a report of an unresponsive broker. It includes the session key's revision, so the report cannot apply to a later session. */
 export function encodeUnresponsiveReport(sessionRevision: number): string {
   return encode({ sign: sessionRevision })
 }

@@ -83,30 +83,33 @@ export class UnsupportedFeatureError extends Error {
   override readonly name = 'UnsupportedFeatureError'
 }
 
-/** The transaction protocol version. It is 0 in clusters that predate transactions, until an operator raises it. */
+/** The transaction protocol version. It is 0 in clusters that predate transactions, until an operator upgrades the feature. */
 export function transactionVersion({ levels }: Pick<FeaturesImage, 'levels'>): 0 | 1 | 2 {
   const level = levels.get(TRANSACTION_FEATURE) ?? 0
   return level >= 2 ? 2 : level === 1 ? 1 : 0
 }
 
-/** Whether share groups (KIP-932) are enabled. In a cluster that predates them, an operator must raise the level first. */
+/** Whether share groups (KIP-932) are enabled. In an older cluster, an operator must upgrade the feature level first. */
 export function hasShareGroups({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(SHARE_FEATURE) ?? 0) >= 1
 }
 
-/** Whether streams groups (KIP-1071) are enabled. In a cluster that predates them, an operator must raise the level first. */
+/** Whether streams groups (KIP-1071) are enabled. In an older cluster, an operator must upgrade the feature level first. */
 export function hasStreamsGroups({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(STREAMS_FEATURE) ?? 0) >= 1
 }
 
 /**
- * Returns the feature level that must be finalized before the cluster can have links or tiered topics; null if the cluster already has it.
+ * Returns the feature level that must be finalized before the cluster can have links or tiered topics; null if that level is already
+ * finalized.
  */
 export function levelForLinks(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, LINKS_LEVEL)
 }
 
-/** Returns the feature level that must be finalized before the cluster can have diskless topics; null if the cluster already has it. */
+/**
+ * Returns the feature level that must be finalized before the cluster can have diskless topics; null if that level is already finalized.
+ */
 export function levelForDiskless(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, MANIFEST_PAGES_LEVEL)
 }

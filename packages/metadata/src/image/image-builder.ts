@@ -28,8 +28,8 @@ export function imageOf(snapshot: Snapshot): MetadataImage {
 }
 
 /**
- * Returns the image after applying `changes`, which cover the revisions after the image's, up to `revision`. Throws DocumentError for a
- * document with a newer schema version, because this broker must not act on a document that it cannot read.
+ * Returns the image after applying `changes`, which cover everything after the image's revision up to `revision`. Throws DocumentError for
+ * a document with a newer schema version, because this broker must not act on a document that it cannot read.
  */
 export function applyRevision(image: MetadataImage, revision: number, changes: readonly Change[]): MetadataImage {
   assert(revision >= image.revision, `Cannot apply revision ${revision} to an image of revision ${image.revision}`)
@@ -157,7 +157,7 @@ class Draft {
     if (topic === before) return
     set(this.#writable('topicsById'), id, topic ?? null)
     const byName = this.#writable('topicsByName')
-    // The name may already belong to a new topic, if one revision deletes a topic and creates another one.
+    // The name may already belong to a new topic, if one revision deletes a topic and recreates it.
     if (before !== undefined && byName.get(before.name)?.id === id) byName.delete(before.name)
     if (topic !== undefined) byName.set(topic.name, topic)
   }

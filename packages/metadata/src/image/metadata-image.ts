@@ -31,7 +31,7 @@ export interface BrokerRegistration {
   /** The ids of the broker's log directories. Empty if it was registered by a version that did not record them. */
   readonly directories: readonly Uuid[]
   /**
-   * Whether the broker restarted without one of its log directories, or with an older copy of its data, and so may have lost records
+   * Whether the broker restarted with a missing log directory, or with an outdated copy of its data, and so may have lost records
    * (KIP-858). Cleared when the broker is unfenced.
    */
   readonly lostData: boolean
@@ -103,7 +103,7 @@ export interface PartitionImage {
   readonly elr?: readonly number[]
   /**
    * Replicas that would be in `isr` or `elr`, but whose broker had an unclean shutdown (KIP-966). They had all committed records but may
-   * have lost the last ones, so they are elected only after their logs have been compared. Absent means none.
+   * have lost the most recent records, so they are elected only after their logs have been compared. Absent means none.
    */
   readonly lastKnownElr?: readonly number[]
   /** Members of `replicas` that the ongoing reassignment is adding (KIP-455). Absent means none. */
@@ -132,7 +132,7 @@ export interface TopicImage {
  * change instead.
  */
 export function createdRevisionOf(topic: TopicImage): number {
-  // Cap the value, because a document that was copied from another store may contain a revision from the original store.
+  // Cap the creation revision, because a document that was copied from another store may contain a revision from the original store.
   return Math.min(topic.createdRevision ?? topic.revision, topic.revision)
 }
 
@@ -177,7 +177,7 @@ export interface ProducerIdsImage {
 export interface FeaturesImage {
   /** The finalized level of each feature. A feature that is missing has level 0. */
   readonly levels: ReadonlyMap<string, number>
-  /** The revision of the document, which ApiVersions returns as the epoch. -1 if nothing is finalized. */
+  /** The revision of the document, which ApiVersions returns as the finalized features epoch. -1 if nothing is finalized. */
   readonly epoch: number
 }
 
@@ -217,7 +217,8 @@ export interface MetadataImage {
   /** The controller's broker id, or NO_CONTROLLER if none is elected. */
   readonly controllerId: number
   /**
-   * The revision at which the controller was elected. Each commit of the controller is conditional on it, which fences earlier controllers.
+   * The revision at which the controller was elected. Each commit of the controller is conditional on this revision, which fences earlier
+   * controllers.
    */
   readonly controllerEpoch: number
   /** The name of the controller's inter-broker listener. Null if the controller's version does not record it. */
@@ -319,7 +320,7 @@ export function isReassigned({ addingReplicas = [], removingReplicas = [] }: Par
 
 /**
  * The ISR size required for `acks=all`: `min.insync.replicas`, capped at the number of replicas. Replicas being added by a reassignment are
- * excluded until it completes, when all target replicas are in sync. Otherwise raising a topic's replication factor would block
+ * excluded until all target replicas are in sync and the reassignment completes. Otherwise raising a topic's replication factor would block
  * writes until the new replicas had caught up. The leader and the controller must agree on this number, because the ELR depends on it.
  */
 export function requiredInSync(

@@ -63,7 +63,7 @@ export class MetadataWatcher implements AsyncDisposable {
     return this.#image
   }
 
-  /** The incarnation id of the latest session seen for each broker, by broker id. The session may have ended since. */
+  /** The incarnation id of each broker's latest known session, by broker id. The session may have ended since. */
   get seenSessions(): ReadonlyMap<number, Uuid> {
     return this.#seenSessions
   }

@@ -14,7 +14,7 @@ export function topicNameProblem(name: string): string | null {
   return null
 }
 
-/** Two names collide if their keys are equal, because Kafka's metrics turn '.' into '_'. */
+/** Returns the collision key of a name. Two names collide if their keys are equal, because Kafka's metrics turn '.' into '_'. */
 export function collisionKey(name: string): string {
   return name.replaceAll('.', '_')
 }

@@ -13,7 +13,8 @@
  * - A watch resumes after the last revision that it delivered, on any member. The store also polls the latest revision to detect a stalled
  *   watch (`etcd/guarded-watch.ts`). If the history was compacted at exactly the last revision, the watch reloads everything, because etcd
  *   drops the delete events of that revision.
- * - The store rejects an etcd whose revision has regressed (`etcd/revisions.ts`), and logs etcd's alarms (`etcd/permanent-errors.ts`).
+ * - The store rejects an etcd cluster whose revision has regressed (`etcd/revisions.ts`), and logs etcd's alarms
+ *   (`etcd/permanent-errors.ts`).
  */
 
 import { assert } from '@ottla/base'
@@ -46,7 +47,7 @@ import {
 export interface EtcdStoreOptions extends Pick<ChannelOptions, 'addresses' | 'tls' | 'account'> {
   /** The key prefix, without a trailing '/'. */
   readonly prefix: string
-  /** Whether this store compacts etcd's history. Other applications that use the same etcd may need that history for their watches. */
+  /** Whether this store compacts etcd's history. Other applications that share the etcd cluster may need that history for their watches. */
   readonly compacts: boolean
   readonly clock: Clock
   readonly timers: Timers
@@ -241,7 +242,7 @@ export class EtcdStore implements MetadataStore {
     const compare = request.ifRevision.map(({ key, revision }) => equals(this.#root + key, revision))
     if (request.lease !== undefined) compare.push(equals(this.#leaseKey(leaseId), request.lease.epoch))
     const puts = request.puts.map(({ key, value }) => ({ put: { key: this.#root + key, value, lease: leaseId } }))
-    // Add a dummy put, because a transaction whose deletes find nothing to remove would create no new revision.
+    // Add a dummy put, because a transaction that only deletes nonexistent keys would create no new revision.
     if (puts.length === 0) puts.push(this.#mark())
     const deletes = request.deletes.map((key) => ({ deleteRange: { key: this.#root + key } }))
     return { compare, success: [...puts, ...deletes] }
@@ -303,7 +304,7 @@ export class EtcdStore implements MetadataStore {
       const { id } = await this.#requests.during(this.#channel.sendOnce(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
-      // No cleanup is needed if etcd granted the lease despite the error: it has no keys attached, and simply expires.
+      // No cleanup is needed if etcd granted the lease despite the error: the lease has no keys attached, and simply expires.
       const isPast =
         this.#disposed.signal.aborted || isTransientError(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)

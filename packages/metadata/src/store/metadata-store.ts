@@ -31,7 +31,7 @@ export interface MetadataStore extends AsyncDisposable {
   watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent>
   /**
    * Acquires a lease that ends when it is released, when this process has not renewed it for `ttlMs`, or when the store is disposed. When
-   * it ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable.
+   * the lease ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable.
    */
   lease(ttlMs: number): Promise<Lease>
   /**
@@ -101,7 +101,7 @@ export interface Lease extends AsyncDisposable {
   /** Aborts when the lease is released, has expired, or may have expired in the store. */
   readonly lost: AbortSignal
   /**
-   * Whether the lease is certain to be live in the store, according to the current clock. If not, `lost` is already aborted. After a
+   * Whether the lease is guaranteed to be live in the store, according to the current clock. If not, `lost` is already aborted. After a
    * process pause this is correct immediately, whereas timers may abort `lost` only later.
    */
   isLive(): boolean

@@ -8,8 +8,8 @@
  *   counters(name TEXT PRIMARY KEY, value INTEGER)                               revision, lease (the last epoch)
  *
  * Durability: WAL with synchronous=FULL, so a commit is durable when its transaction returns; SQLite itself recovers
- * after a crash. The process holds the lock of the data directory, so it is the only user, and the leases of earlier processes
- * have ended: their keys are removed when the file is opened. A lease lasts as long as its store, regardless of `ttlMs`.
+ * after a crash. The process holds the lock of the data directory, so it has exclusive access to the file, and the leases of earlier
+ * processes have ended: their keys are removed when the file is opened. A lease lasts as long as its store, regardless of `ttlMs`.
  *
  * Only the owner of the files can read them, because their content allows impersonating a broker (commands/introduction.ts).
  */
@@ -32,8 +32,8 @@ import {
 /** The preallocated size of the write-ahead log. Larger changes extend it. */
 const RESERVED_BYTES = 1024 * 1024
 /**
- * The number of 4 KiB pages in the write-ahead log at which a checkpoint copies them to the database file and the log is reset. This is
- * half of the reserved size, so that the log can continue in the other half if the disk is full and the database file cannot grow.
+ * The checkpoint threshold, in 4 KiB pages: at this size, the write-ahead log is copied to the database file and reset. This is half of the
+ * reserved size, so that the log can continue in the other half if the disk is full and the database file cannot grow.
  */
 const CHECKPOINT_PAGES = 128
 /**
@@ -103,7 +103,7 @@ function prepareSchema(database: DatabaseSync): void {
 
 /**
  * Preallocates the write-ahead log. If records have filled the disk, an operator deletes topics or lowers their retention, and that change
- * must be written to this store before it frees any space. Preallocation is safe because SQLite overwrites whatever follows the last valid
+ * must be written to this store before any space is freed. Preallocation is safe because SQLite overwrites whatever follows the last valid
  * frame.
  */
 function reserveSpace({ disk, path }: SqliteStoreOptions): void {
@@ -122,7 +122,7 @@ function reserveSpace({ disk, path }: SqliteStoreOptions): void {
 /**
  * Reserves free pages, which SQLite reuses before it grows its file. This takes two transactions, because a single transaction that
  * allocates and frees the pages would never write them. The first transaction exceeds the write-ahead log's limit, so a checkpoint copies
- * it to the file immediately. It needs no fsync, because its content is never used.
+ * its pages to the file immediately. That transaction needs no fsync, because its content is never used.
  */
 function reservePages(database: DatabaseSync): void {
   if (numberAt(database.prepare('PRAGMA freelist_count').get(), 'freelist_count') >= FREE_PAGES / 2) return
@@ -237,8 +237,8 @@ export class SqliteStore implements MetadataStore {
   }
 
   /**
-   * Removes the keys of ended leases. When a broker dies, the process that owns the store ends its lease, and must not crash if the file
-   * cannot be written, as on a full disk. The next commit then retries the removal, and reports the error.
+   * Removes the keys of ended leases. When a broker dies, the process that owns the store ends that broker's lease, and must not crash if
+   * the file cannot be written, as on a full disk. The next commit then retries the removal, and reports the error.
    */
   #removeEnded(): void {
     for (const epoch of this.#ended) {

@@ -1,4 +1,4 @@
-/** DescribeUserScramCredentials (50). Lists users' SCRAM mechanisms and iterations, never secrets. */
+/** DescribeUserScramCredentials (50). Lists users' SCRAM mechanisms and iteration counts, but no secrets. */
 import { api } from '../codec.ts'
 import { array, int8, int16, int32, string } from '../types.ts'
 

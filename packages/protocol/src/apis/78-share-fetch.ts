@@ -1,4 +1,4 @@
-/** ShareFetch (78). Acquires records of share partitions, and acknowledges earlier ones. */
+/** ShareFetch (78). Acquires records of share partitions, and acknowledges previously acquired records. */
 import { api } from '../codec.ts'
 import { array, bool, int8, int16, int32, int64, int64Saturating, records, string, struct, uuid } from '../types.ts'
 

@@ -18,7 +18,7 @@ export const ShareSnapshotValue = data('ShareSnapshotValue', { versions: [0, 0],
   leaderEpoch:           int32,
   startOffset:           int64,
   deliveryCompleteCount: int32.tag(0, 0).default(-1),
-  // An Ottla extension: the epoch of the leader that wrote the start offset, or -1 if no leader did or the epoch is unknown.
+  // An Ottla extension: the epoch of the leader that wrote the start offset, or -1 if no leader wrote it or the epoch is unknown.
   writerEpoch:           int32.tag(10_000, 0).default(-1),
   // The leader's index of delayed records. Opaque to the coordinator.
   dueIndex:              bytes.nullable().tag(10_001, 0).default(null),

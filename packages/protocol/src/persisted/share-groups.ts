@@ -82,6 +82,6 @@ export const ShareGroupStatePartitionMetadataValue = data(
   initializingTopics: array(topicPartitionsInfo),
   initializedTopics:  array(topicPartitionsInfo),
   deletingTopics:     array(topicInfo),
-  // An Ottla extension: the initializing partitions that were created after the group.
+  // An Ottla extension: the initializing partitions that are newer than the group.
   youngerTopics:      array(topicPartitionsInfo).nullable().tag(10_000, 0).default(null),
 })

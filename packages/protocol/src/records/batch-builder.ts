@@ -91,8 +91,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always added: if it is too
-   * large, the broker rejects it and reports the limit.
+   * Adds a record. Returns false and changes nothing if the batch would exceed bytesMax. The first record is always added: if that record
+   * is too large, the broker rejects the batch and reports the limit.
    */
   append({ timestampMs, key, value, headers = NO_HEADERS }: NewRecord): boolean {
     assert(this.#compressed === null, 'No record may be appended after the batch was compressed')
@@ -145,8 +145,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Returns the finished batch. Without compression it is a view of the builder's memory, so send or copy it before `reset`. May be
-   * called again with other fields, which modifies the previously returned batch.
+   * Returns the finished batch. Without compression it is a view of the builder's memory, so send or copy it before `reset`. May be called
+   * again with different header fields, which modifies the previously returned batch.
    */
   build(fields: BatchFields = {}): Buffer {
     assert(this.#count > 0, 'A batch must contain at least one record')

@@ -22,8 +22,8 @@
  *
  * All integers are big-endian. A batch is valid if it is complete, its size is at least 61, its magic is 2 and its crc is
  * correct. The crc does not cover the offset, the length, the leader epoch and the magic. So a leader can assign the offset and
- * the leader epoch without recomputing the crc. After a crash, the last batch of a log may be incomplete or damaged. That batch
- * and everything after it was never acknowledged, and is removed.
+ * the leader epoch without recomputing the crc. After a crash, the last batch of a log may be incomplete or damaged. That batch and
+ * everything after it were never acknowledged, and are removed.
  *
  * The functions take the buffer and the position of the batch, and allocate nothing. The 61 bytes of the header must be in the
  * buffer; nextBatchAt checks that. See int64.ts for int64 values outside the safe integer range.

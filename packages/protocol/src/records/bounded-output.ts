@@ -1,6 +1,6 @@
 /**
- * The buffer for decompressed data of unknown size. It doubles when it is full, up to its maximum. While it grows, the old and the
- * new buffer coexist, so peak memory use is at most 1.5 times the maximum.
+ * The buffer for decompressed data of unknown size. The buffer doubles in size when it is full, up to a maximum. While it grows, the old
+ * and the new buffer coexist, so peak memory use is at most 1.5 times the maximum.
  */
 
 import { freeBuffer } from '@ottla/base'
@@ -15,7 +15,7 @@ const RETAINED_BYTES_MAX = 4 * 1024 * 1024
  */
 export class Scratch {
   #buffer: Buffer = Buffer.alloc(0)
-  /** The last result of a codec that allocates its own memory. */
+  /** The most recent output of a codec that allocates its own memory. */
   #result: Buffer | null = null
 
   /** The reused memory. It may be smaller than requested. */

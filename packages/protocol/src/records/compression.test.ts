@@ -338,7 +338,7 @@ test('a Scratch buffer does not retain the memory allocated for a decompression 
 test('decompressing into a Scratch buffer frees the memory of the previous result', () => {
   const scratch = new Scratch()
   const content = Buffer.alloc(32 * 1024, 'Ottla ')
-  // Some clients send snappy as a raw block, which equals a single-chunk xerial stream without its header and chunk size.
+  // Some clients send snappy as a raw block, which is equivalent to a single-chunk xerial stream without its header and chunk size.
   const bareBlock = compress('snappy', content).subarray(20)
   const inputs = [
     ['gzip', compress('gzip', content)],

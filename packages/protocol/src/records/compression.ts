@@ -27,13 +27,13 @@ export type Compression = Exclude<Codec, 'none'>
 
 const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
 
-/** The smallest output chunk size that is passed to Node's decompressors. Even small data allocates one whole chunk. */
+/** The smallest output chunk size that is passed to Node's decompressors. Even a small input causes one whole chunk to be allocated. */
 const PIECE_BYTES_MIN = 1024
 const PIECE_BYTES_MAX = 256 * 1024
 /** The largest output chunk size for a result that is freed soon. A result that fits into a single chunk is not copied. */
 const FREED_PIECE_BYTES_MAX = 4 * 1024 * 1024
 const EXPECTED_EXPANSION = 4
-/** The maximum number of zstd frames in a batch, because each is decompressed separately. Known clients write one. */
+/** The maximum number of zstd frames in a batch, because each is decompressed separately. All known clients write a single frame. */
 const FRAMES_MAX = 1000
 /** The error codes with which Node's zlib and zstd report invalid input. */
 const INPUT_ERROR_CODE = /^(Z_|ZSTD_error_)/

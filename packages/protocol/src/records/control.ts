@@ -96,8 +96,8 @@ export function isMirrorEnd(batch: Buffer): boolean {
 }
 
 /**
- * Replaces each mirror end marker with an empty batch, or returns the same buffer if there is none. Some clients, such as kafka-go, deliver
- * control records to the application. Outside of transactions, a topic has no other control batches.
+ * Replaces each mirror end marker with an empty batch, or returns the buffer unchanged if it contains no marker. Some clients, such as
+ * kafka-go, deliver control records to the application. Outside of transactions, a topic has no other control batches.
  */
 export function withoutMirrorEnds(batches: Buffer): Buffer {
   for (let at = 0, next = nextBatchAt(batches, 0); next > 0; at = next, next = nextBatchAt(batches, at)) {

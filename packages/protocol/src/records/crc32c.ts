@@ -25,8 +25,8 @@ const POLYNOMIAL = 0x82f63b78
 const SLICES = 8
 const TABLES = buildTables()
 /**
- * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on them, but is five times slower
- * on all other processors, so package.json pins 1.10.7.
+ * Version 1.10.7 of the module crashes the process on x64 processors without SSE 4. Version 1.10.8 runs on such processors, but is five
+ * times slower on all other processors, so package.json pins 1.10.7.
  */
 const crc32Module = new LazyModule<Crc32Module>('@node-rs/crc32', () => WebAssembly.validate(SIMD_MODULE))
 

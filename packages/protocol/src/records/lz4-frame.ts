@@ -12,7 +12,7 @@
  * | blocks | each: uint32 size (high bit: uncompressed), bytes, uint32 xxh32 of these bytes if enabled in FLG   |
  * | 4      | end mark 0, then the content's uint32 xxh32 if enabled in FLG                                      |
  *
- * Integers are little-endian. Like Kafka's reader, this one requires version 1 and independent blocks. It checks the checksums of the
+ * Integers are little-endian. Like Kafka's reader, this reader requires version 1 and independent blocks. It checks the checksums of the
  * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
  * dictionary are rejected, because Kafka has no way to transmit the dictionary.
  */
@@ -32,7 +32,7 @@ interface Lz4Module {
   compressSync(block: Buffer): Buffer
   /** Runs in Node's thread pool. */
   compress(block: Buffer): Promise<Buffer>
-  /** Throws if the decompressed block has more bytes than its prefix declares. It may have fewer. */
+  /** Throws if the decompressed block is larger than its size prefix declares. A smaller block is accepted. */
   uncompressSync(sizedBlock: Buffer): Buffer
 }
 
@@ -114,7 +114,7 @@ export function decompressLz4Blocks(input: Buffer, maxBytes: number): readonly B
   return blocks
 }
 
-/** Decompresses one block after another. An uncompressed block is returned as a view of the input. */
+/** Decompresses the blocks sequentially. An uncompressed block is returned as a view of the input. */
 function* blocksOf(input: Buffer): Generator<{ readonly bytes: Buffer; readonly isStored: boolean }> {
   const header = readFrameHeader(input)
   let at = header.blocksAt

@@ -1,7 +1,7 @@
 /**
  * The fast path for record validation, which the broker runs on each produced batch. It handles plain records: records without headers
  * whose varints all have one or two bytes. The cursor (record-cursor.ts) validates all other records, and reports all errors. This loop
- * keeps its state in local variables, and takes 8 ns per record, compared with 40 ns for the cursor.
+ * keeps its state in local variables, and so takes 8 ns per record, compared with 40 ns for the cursor.
  */
 
 /** The position and the results of a scan. */

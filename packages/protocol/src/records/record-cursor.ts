@@ -243,7 +243,8 @@ export class RecordCursor {
   }
 
   /**
-   * Reads a varint, with a fast path for one or two bytes, which covers nearly all of them. If it is invalid, sets `fault` and returns 0.
+   * Reads a varint, with a fast path for one or two bytes, which covers nearly all varints. If the varint is invalid, sets `fault` and
+   * returns 0.
    */
   #varint(): number {
     const at = this.#at

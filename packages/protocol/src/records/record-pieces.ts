@@ -29,7 +29,7 @@ export class RecordPieces {
   }
 
   /**
-   * Returns the next cursor once the given one is exhausted. The new cursor covers the current record if that record crosses a buffer
+   * Returns the next cursor once the given cursor is exhausted. The new cursor covers the current record if that record crosses a buffer
    * boundary, and otherwise the next buffer. Returns null at the end, or if the record is malformed.
    */
   after({ buffer, end, fault, startAt, position }: RecordCursor): RecordCursor | null {

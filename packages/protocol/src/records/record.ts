@@ -33,7 +33,7 @@ import { passPlainRecords, type ScanState } from './plain-records.ts'
 import { RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
 import { RecordPieces } from './record-pieces.ts'
 
-/** The result of scanRecords. If a record is malformed, `index` is the first such record. */
+/** The result of scanRecords. If a record is malformed, `index` identifies the first malformed record. */
 export type ScanResult =
   | {
       readonly ok: true

@@ -9,8 +9,8 @@
  * | 4      | oldest compatible version = 1                                                                 |
  * | chunks | each: int32 size, a raw block of that size                                                    |
  *
- * Integers are big-endian. A raw block starts with its decompressed size, an unsigned LEB128 of at most 5 bytes. Like xerial's own
- * reader, this one accepts a header between chunks (concatenated streams), and ignores one to three bytes at the end.
+ * Integers are big-endian. A raw block starts with its decompressed size, an unsigned LEB128 of at most 5 bytes. Like xerial's own reader,
+ * this reader accepts a header between chunks (concatenated streams), and ignores one to three bytes at the end.
  */
 
 import { LazyModule } from '@ottla/base'
@@ -26,7 +26,7 @@ interface SnappyModule {
 
 const snappyModule = new LazyModule<SnappyModule>('snappy')
 
-/** Copies the results into V8's memory. Otherwise V8 frees them too late, and memory grows by hundreds of megabytes. */
+/** Copies the results into V8's memory. Otherwise V8 frees them too late, and memory usage grows by hundreds of megabytes. */
 const NATIVE_OPTIONS = { copyOutputData: true } as const
 
 const HEADER = Buffer.from('82534e4150505900' + '00000001' + '00000001', 'hex')

@@ -29,8 +29,8 @@ const BLOCK_HEADER_BYTES = 3
 const RUN_LENGTH_BLOCK = 1
 
 /**
- * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of one or more complete frames, and
- * at most `framesMax`. Only the headers and sizes of the frames are checked.
+ * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of between one and `framesMax`
+ * complete frames. Only the headers and sizes of the frames are checked.
  */
 export function zstdFrames(input: Buffer, framesMax: number): Buffer[] | null {
   const frames: Buffer[] = []

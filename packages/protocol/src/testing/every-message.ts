@@ -35,7 +35,10 @@ export function versionsOf(message: AnyMessage): number[] {
   return Array.from({ length: last - first + 1 }, (_, index) => first + index)
 }
 
-/** Generates values that the version can encode. Fields that the version lacks are always omitted, and optional fields sometimes. */
+/**
+ * Generates values that the version can encode. Fields that the version lacks are always omitted, and optional fields are omitted at
+ * random.
+ */
 export function arbitraryOf(table: Table, version: number): fc.Arbitrary<Value> {
   const rows = Object.entries(table).filter(([, field]) => isCarried(field, version))
   const fields = rows.map(([name, field]) => {

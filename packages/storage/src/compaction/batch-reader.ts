@@ -64,7 +64,7 @@ function visitBatches(piece: Buffer, at: Piece, visit: BatchVisitor): { used: nu
   return { used, stopped: false }
 }
 
-/** Checks that the unconsumed bytes of a chunk are the valid start of a batch that ends within the segment. */
+/** Checks that the unconsumed bytes of a chunk are the beginning of a valid batch that ends within the segment. */
 function checkRest(piece: Buffer, used: number, { path, position, bytes }: Piece): void {
   const left = piece.length - used
   if (left === 0) return

@@ -28,7 +28,7 @@ export interface CleanedFilesOptions {
   readonly indexIntervalBytes: number
   /** The size of the write buffer. */
   readonly writeBytes: number
-  /** Whether any source segment has a transaction index. If so, a new index replaces it, even if the new index is empty. */
+  /** Whether any source segment has a transaction index. If so, a new index replaces the old one, even if the new index is empty. */
   readonly hasTransactionIndex: boolean
 }
 

@@ -15,10 +15,12 @@ import {
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 
 export class CleanedTransactions {
-  /** Sorted by first offset. The entries from `#next` on begin after the batches read so far. */
+  /** Sorted by first offset. The transactions from index `#next` on begin after the batches read so far. */
   readonly #aborted: readonly AbortedTransaction[]
   #next = 0
-  /** The aborted transactions whose marker has not been read yet, by producer id, and whether each has a batch in the log. */
+  /**
+   * The aborted transactions whose marker has not been read yet, by producer id, and whether each transaction still has a batch in the log.
+   */
   readonly #openAborted = new Map<number, { readonly transaction: AbortedTransaction; hasBatches: boolean }>()
   /** Producer ids with transactional batches since their last marker. */
   readonly #openCommitted = new Set<number>()

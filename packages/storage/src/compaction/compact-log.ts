@@ -26,8 +26,8 @@ export interface CompactLogOptions {
    */
   readonly isWanted?: () => boolean
   /**
-   * Called before a segment is replaced by a cleaned segment from which tombstones below `endOffset` were removed. Resolves when
-   * `endOffset` is durably recorded.
+   * Called before a cleaned segment is swapped in if tombstones below `endOffset` were removed from it. Resolves when `endOffset` is
+   * durably recorded.
    */
   readonly onTombstonesRemoved: (endOffset: number) => Promise<void>
 }

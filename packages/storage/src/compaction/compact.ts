@@ -1,6 +1,6 @@
 /**
- * The work of one compaction: a generator that performs one bounded step at a time, and can be stopped between any two. It writes new files
- * and does not modify the log's existing segments. LogSegments replaces the segments afterwards.
+ * The work of one compaction: a generator that performs one bounded step at a time, and can be stopped between any two steps. It writes new
+ * files and does not modify the log's existing segments. LogSegments replaces the segments afterwards.
  *
  * 1. It reads the dirty section, and puts the latest offset of each key into a map, until the map is full. Records of aborted transactions
  *    are ignored.
@@ -8,8 +8,8 @@
  *    which contains the latest record of each key, and all records after the last offset in the map.
  *
  * As in Kafka, it also retains tombstones until their delete horizon, the last batch of each producer, and the marker of a transaction that
- * still has batches. These batches are retained even if they are empty. It also retains the last batch of each group, so that a segment
- * ends where the next one begins: recovery would mistake a gap there for lost batches.
+ * still has batches. Those batches are retained even if compaction has emptied them. It also retains the last batch of each group, so that
+ * a segment ends where the next one begins: recovery would mistake a gap there for lost batches.
  */
 import type { BlockingDisk } from '@ottla/base/disk'
 import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads'
@@ -131,7 +131,7 @@ class Compaction {
       }
       const isWhole = yield* this.#reader.read(this.#path(source, LOG_SUFFIX), source.bytes, visit)
       if (!isWhole) return
-      // Advance to the end of the segment, skipping any trailing offset gap that an earlier compaction left.
+      // Advance to the end of the segment, skipping any trailing offset gap left by an earlier compaction.
       this.#mappedOffset = end - 1
     }
   }
@@ -220,7 +220,10 @@ class Compaction {
     })
   }
 
-  /** Creates the transaction state for a scan from `offset`. Omits transactions that ended earlier, whose markers it would never see. */
+  /**
+   * Creates the transaction state for a scan from `offset`. Omits transactions that ended earlier, because the scan would never reach their
+   * markers.
+   */
   #transactionsFrom(offset: number): Transactions {
     return new Transactions(this.#aborted.filter(({ lastOffset }) => lastOffset >= offset))
   }
@@ -264,7 +267,7 @@ function belongsInOffsetMap(batch: Buffer, transactions: CleanedTransactions): b
   return false
 }
 
-/** Puts the keys of the dirty section into the offset map, and tracks the last offset that fit. */
+/** Puts the keys of the dirty section into the offset map, and tracks the last mapped offset. */
 class DirtyKeys {
   readonly #map: OffsetMap
   readonly #options: { readonly firstOffset: number; readonly decompressedBytesMax: number }
@@ -284,7 +287,7 @@ class DirtyKeys {
     const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
     const cursor = new RecordCursor(section, 0, section.length)
     const baseOffset = batchBaseOffset(batch, 0)
-    // All records before the batch are in the map.
+    // All records before this batch are in the offset map.
     this.lastMappedOffset = Math.max(this.lastMappedOffset, baseOffset - 1)
     for (let index = 0; index < batchRecordCount(batch, 0); index++) {
       if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')

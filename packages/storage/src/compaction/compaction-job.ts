@@ -3,7 +3,7 @@ import type { LastOfProducer } from '../producers/producer-state.ts'
 
 /** Limits from the topic and broker configuration. */
 export interface CompactionLimits {
-  /** `segment.bytes`: the maximum total size of the source segments of one cleaned segment. */
+  /** `segment.bytes`: the maximum total size of the source segments that are merged into one cleaned segment. */
   readonly segmentBytes: number
   /** `segment.index.bytes`: the maximum total size of the source segments' indexes, for each kind of index. */
   readonly segmentIndexBytes: number
@@ -14,7 +14,7 @@ export interface CompactionLimits {
   readonly mapBytesMax: number
   /** `log.cleaner.io.buffer.load.factor` */
   readonly mapLoadFactor: number
-  /** Half of `log.cleaner.io.buffer.size`: how much one step reads, and how much is written at once. */
+  /** Half of `log.cleaner.io.buffer.size`: the number of bytes per read and per write. */
   readonly readBytes: number
   /** The maximum decompressed size of one batch's records. */
   readonly decompressedBytesMax: number

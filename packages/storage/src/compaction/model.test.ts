@@ -1,6 +1,6 @@
 /**
  * Compacts a log while it is written and read, across crashes and clean shutdowns, and compares it with a model of every record ever
- * appended. Seeded: `COMPACTION_SEED` replays one seed, and `COMPACTION_SEEDS` runs more.
+ * appended. `TEST_SEED` replays one seed, and `TEST_SEEDS` runs more seeds.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
@@ -80,7 +80,7 @@ class Model {
     this.hasJournal = random.below(3) > 0
   }
 
-  /** Updates the model after recovery. Records that were not fsynced may be lost. */
+  /** Updates the model after recovery. Records that were not fsynced may have been lost. */
   recoverAt(logEndOffset: number): void {
     assert.ok(
       logEndOffset >= this.syncedOffset,
@@ -148,8 +148,8 @@ class Incarnation {
     const offset = logStartOffset + random.below(logEndOffset - logStartOffset)
     model.recoveryPoint = Math.min(model.recoveryPoint, offset)
     model.firstDirtyOffset = Math.min(model.firstDirtyOffset, offset)
-    // After a crash the log may or may not be truncated. If it is, it ends with the last batch that compaction left before the truncation
-    // offset.
+    // After a crash the log may or may not be truncated. If it is truncated, it ends with the last batch that compaction retained before
+    // the truncation offset.
     model.syncedOffset = logStartOffset
     const truncation = this.#log.changes.truncateTo(offset)
     truncation.catch(() => {})

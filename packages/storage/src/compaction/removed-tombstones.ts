@@ -1,6 +1,6 @@
 /**
  * Decides which tombstones, and markers of empty transactions, a compaction removes. Also records the offset below which they were removed,
- * because a replica that has missed them must not resume replication past them.
+ * because a replica whose log ends below that offset may have missed them, and must not simply resume replication.
  */
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'

@@ -58,7 +58,7 @@ export interface RetentionOptions {
   readonly stats: CompactionStats
 }
 
-/** The decision that compaction makes for a batch before it reads the records. */
+/** The decision that compaction makes for a batch before reading its records. */
 export interface BatchDecision {
   /** Whether all records of the batch are removed. */
   readonly discards: boolean
@@ -95,8 +95,8 @@ export class BatchRetention {
   }
 
   /**
-   * Whether the batch gets a new delete horizon. It does if this compaction removes the records that its tombstones delete, or if an
-   * earlier compaction removed those records without setting a horizon.
+   * Whether the batch gets a new delete horizon. True if this compaction removes the records that its tombstones delete, or if an earlier
+   * compaction removed those records without setting a horizon.
    */
   #beginsHorizon(batch: Buffer): boolean {
     const { mappedOffset } = this.#options

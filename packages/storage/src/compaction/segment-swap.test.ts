@@ -1,4 +1,4 @@
-/** Crashes the machine at every operation of a compaction and its swap, and checks what recovery finds. */
+/** Crashes the machine at every operation of a compaction and its swap, and checks the recovered log. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'

@@ -3,7 +3,7 @@
  * recovery/interrupted-operations.ts either completes or rolls back the replacement:
  *
  * 1. `.cleaned` files are renamed to `.swap`, the `.log` file last; then the directory is fsynced. After a crash before that, recovery
- *    finds a `.cleaned` file and removes all of them; the sources are unchanged.
+ *    finds a `.cleaned` file and removes all files of the compaction; the sources are unchanged.
  * 2. The source files are renamed to `.deleted`; then the directory is fsynced. After a crash, recovery finds the `.swap` files and
  *    completes the replacement.
  * 3. `.swap` is removed from the names, the `.log` file last; then the directory is fsynced. After a crash, recovery finds the `.swap`

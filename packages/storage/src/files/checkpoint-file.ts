@@ -8,15 +8,15 @@
  * | 3 …  | one entry, its fields separated by a space: here `topic partition offset` |
  *
  * Every line ends with a newline. Crash rule: a checkpoint is replaced atomically, so it holds either the old or the new entries. Reading a
- * file in another format throws a CheckpointError, because Ottla did not write it. If one of the seven offset checkpoints is corrupt, it is
- * treated as empty and the broker logs this. The logs are then recovered from their beginning, and start at their first segment.
+ * file in any other format throws a CheckpointError. If one of the seven offset checkpoints is corrupt, it is treated as empty and the
+ * broker logs this. The logs are then recovered from their beginning, and start at their first segment.
  */
 import { assert } from '@ottla/base'
 import type { Disk, SyncQueue } from '@ottla/base/disk'
 
 const VERSION = '0'
 
-/** All records below this offset are durable: recovery checks only the records from there on. */
+/** All records below this offset are durable: recovery checks only the records from this offset on. */
 export const RECOVERY_POINT_NAME = 'recovery-point-offset-checkpoint'
 /** The start offset of each log. */
 export const LOG_START_NAME = 'log-start-offset-checkpoint'
@@ -35,7 +35,8 @@ const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
 
 /**
  * The partition's start offset if its oldest records exist only in the object store, so that the local log starts later. A broker with an
- * object store also maintains it for topics that are not yet tiered. Specific to Ottla; Kafka and older Ottla versions ignore the file.
+ * object store also maintains this checkpoint for topics that are not yet tiered. Specific to Ottla; Kafka and older Ottla versions ignore
+ * the file.
  */
 export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
 
@@ -147,7 +148,7 @@ export class OffsetCheckpoint {
 
   /**
    * Resolves when the current entries are durable. The file is written once for all callers in one event loop iteration, and once more for
-   * all callers during that write. Rejects with DiskError, in which case the file has either the old or the new entries.
+   * all callers that arrive during that write. Rejects with DiskError, in which case the file has either the old or the new entries.
    */
   flush(): Promise<void> {
     if (!this.#isDirty) return this.#written
@@ -177,9 +178,9 @@ export class OffsetCheckpoint {
  * The seven checkpoints of one log directory.
  *
  * Two rules hold for each log:
- * 1. Before it is truncated, its recovery point is durably at or below its new end, because the records appended there next are not
- *    durable. The other offsets are lowered too: otherwise the new records would be considered compacted or committed, or lie below the log
- *    start offset. `lower` does this at the log's request.
+ * 1. Before the log is truncated, its recovery point is durably lowered to the new log end offset, because the records that are appended
+ *    next are not durable yet. The other offsets are lowered too: otherwise the new records would be considered compacted or committed, or
+ *    lie below the log start offset. `lower` does this at the log's request.
  * 2. Before `advanceLogStartOffset`, the new start offset is durable, because any of the deleted segments may reappear after a crash. The
  *    log's owner calls `raiseStarts` for this.
  */
@@ -249,7 +250,7 @@ export class LogDirectoryCheckpoints {
     this.remoteStarts.set(topic, partition, Math.max(this.remoteStarts.get(topic, partition) ?? 0, offset))
   }
 
-  /** Like `OffsetCheckpoint.flush`, for all checkpoints. */
+  /** Like `OffsetCheckpoint.flush`, but flushes all checkpoints. */
   async flush(): Promise<void> {
     // Flush the removed-tombstone offsets before the high watermarks. A log without a checkpointed high watermark is treated as a replica
     // that may lack any tombstone (log-opener.ts).

@@ -4,8 +4,8 @@
  * startup removes them if the broker crashes.
  *
  * Removing a large file is slow. So it happens in the thread pool, a few files at a time, and does not block the fsyncs that producers wait
- * for. At shutdown, the broker removes the pending files without further delay, but spends at most a few seconds on it: a service manager
- * kills a process that is slow to stop, and the next startup would have to recover all logs.
+ * for. At shutdown, the broker removes the pending files without further delay, but spends at most a few seconds doing so: a service
+ * manager kills a process that is slow to stop, and the next startup would have to recover all logs.
  */
 
 import { dirname } from 'node:path'

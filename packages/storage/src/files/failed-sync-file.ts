@@ -3,9 +3,9 @@
  * read, and a second fsync would succeed without writing them. So these bytes are rewritten, unchanged, before the next fsync
  * (log-opening.ts).
  *
- * The next process must do the same. So an empty file `<offset>.unsure` in the partition's directory gives the offset from which the log
- * may not be durable. This file needs no fsync, because a power failure that loses it also loses the pages. It needs no data blocks, so it
- * can be created on a full disk.
+ * The next broker process must rewrite them too. For that purpose, an empty file `<offset>.unsure` in the partition's directory records the
+ * offset from which the log may not be durable. This file needs no fsync, because a power failure that loses the file also loses the pages.
+ * The file needs no data blocks, so it can be created on a full disk.
  */
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import { FAILED_SYNC_SUFFIX, fileName, offsetInName } from './file-names.ts'
@@ -29,8 +29,8 @@ export function noteFailedSync(disk: Disk, directory: string, offset: number): v
 }
 
 /**
- * Fsyncs a file of a log. If that fails, the next attempt to open the log rewrites its bytes, because a second fsync alone would succeed
- * without writing them. Rejects with DiskError.
+ * Fsyncs a file of a log. If that fails, the next attempt to open the log rewrites the file's bytes, because a second fsync alone would
+ * succeed without writing them. Rejects with DiskError.
  */
 export async function syncOrNote(file: DiskFile, { disk, syncs, directory, offset }: SyncOptions): Promise<void> {
   try {

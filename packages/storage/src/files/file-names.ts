@@ -25,7 +25,7 @@ export const DAMAGED_SUFFIX = '.damaged'
  */
 export const RECORDS_LOST_NAME = 'records.lost'
 
-/** Only log directories have this file, so it distinguishes them from partition directories. */
+/** Only log directories have this file, which distinguishes them from partition directories. */
 export const META_PROPERTIES_NAME = 'meta.properties'
 /** The prefix of the journal files in a log directory. */
 export const JOURNAL_PREFIX = '.ottla_journal_'

@@ -1,10 +1,10 @@
 /**
- * Owns the empty file `<id>.incarnation` in a partition's directory. The id is random, and identifies the log for as long as it is only
- * appended to. A journal entry is replayed only into a directory that contains the file with the entry's id.
+ * Owns the empty file `<id>.incarnation` in a partition's directory. The id is random, and identifies the log until the log is truncated or
+ * compacted. A journal entry is replayed only into a directory that contains the file with the entry's id.
  *
  * Crash rule: the file is durable before the first journal entry with its id. It is removed only when all those entries are durable in the
- * segments, and its removal is durable before the log is truncated or compacted. So no replay restores a removed batch, or writes into
- * another log of the same name.
+ * segments, and its removal is durable before the log is truncated or compacted. A replay therefore never restores a removed batch, and
+ * never writes into another log of the same name.
  */
 import type { Random } from '@ottla/base'
 import { crc32c } from '@ottla/protocol/records'

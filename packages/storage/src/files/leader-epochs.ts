@@ -2,10 +2,10 @@
  * Owns the leader epochs of a partition, each with its start offset, and their file `leader-epoch-checkpoint`: a text checkpoint
  * (checkpoint-file.ts) of version 0 whose entries are `epoch startOffset`, both strictly increasing.
  *
- * Crash rule: every batch contains its epoch, so recovery can rebuild the epochs of the segments that it scans. Only the epochs that begin
- * below the active segment, a recovery checkpoint or the end of a cleanly closed log must be durable in the file. Each flush round saves
- * the file; on a full disk the round fails only if those epochs have not been saved yet. If the file is missing or corrupt, recovery reads
- * all epochs from the batches.
+ * Crash rule: every batch contains its epoch, so recovery can rebuild the epochs of the segments that it scans. An epoch must be durable in
+ * the file only if it begins before the active segment, before a recovery checkpoint, or before the end of a cleanly closed log. Each flush
+ * round saves the file; on a full disk the round fails only if those epochs have not been saved yet. If the file is missing or corrupt,
+ * recovery reads all epochs from the batches.
  */
 import { assert } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
@@ -94,9 +94,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * The largest known epoch that is not above the requested one, and its end offset. Null if the requested epoch is
-   * newer than all known epochs. If it is older than all of them, its records were deleted, and it ends where the oldest epoch
-   * begins.
+   * The largest known epoch that is not above the requested one, and its end offset. Null if the requested epoch is newer than all known
+   * epochs. If the requested epoch is older than all known epochs, its records were deleted, and it ends where the oldest epoch begins.
    */
   endOffsetFor(requestedEpoch: number, logEndOffset: number): EpochEnd | null {
     if (requestedEpoch < 0 || requestedEpoch > this.latestEpoch) return null
@@ -132,8 +131,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * Saves the epochs that were assigned before the call, unless the file already has them. Resolves to true if it replaced the file: the
-   * caller then fsyncs the directory, once for all its changes. Must not be called concurrently. Rejects with DiskError.
+   * Saves the epochs that were assigned before the call, unless the file already contains them. Resolves to true if it replaced the file:
+   * the caller then fsyncs the directory, once for all its changes. Must not be called concurrently. Rejects with DiskError.
    */
   async save(): Promise<boolean> {
     if (!this.isDirty) return false

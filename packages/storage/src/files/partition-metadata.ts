@@ -3,7 +3,7 @@
  * inheriting the records of a deleted topic of the same name.
  *
  * Text: `version: 0`, newline, `topic_id: ` and the topic id in 22 characters of base64url, without a trailing newline. Crash rule: the
- * file is durable before the first record. If it is empty or all zeros, the machine crashed while it was being written, and the directory
+ * file is durable before the first record. If the file is empty or all zeros, the machine crashed during the write, and the directory
  * has no acknowledged records. The file is replaced atomically.
  */
 import type { Disk } from '@ottla/base/disk'

@@ -36,7 +36,7 @@ interface PlacedBatch {
 
 type Problem = Extract<DumpedLine, { kind: 'problem' }>
 
-/** `baseOffset` is the segment's base offset. It helps to find the next batch after a corrupt region. */
+/** `baseOffset` is the segment's base offset. It is used to find the next batch after a corrupt region. */
 export async function* dumpSegment(
   file: DiskFile,
   baseOffset: number,
@@ -59,7 +59,7 @@ export function* batchLines(
   if (records && describeReference(bytes, 0) === null) yield* recordLines({ ...batch, kind: 'placed' }, offset)
 }
 
-/** Yields the batches, and a problem report for any bytes between them that are not a valid batch. */
+/** Yields the batches, and a problem report for any invalid bytes between batches. */
 async function* partsOf(file: DiskFile, baseOffset: number, fromOffset: number): AsyncGenerator<PlacedBatch | Problem> {
   const end = file.size()
   for (let position = 0; position < end; ) {

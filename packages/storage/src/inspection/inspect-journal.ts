@@ -53,8 +53,8 @@ export async function verifyJournal(
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ENOENT') throw error
   }
-  // A running broker writes and removes journal files during the read, and its segments contain all their records. So corruption is
-  // reported only if no journal file has changed.
+  // A running broker writes and removes journal files during the read, and its segments already contain all journaled records. So
+  // corruption is reported only if no journal file has changed.
   if (files.every(({ path }) => disk.stat(path)?.modifiedNs === stamps.get(path)))
     for (const problem of problems) report(problem)
   const byName = new Map<string, JournaledExtent[]>()

@@ -163,7 +163,7 @@ class SegmentCheck {
   }
 }
 
-/** Returns the problem with a `.txnindex` whose markers must lie between these offsets, or null if it is valid. */
+/** Validates a `.txnindex` whose markers must lie between the given offsets. Returns the problem, or null if the index is valid. */
 function transactionsProblem(bytes: Buffer, path: string, offsets: { from: number; to: number }): string | null {
   try {
     const strange = parseAbortedTransactions(bytes, path).find(

@@ -40,7 +40,7 @@ const LOST_END = 'the log was truncated, or replaced by a different log'
 const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
 const JOURNAL_GAP = 'the records between the segment end and the journal entries are lost on this broker'
 const LAGGING = 'recovery after an unclean shutdown scans all of these segments, which delays startup'
-/** A lagging recovery point is reported if at least this many segments lie entirely after it. */
+/** A lagging recovery point is reported if at least this many segments lie entirely after the recovery point. */
 const LAGGING_SEGMENTS_MIN = 2
 
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/

@@ -7,7 +7,7 @@ import { isDiskFull } from '../log-errors.ts'
 
 /**
  * The maximum size of a group for which space is preallocated. For a larger group, writing zeros would cost more than the metadata commit
- * that it saves.
+ * that preallocation avoids.
  */
 const SMALL_GROUP_BYTES_MAX = 32 * 1024
 

@@ -1,6 +1,6 @@
 /**
  * Manages the files of a journal: creates and removes them, and tracks which logs need each file. The files are independent of each other.
- * A file that accepts no more groups is removed as soon as each of its logs has been flushed or replayed.
+ * A sealed file is removed as soon as every log with entries in it has been flushed or replayed.
  */
 
 import type { Random } from '@ottla/base'
@@ -27,7 +27,7 @@ export interface JournalFilesOptions {
   readonly logger: Logger
   /** The log directory. */
   readonly directory: string
-  /** The other log directories of the broker. An operator may have moved a log there after a crash. Default: none. */
+  /** The other log directories of the broker. An operator may have moved a log to one of them after a crash. Default: none. */
   readonly otherDirectories?: readonly string[]
   /** Durably records whether the directory has a journal, so that older releases cannot ignore the journal. Rejects with DiskError. */
   readonly reserve?: (isReserved: boolean) => Promise<void>
@@ -106,7 +106,7 @@ export class JournalFiles {
     })
   }
 
-  /** Removes those of the given files that no log needs. The files must be sealed and closed. Rejects with DiskError. */
+  /** Removes the given files, except for those that a log still needs. The files must be sealed and closed. Rejects with DiskError. */
   removeUnneeded(files: readonly JournalFile[]): Promise<void> {
     const { disk, directory, reserve } = this.#options
     return this.#change(async () => {
@@ -140,8 +140,8 @@ export function journalFilesIn(disk: Disk, directory: string): (JournalFileName 
 }
 
 /**
- * Returns the directories of the log that this log key identifies. Throws DiskError, unless the log is in its own log directory and only
- * another log directory is unreadable.
+ * Returns the directories of the log that this log key identifies. Throws DiskError if a log directory is unreadable, unless the log was
+ * found in the journal's own log directory.
  */
 export function directoriesOfLog(
   logKey: string,

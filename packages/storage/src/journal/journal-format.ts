@@ -1,8 +1,8 @@
 /**
  * Owns the format of the journal's files, `.ottla_journal_<number>_<key>` in a log directory. Apache Kafka ignores them.
  *
- * A file consists of groups. Each was written at once, and fsynced before the next one was written. A group begins at a multiple of
- * 4096 bytes, and zeros fill the space between two groups and after the last one. Numbers are big-endian:
+ * A file consists of groups. Each group is written with a single write, and fsynced before the next group is written. A group begins at a
+ * multiple of 4096 bytes, and zeros fill the space between two groups and after the last one. Numbers are big-endian:
  *
  * | bytes | content                                                            |
  * | ----- | ------------------------------------------------------------------ |
@@ -27,8 +27,8 @@
  * | …     | the log key: `<topic>-<partition>/<id>`, see ../files/incarnation-file.ts |
  * | …     | the batches                                                                |
  *
- * Earlier releases wrote two other types, whose log key has no id. Type 1 has batches. Type 2 has none, and cancels the earlier entries
- * of its log for the segments below its base offset.
+ * Earlier releases wrote two other types, whose log key has no id. Type 1 has batches. Type 2 has no batches, and cancels the earlier
+ * entries of its log for the segments below its base offset.
  *
  * Validity: checksum and key match. The key is random, so that no client record can be mistaken for a group.
  *
@@ -53,7 +53,7 @@ const LEGACY_CANCEL = 2
 const BATCHES = 3
 
 const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
-/** The sizes of the buffer that a journal retains after a small group and after a large group. */
+/** The maximum buffer sizes that a journal retains after writing a small group and a large group, respectively. */
 const RETAINED_BYTES = 64 * 1024
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024
 

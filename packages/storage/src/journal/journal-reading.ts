@@ -23,7 +23,7 @@ export interface Group<File> {
   readonly bytes: number
   readonly number: number
   readonly entries: readonly Entry[]
-  /** Whether durable groups are missing before this one. */
+  /** Whether durable groups are missing before this group. */
   readonly followsDamage: boolean
 }
 

@@ -1,7 +1,7 @@
 /**
  * Decides when a journal is replayed: for all logs after a crash, and for a failed log before it is reopened. Until its replay has
- * succeeded, a log stays offline and its journal files are retained. While a journal file is unreadable, this applies to every log in the
- * directory, and to every log that was moved between log directories.
+ * succeeded, a log stays offline and its journal files are retained. While a journal file is unreadable, the same applies to every log in
+ * the directory, and to every log that was moved between log directories.
  */
 import { basename, dirname } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
@@ -20,7 +20,7 @@ import { type Entry, logKeyOf, parseLogKey } from './journal-format.ts'
 import { readGroups } from './journal-reading.ts'
 import { LogReplay } from './restore-named-log.ts'
 
-/** The backoff after a failed replay. It is needed because thousands of offline logs may each request another replay. */
+/** The backoff after a failed replay. The backoff is needed because thousands of offline logs may each request another replay. */
 const RETRY_BACKOFF_MS = 400
 /** The backoff between background retries, when no log is waiting to be replayed. */
 const IDLE_RETRY_BACKOFF_MS = 30_000
@@ -35,11 +35,11 @@ export interface JournalRecoveryOptions extends JournalFilesOptions {
 export class JournalRecovery {
   /** Whether the previous process's files have been read. */
   isRead = false
-  /** The next group sequence number after those in the previous process's files. */
+  /** The sequence number that follows the last group in the previous process's files. */
   nextGroup = 0
   readonly #files: JournalFiles
   readonly #options: JournalRecoveryOptions
-  /** The last segment of each log that was replayed and has not been opened since, keyed by directory. The segment is fully durable. */
+  /** The last segment of each replayed log that has not been opened yet, keyed by directory. These segments are fully durable. */
   readonly #durableSegments = new Map<string, number>()
   #replaying: Promise<void> | null = null
   #failure: { readonly error: DiskError; readonly atMs: number } | null = null
@@ -109,7 +109,7 @@ export class JournalRecovery {
     }
   }
 
-  /** Whether this process has opened the log but its directory is now missing, in which case an operator may restore the directory. */
+  /** Whether the log's directory has disappeared since this process opened the log, in which case an operator may restore the directory. */
   #isAwaited(logKey: string): boolean {
     if (!this.#files.all.some(({ logs }) => logs.get(logKey))) return false
     try {
@@ -152,12 +152,12 @@ interface ReplayOptions extends JournalFilesOptions {
 }
 
 /**
- * Replays journal files into the segments of their logs. Afterwards the segments are as if each had been fsynced together with the journal,
+ * Replays journal files into the segments of their logs. Afterwards the segments contain everything that the journal had made durable,
  * so log recovery does not need the journal. A replay is idempotent.
  *
- * Updates the files so that only the logs that could not be written still need them. Rejects with DiskError if a file cannot be read, or if
- * a journal written by an earlier release cannot be replayed completely: its entries have no incarnation, so no log may change while it
- * exists.
+ * After the replay, only the logs that could not be written still pin the files. Rejects with DiskError if a file cannot be read, or if
+ * a journal written by an earlier release cannot be replayed completely: its entries have no incarnation, so no log may change while that
+ * journal exists.
  */
 async function replay(files: readonly JournalFile[], options: ReplayOptions): Promise<Replayed> {
   const { disk, logKeys } = options

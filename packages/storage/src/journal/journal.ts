@@ -1,13 +1,14 @@
 /**
- * Owns the journal of one log directory. Logs that need a few new batches to be durable join the next group, which is written and fsynced
- * once. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as they would without a
- * journal.
+ * Owns the journal of one log directory. A log that needs to make a few new batches durable adds them to the next group commit, which takes
+ * one write and one fsync. So `acks=all` costs one fsync, however many partitions have new records. The logs write their segments as they
+ * would without a journal.
  *
  * Invariant: a batch that a group has made durable stays in a journal file until its segment is fsynced.
  *
- * A checkpoint starts the next file, flushes the logs of the earlier files concurrently with new groups, and removes those files. Only one
- * checkpoint runs at a time, and the current file grows meanwhile, so the journal's size depends on the duration of one pass over all logs.
- * A checkpoint releases space as it progresses. If the logs write faster than that, they wait.
+ * A checkpoint starts the next file, flushes the logs that have entries in earlier files while new groups are written, and removes those
+ * files. Only one checkpoint runs at a time, and the current file grows meanwhile, so the journal's size depends on the duration of one
+ * pass over all logs. A checkpoint releases space as it progresses. If the logs fill the journal faster than space is released, their syncs
+ * are delayed.
  *
  * After a failed write or fsync, the logs in the group fsync their segment files directly, and the next group starts a new file.
  */
@@ -25,8 +26,8 @@ import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery
 
 export interface JournalLimits {
   /**
-   * The maximum number of new bytes for which a log uses the journal. Above it, the log fsyncs its segment file, which costs less than
-   * writing the bytes twice.
+   * The maximum number of new bytes for which a log uses the journal. Above this size, the log fsyncs its segment file, which costs less
+   * than writing the bytes twice.
    */
   readonly rangeBytesMax?: number
   /** A checkpoint begins when the current file reaches this size, scaled by the ratio of the file's log count to `LOGS_PER_FILE`. */
@@ -50,7 +51,7 @@ const INITIAL_SHARE = 0.25
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
 /** The fraction of `fileBytesMax` that is preallocated at a time. Preallocation adds latency to the group commit that triggers it. */
 const FILL_SHARE = 1 / 64
-/** After two failures within this time, the journal waits for the same duration before it creates a new file. */
+/** After two failures within this time, the journal backs off for the same duration before it creates a new file. */
 const RETRY_BACKOFF_MS = 1000
 /** The minimum interval between log messages about failures or about a full journal. */
 const LOG_INTERVAL_MS = 60_000
@@ -66,7 +67,7 @@ export interface JournalOptions extends WithProbes, JournalRecoveryOptions, Jour
 export interface JournaledLog extends FlushableLog {
   /**
    * Starts the log's sync round, and returns the log key of its entry in the group. Returns null if the log no longer needs a round, or if
-   * it fsyncs its segment files instead, which it must do when `group` is null.
+   * it fsyncs its segment files instead, as it must if `group` is null.
    */
   joinGroup(group: GroupBuffer | null): string | null
   /** Called when the group's write and fsync have finished. If the group is not durable, the log fsyncs its segment files. */
@@ -77,7 +78,7 @@ export interface JournaledLog extends FlushableLog {
 interface Checkpoint {
   /** The number of bytes written to the journal since the checkpoint started. */
   bytes: number
-  /** The fraction of the checkpoint's logs that have flushed, from 0 to 1. */
+  /** The fraction of the checkpoint's logs that have been flushed, from 0 to 1. */
   progress: number
 }
 
@@ -154,7 +155,7 @@ export class Journal {
   get isRead(): boolean {
     return this.#recovery.isRead
   }
-  /** Whether the next startup would find nothing to replay. */
+  /** Whether the journal is empty, so that the next startup has nothing to replay. */
   get isEmpty(): boolean {
     return this.#files.all.length === 0
   }
@@ -171,14 +172,14 @@ export class Journal {
   }
 
   /**
-   * Called before the log in this directory is opened from its files, or created. Replays the entries that its segments may lack. Returns
-   * the base offset of its last segment if a replay has fsynced it, otherwise null. Rejects with DiskError.
+   * Called before the log in this directory is opened from its files, or created. Replays the entries that the log's segments may lack.
+   * Returns the base offset of the last segment if a replay has fsynced that segment, otherwise null. Rejects with DiskError.
    */
   restore(directory: string): Promise<number | null> {
     return this.#recovery.restore(directory)
   }
 
-  /** Schedules a call to the log's `joinGroup` for when the next group is written. */
+  /** Schedules a call to the log's `joinGroup` before the next group is written. */
   enqueue(log: JournaledLog): void {
     this.#due.add(log)
     if (this.#isScheduled || this.#writing !== null) return
@@ -193,7 +194,7 @@ export class Journal {
     const { clock, disk } = this.#options
     const current = this.#current
     try {
-      // The kernel lets a process write and fsync an unlinked file, but its data would be lost in a power failure.
+      // The kernel lets a process write and fsync an unlinked file, but the file's data would be lost in a power failure.
       if (current !== null && !disk.exists(current.path)) throw new DiskError(`"${current.path}" was removed`, 'ENOENT')
     } catch (error) {
       this.#fail(error, current)

@@ -1,6 +1,6 @@
 /**
- * A steady load on a slow disk, in simulated time. Below the journal's capacity, no acknowledgement takes longer than two fsyncs, whatever
- * else happens concurrently. Above it, producers wait, and the journal stays bounded.
+ * A steady load on a slow disk, in simulated time. While the load is below the journal's capacity, no acknowledgement takes longer than two
+ * fsyncs, regardless of concurrent activity. Under a higher load, producers wait, and the journal's size stays bounded.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
 /**
- * Several logs share a journal. Each appends, truncates, compacts, fails and is deleted at its own pace, while the disk fails and the
+ * Several logs share a journal. Each log appends, truncates, compacts, fails and is deleted at its own pace, while the disk fails and the
  * process crashes at any operation. Acknowledged batches must survive, and removed batches must not reappear.
  */
 import assert from 'node:assert/strict'

@@ -1,6 +1,6 @@
 /**
- * Replays one log that a journal refers to: finds the log, writes the entries, fsyncs, and reports entries that do not match the log. After
- * a crash an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy receives
+ * Replays the journal entries of one log: finds the log, writes the entries, fsyncs, and reports entries that do not match the log. After a
+ * crash an operator may have moved or copied the log to another log directory, for example because its disk was full. Every copy receives
  * the entries, because the operator may keep any of the copies.
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
@@ -15,9 +15,12 @@ const RUN_BYTES_MAX = 1024 * 1024
 
 export class LogReplay {
   readonly logKey: string
-  /** If set, the log cannot be opened until another replay succeeds. */
+  /** The replay error, if any. If set, the log cannot be opened until another replay succeeds. */
   error: DiskError | null = null
-  /** The copies of the log that replay wrote to, by directory. Empty if the log was deleted, or was truncated or compacted since. */
+  /**
+   * The replay state of each copy of the log, keyed by directory. Empty if the log was deleted, truncated or compacted after the entries
+   * were written.
+   */
   readonly copies = new Map<string, { mismatch: ReplayMismatch | null; lastSegment: number }>()
   readonly #segments = new Set<number>()
   readonly #options: JournalFilesOptions
@@ -101,9 +104,9 @@ export class LogReplay {
 type ReplayMismatch = 'gap' | 'diverged'
 
 /**
- * Writes journal entries into one segment file. The file may have been replaced by a copy that has diverged, so an entry is
- * written only after the batch that it followed, and never over a valid batch that differs.
- * The entries are in journal order. Stops at the first entry that does not match. Does not fsync. Rejects with DiskError.
+ * Writes journal entries into one segment file. The file may have been replaced by a copy that has diverged, so an entry is written only if
+ * the preceding batch in the file matches, and never overwrites a different valid batch. The entries are in journal order. Stops at the
+ * first entry that does not match. Does not fsync. Rejects with DiskError.
  */
 async function restoreSegment(file: DiskFile, entries: readonly Entry[]): Promise<ReplayMismatch | null> {
   for (const run of runsOf(entries)) {
@@ -141,9 +144,9 @@ function isNextOf(last: Entry, { position, previousBytes, previousCrc }: Entry):
 }
 
 /**
- * Returns how many of the bytes can be written. That is all of them, unless the file has a valid batch with different records at the
- * position of the first mismatch. A torn write never leaves such a batch. But it may leave a batch whose first header bytes are missing,
- * because the checksum does not cover them.
+ * Returns how many of the bytes can be written. All bytes can be written, unless the file has a valid batch with different records at the
+ * position of the first mismatch. A torn write never leaves such a batch. A torn write may, however, leave a batch whose first header bytes
+ * are missing, because the checksum does not cover them.
  */
 async function fittingBytes(file: DiskFile, position: number, wanted: Buffer): Promise<number> {
   const found = await read(file, position, wanted.length + BATCH_OVERHEAD)

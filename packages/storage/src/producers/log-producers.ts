@@ -1,6 +1,6 @@
 /**
- * Owns the producer state of one log (producer-state.ts): in memory, or only in a snapshot (producer-snapshots.ts)
- * until it is needed. Most logs have no producers and need no memory for them.
+ * Owns the producer state of one log (producer-state.ts): in memory, or only in a snapshot (producer-snapshots.ts) until it is needed. Most
+ * logs have no producers and need no memory for producer state.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import type { Clock } from '@ottla/base/time'

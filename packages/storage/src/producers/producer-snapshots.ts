@@ -7,7 +7,7 @@
  *
  * Crash rule: a snapshot may be torn, which its checksum reveals. A segment's snapshot is durable before the recovery point passes the
  * segment's base offset, because the earlier segments may then be deleted. A snapshot beyond the log end offset is deleted before the next
- * append, because different records may be assigned its offset.
+ * append, because its offset may be reassigned to different records.
  */
 import type { Disk, DiskFile } from '@ottla/base/disk'
 import { fileName, offsetInName, SNAPSHOT_SUFFIX } from '../files/file-names.ts'
@@ -15,7 +15,10 @@ import type { ProducerStates } from './producer-state.ts'
 
 const NEWEST_RETAINED = 2
 
-/** A log without producers is closed without a snapshot if its active segment is at most this large, because recovery can scan it. */
+/**
+ * If a log has no producers and its active segment is at most this large, no snapshot is written on close, because recovery can scan the
+ * segment.
+ */
 export const UNSTORED_BYTES_MAX = 64 * 1024
 
 export class ProducerSnapshots {
@@ -91,9 +94,7 @@ export class ProducerSnapshots {
     await Promise.all(unwanted.map((offset) => this.#disk.removeTree(this.#path(offset))))
   }
 
-  /**
-   * A faster `prune` for use after a single `take`. At most one snapshot can have become obsolete, so only that one is checked.
-   */
+  /** A faster `prune` for use after a single `take`. At most one snapshot can have become obsolete, so only that snapshot is checked. */
   pruneAfterTake(isBaseOffset: (offset: number) => boolean): void {
     const at = this.#offsets.length - 1 - NEWEST_RETAINED
     if (at < 0 || isBaseOffset(this.#offsets[at]!)) return

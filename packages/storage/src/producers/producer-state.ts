@@ -14,7 +14,7 @@
  * | 10     | 46 ×  | producerId 8, epoch 2, lastSequence 4, lastOffset 8, offsetDelta 4, timestamp 8,    |
  * |        |       | coordinatorEpoch 4, currentTxnFirstOffset 8 (−1 none), each                         |
  *
- * Kafka writes one entry for each producer, with its last batch. So after a restart it rejects the retry of an earlier
+ * Kafka writes one entry for each producer, with its last batch. So after a restart Kafka rejects the retry of an earlier
  * batch. Ottla writes an entry for each retained batch, oldest first; Kafka uses the last entry of a producer. A
  * snapshot with a wrong version, size or checksum is ignored: recovery loads an older one and reads the log's batches.
  */
@@ -49,7 +49,10 @@ export const BATCHES_REMEMBERED_MAX = 5
  * broker's memory within a day.
  */
 const EARLY_EXPIRY_THRESHOLD = 20_000
-/** The idle time in ms after which a producer expires above `EARLY_EXPIRY_THRESHOLD` producers. It exceeds the clients' retry period. */
+/**
+ * The idle time in ms after which a producer expires if the log has more than `EARLY_EXPIRY_THRESHOLD` producers. It exceeds the clients'
+ * retry period.
+ */
 const IDLE_MS_MAX = 600_000
 
 const SNAPSHOT_VERSION = 1
@@ -109,7 +112,7 @@ class ProducerState {
   /**
    * When the producer was last active. Records may have old timestamps, for example when a topic is mirrored from another cluster, or
    * timestamps in the future. So the append time is used if it is known. Otherwise the producer would either expire immediately, so that
-   * its retries would be duplicated, or never expire.
+   * its retries would create duplicates, or never expire.
    */
   get newestMs(): number {
     return this.seenMs >= 0 ? this.seenMs : this.lastTimestampMs
@@ -308,8 +311,8 @@ export class ProducerStates {
   }
 
   /**
-   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is a marker whose record compaction has
-   * removed.
+   * Applies a marker, which ends the producer's open transaction, if any. An empty control batch is a marker whose record was removed by
+   * compaction.
    */
   #marked(producerId: number, state: ProducerState, batch: Buffer): AbortedTransaction | null {
     const firstOffset = state.currentTxnFirstOffset
@@ -475,8 +478,8 @@ interface SnapshotEntry {
 }
 
 function writeEntry(bytes: Buffer, at: number, { producerId, state, batch }: SnapshotEntry): void {
-  // The time of a marker or of the append may be later than the timestamps of the last batch. Use the latest, so that the producer does not
-  // expire too early after a restart.
+  // A marker's timestamp or the append time may be later than the last batch's timestamps. Use the latest of these times, so that the
+  // producer does not expire too early after a restart.
   const timestampMs =
     batch === state.batches.at(-1) ? Math.max(state.lastTimestampMs, state.seenMs) : batch!.timestampMs
   writeInt64(bytes, producerId, at)

@@ -31,7 +31,7 @@ class Model {
   batches: Buffer[] = []
   logEndOffset = 0
   logStartOffset = 0
-  /** The checkpointed start offset. Retention advances the log start offset without updating it. */
+  /** The checkpointed start offset. Retention advances the log start offset without updating the checkpoint. */
   savedStartOffset = 0
   syncedOffset = 0
   recoveryPoint = 0
@@ -42,7 +42,7 @@ class Model {
   cleanShutdown = false
   /** The clean shutdown summary, which lets the next process open the log without reading its files. */
   summary: LogSummary | null = null
-  /** Whether the next process is a version that ignores journal files. */
+  /** Whether the next process runs a version that ignores journal files. */
   knowsNoJournal = false
   /** Whether no process has opened the log since the last power failure, so that records may be only in the journal. */
   needsJournal = false
@@ -277,8 +277,8 @@ async function crashOnce(seed: number): Promise<void> {
   for (let incarnations = 0; incarnations < 3; incarnations++) {
     fixture.disk.crashAtOperation(fixture.disk.operations + 1 + ((seed * (incarnations + 1)) % 150))
     await live(model, fixture)
-    // A power failure may follow a killed process, whose writes the next process has only read. It may also undo an unfinished truncation,
-    // which the follower then repeats.
+    // A power failure may lose the writes of a killed process, even after the next process has read them. It may also undo an unfinished
+    // truncation, which the follower then repeats.
     const isKilled = model.random.below(3) === 0 && model.truncatingTo === null
     if (isKilled) fixture.disk.killProcess()
     else fixture.disk.crash()

@@ -36,7 +36,9 @@ export class DamagedFiles {
     this.#options = options
   }
 
-  /** Called before the caller truncates this span from the segment file. `logEndOffset` is the log end offset after the truncation. */
+  /**
+   * Called before the caller truncates this byte range from the segment file. `logEndOffset` is the log end offset after the truncation.
+   */
   async keepEnd(segment: Segment, span: Span, logEndOffset: number): Promise<void> {
     const file = segment.path(LOG_SUFFIX)
     const fields = { file, position: span.from, bytesCut: span.to - span.from, logEndOffset }
@@ -60,7 +62,7 @@ export class DamagedFiles {
     this.#logPreserved({ file, position: 0, bytesCut: segment.bytes, keptIn, logEndOffset })
   }
 
-  /** Whether the span must be preserved. Returns false for a torn write that was never fsynced. */
+  /** Whether this byte range must be preserved. Returns false for a torn write that was never fsynced. */
   async #mustKeep(segment: Segment, span: Span, logEndOffset: number): Promise<boolean> {
     if (span.from === span.to) return false
     if (logEndOffset < this.#options.recoveryPoint) return true
@@ -103,8 +105,8 @@ export class DamagedFiles {
   }
 
   /**
-   * Logs that data was preserved. Above the recovery point this is only a warning, because batches after a hole there were probably never
-   * fsynced, and so never acknowledged.
+   * Logs that data was preserved. Above the recovery point this is only a warning, because batches that follow a hole in that range were
+   * probably never fsynced, and so never acknowledged.
    */
   #logPreserved(fields: PreservedFields): void {
     const { logger, recoveryPoint } = this.#options

@@ -6,8 +6,8 @@
  * 2. `.cleaned`: a compaction was still writing. The original segments are complete, so remove this file.
  * 3. `.swap`: a compaction had finished and was replacing the original segments, some of which may be gone. Complete the replacement.
  *    Exception: a `.cleaned` file with the same or a lower offset shows that the compaction had not finished, because Apache Kafka renames
- *    the results of a split from the last to the first. In that case remove the `.swap` files too, unless the originals are gone, which
- *    means that the `.cleaned` file belongs to a later compaction.
+ *    the segments of a split in reverse order. In that case remove the `.swap` files too, unless the originals are gone, which means that
+ *    the `.cleaned` file belongs to a later compaction.
  * 4. A `.swap` index whose segment already has its final name: rename the index too.
  * 5. `.tmp`: a new version of a checkpoint was being written. The checkpoint itself is complete, so remove this file.
  * 6. An index without its segment: the segment was removed, but not yet the index. Remove the index.
@@ -89,7 +89,7 @@ async function unfinishedSwaps(disk: Disk, directory: string, names: readonly st
 }
 
 /**
- * Either all of the original segments exist or none does, because no compaction starts before the renames of the previous compaction are
+ * The original segments are either all present or all gone, because no compaction starts before the renames of the previous compaction are
  * durable.
  */
 async function originalSegmentsExist(

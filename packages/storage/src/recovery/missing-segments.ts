@@ -2,7 +2,7 @@
  * Detects, when a log is opened, that a segment in the middle of the log is missing. No file records the number of segments, and Kafka's
  * compaction also leaves offset gaps. But when a `.log` file is lost, its indexes and producer snapshot usually remain. If such orphans
  * exist, the end of the preceding segment is read. Only a gap at exactly that offset is treated as a lost segment, because an interrupted
- * deletion and a clean shutdown also leave such files.
+ * deletion and a clean shutdown also leave orphaned files.
  *
  * If a segment has lost all its files, only `ottla log verify` detects it.
  */
@@ -39,9 +39,9 @@ export function tracesIn(names: readonly string[]): number[] {
 }
 
 /**
- * Returns the base offset of the first lost segment that precedes an existing one, or null. Only file names are checked. A segment
- * is lost if its offset index remains, and no interrupted deletion or compaction explains that. Recovery itself truncates at a gap above
- * the recovery point.
+ * Returns the base offset of the first lost segment that precedes an existing segment, or null. Only file names are checked. A segment is
+ * lost if its offset index remains, and no interrupted deletion or compaction accounts for the missing `.log` file. Recovery itself
+ * truncates at a gap above the recovery point.
  */
 export function lostSegmentIn(
   names: readonly string[],

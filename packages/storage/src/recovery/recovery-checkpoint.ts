@@ -6,10 +6,10 @@
  * Text: the first line is `ottla-mark 1 ` and the CRC-32C of all bytes after that line, in hexadecimal. The second is a `RecoveryCheckpoint` as
  * JSON, padded with spaces to 512 bytes in total.
  *
- * Crash rule: the batches before the checkpoint, their index entries, and the producer snapshot at its offset are durable
- * before it is written. It fits into one sector and is fsynced with the next checkpoint, so a crash leaves either it or the previous one.
- * It is durably removed before a log is truncated. If the batches, indexes or snapshot do not match it, it is ignored, and the segment is
- * scanned from its beginning.
+ * Crash rule: the batches before the checkpoint, their index entries, and the producer snapshot at its offset are durable before the
+ * checkpoint is written. The file fits into one sector and is fsynced before the next checkpoint, so a crash leaves either the latest or
+ * the previous checkpoint. The file is durably removed before a log is truncated. If the batches, indexes or snapshot do not match the
+ * checkpoint, it is ignored, and the segment is scanned from its beginning.
  */
 import type { DiskFile } from '@ottla/base/disk'
 import { batchLastOffset, batchLeaderEpoch, crc32c, readTimestamp } from '@ottla/protocol/records'
@@ -34,12 +34,12 @@ const TITLE_BYTES = TITLE.length + 8 + 1
 export interface CheckpointRule {
   /** The minimum number of bytes that must be appended between two checkpoints. */
   readonly bytesMin: number
-  /** The number of new bytes that triggers a checkpoint immediately. Below it, a checkpoint is written every `intervalMs`. */
+  /** The number of new bytes that triggers a checkpoint immediately. Below this size, a checkpoint is written every `intervalMs`. */
   readonly bytesMax: number
   readonly intervalMs: number
   /**
-   * The minimum number of new bytes per producer for a checkpoint. With fewer bytes, storing the state of all producers would block the
-   * event loop for longer than recovery would take to rescan those bytes.
+   * The minimum number of new bytes per producer before a checkpoint is written. With fewer bytes, storing the state of all producers would
+   * block the event loop for longer than recovery would take to rescan those bytes.
    */
   readonly bytesPerProducer: number
 }

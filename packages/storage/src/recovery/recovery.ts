@@ -12,8 +12,8 @@
  *    file there and deletes the later segments. Usually the removed bytes were never fsynced, and so were never acknowledged. If the
  *    truncation is below the recovery point, or if valid batches follow the invalid bytes, acknowledged records may be affected, so
  *    recovery first saves a copy of the data (damaged-files.ts).
- * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later ones: the predecessor has lost batches
- *    that were never fsynced. Below the recovery point, and where the log is compacted, such a gap is not a loss, because Kafka's
+ * 2. If a segment does not begin where its predecessor ends, it is deleted together with all later segments: the predecessor has lost
+ *    batches that were never fsynced. Below the recovery point, and where the log is compacted, such a gap is not a loss, because Kafka's
  *    compaction leaves gaps. Ottla's compaction retains the last batch of a segment.
  * 3. Checksums below the recovery point are verified only if another replica has the records. Without such a replica, truncating the log at
  *    one corrupt batch would permanently lose all later batches.
@@ -185,8 +185,8 @@ class Recovery {
   }
 
   /**
-   * Reports segments that are missing below the recovery point. Segments above it can be lost in any crash. The log serves the remaining
-   * segments.
+   * Reports segments that are missing below the recovery point. Segments above the recovery point can be lost in any crash. The log serves
+   * the remaining segments.
    */
   async #reportMissing(): Promise<void> {
     const { traces, directory, logger } = this.#options
@@ -240,8 +240,8 @@ class Recovery {
   }
 
   /**
-   * Whether the checkpoint is valid. If so, loads the producer state as of its offset. A log without a recovery point is scanned
-   * completely.
+   * Whether the checkpoint is valid. If so, loads the producer state as of the checkpoint's offset. A log without a recovery point is
+   * scanned completely.
    */
   async #loadIfValid(mark: RecoveryCheckpoint): Promise<boolean> {
     const { producers, snapshots, leaderEpochs } = this.#derived
@@ -427,7 +427,7 @@ class Recovery {
     while (this.#segments.length > index) await this.#removeLast(logEndOffset)
   }
 
-  /** Deletes the last segment. Preserves its file if its records may have been acknowledged. */
+  /** Deletes the last segment. Preserves the segment file if its records may have been acknowledged. */
   async #removeLast(logEndOffset: number): Promise<void> {
     await this.#damagedFiles.keepSegment(this.#segments.at(-1)!, logEndOffset)
     await this.#drop(this.#segments.length - 1)
@@ -515,8 +515,8 @@ function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: E
  * corrupt base offset, which the checksum does not cover. A log that kept such a batch would appear longer than the other replicas and win
  * an election.
  *
- * `mayBeTorn` means that the next batch's base offset field spans two sectors, of which a power failure may have persisted only one. That
- * lowers the offset, so only an exact fit is accepted as evidence.
+ * `mayBeTorn` means that the next batch's base offset field spans two sectors, of which a power failure may have persisted only one. A torn
+ * field has a lower value, so the batch is then considered corrupt only if closing the gap makes the two batches exactly adjacent.
  */
 function isMisplaced(
   buffer: Buffer,

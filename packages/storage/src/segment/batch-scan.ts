@@ -66,7 +66,7 @@ interface Piece {
   readonly depth: ScanRange['depth']
 }
 
-/** Visits the batches in one chunk. If `stopped` is true, the scan ends at `at`, and reading more of the file would not change that. */
+/** Visits the batches in one chunk. If `stopped` is true, the scan ends at `at`, even if more of the file were read. */
 function visitPiece(buffer: Buffer, piece: Piece, visit: BatchVisitor): { at: number; stopped: boolean } {
   let at = 0
   while (buffer.length - at >= BATCH_OVERHEAD) {

@@ -13,8 +13,8 @@
  * | 4     | the checksum in the header of the batch: to detect a different batch                         |
  *
  * All numbers are big-endian. A reference acts as a batch for all code that reads only headers: segments, indexes, recovery, replication,
- * producers, transactions. It is validated like a batch, so recovery removes any that a crash has torn. Only `ReferencedBatches` reads what it
- * refers to.
+ * producers, transactions. It is validated like a batch, so recovery removes torn references. Only `ReferencedBatches` reads the referenced
+ * records.
  */
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'

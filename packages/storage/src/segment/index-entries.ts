@@ -2,8 +2,8 @@
  * Owns the memory of an index: contiguous fixed-size entries, and the number of entries that have been flushed to the file. offset-index.ts
  * and time-index.ts define the meaning of an entry.
  *
- * An unloaded index holds only its entry count in memory. Entries that are added later stay in memory, and `restore` loads the earlier ones
- * from the file. An index can be rebuilt from its segment, so no append waits for the index to be written.
+ * An unloaded index holds only its entry count in memory. Entries that are added later stay in memory, and `restore` loads the earlier
+ * entries from the file. An index can be rebuilt from its segment, so no append waits for the index to be written.
  */
 import { assert } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'

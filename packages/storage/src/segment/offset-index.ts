@@ -1,5 +1,5 @@
 /**
- * The offset index, `<base offset>.index`. It maps an offset to the file position at which a search for it begins.
+ * The offset index, `<base offset>.index`. It maps an offset to the file position at which the search for that offset begins.
  *
  * | offset | bytes | field                                                     |
  * | ------ | ----- | --------------------------------------------------------- |
@@ -7,11 +7,11 @@
  * | 4      | 4     | position in the segment's file at which that batch starts |
  *
  * Big-endian, entries back to back, both fields strictly increasing, zeros allowed after the last entry (Kafka
- * preallocates). The first batch never gets an entry, so that no entry is all zeros. An index is rebuilt if it breaks a
- * rule, if it points outside its segment, or if its last entry does not point to its batch.
+ * preallocates). The first batch never gets an entry, so that no entry is all zeros. An index is rebuilt if it violates these rules, if it
+ * points outside its segment, or if its last entry does not point to its batch.
  *
- * Crash rule: recovery trusts an index after a clean shutdown, or if its segment lies entirely below the recovery point. It
- * rebuilds all others from the batches.
+ * Crash rule: recovery trusts an index after a clean shutdown, or if its segment lies entirely below the recovery point. It rebuilds all
+ * other indexes from the batches.
  */
 
 import { assert, firstIndex } from '@ottla/base'
@@ -19,7 +19,7 @@ import { IndexEntries, isZeroFrom, type StoredEntries } from './index-entries.ts
 
 export const OFFSET_ENTRY_BYTES = 8
 
-/** The state that an append needs from an index whose entries are not in memory. */
+/** The state that appends need while the index entries are not in memory. */
 export interface OffsetIndexEnd {
   readonly count: number
   readonly lastOffset: number

@@ -2,14 +2,14 @@
  * Tracks which segments of a broker's logs are open, with their indexes in memory, and owns the memory blocks for file reads.
  *
  * If too many segments are open, the least recently used ones are unloaded (their files closed, their indexes freed). Segments that have
- * been idle for a while are unloaded too. Eviction uses the second-chance algorithm, so that a use only sets a flag. A segment in use is
- * pinned, and stays open even beyond the limits. A segment reloads itself when it is used: see segment.ts.
+ * been idle for a while are unloaded too. Eviction uses the second-chance algorithm, so that accessing a segment only sets a flag. A
+ * segment in use is pinned, and stays open even beyond the limits. A segment is reloaded on its next access: see segment.ts.
  */
 import { assert, ByteBudget, deferred, FreeList, freeBuffer } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
 import type { WhenFull } from '../read-lease.ts'
 
-/** The two sizes of blocks that are pooled for later reads. */
+/** The two block sizes that are pooled for later reads. */
 export const SMALL_BLOCK_BYTES = 64 * 1024
 export const LARGE_BLOCK_BYTES = 1024 * 1024
 
@@ -41,7 +41,7 @@ export interface OpenableSegment {
   /** Whether the segment cannot be unloaded now, because its file is in use or has pending writes. */
   readonly isBusy: boolean
   /**
-   * If set, the segment stays open while idle: the kernel may drop the write-back error of a closed file, and the next fsync would
+   * If set, the segment stays open while idle: the kernel may drop the write-back error of a closed file, and the next fsync would wrongly
    * succeed.
    */
   readonly isInJournal?: boolean
@@ -140,8 +140,8 @@ export class OpenSegments {
   }
 
   /**
-   * Unloads the segments that were not used since the last call, and frees the blocks that were not needed. `soon` may spread the
-   * work over several event loop iterations.
+   * Unloads the segments that were not used since the last call, and frees the pooled blocks that stayed unused. `soon` may spread the work
+   * over several event loop iterations.
    */
   unloadIdle(soon: (act: () => void) => void = (act) => act()): void {
     for (const segment of this.#open) {
@@ -160,8 +160,8 @@ export class OpenSegments {
   }
 
   /**
-   * Returns a block of at least `bytes`. It is charged to the response budget from before its allocation until `giveBlock`. Returns null if
-   * the budget is exhausted and the reader chose to skip.
+   * Returns a block of at least `bytes`. The block is charged to the response budget before it is allocated, and stays charged until
+   * `giveBlock`. Returns null if the budget is exhausted and the reader chose to skip.
    */
   takeBlock(bytes: number, whenFull: 'exceed'): Buffer
   takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer>

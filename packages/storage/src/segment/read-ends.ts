@@ -18,7 +18,7 @@ export class ReadEnds {
   readonly #ends: ReadEnd[] = []
   #oldest = 0
 
-  /** The position of the first batch that ends at or after the offset; null if no known read ended there. */
+  /** The position of the first batch that ends at or after the offset; null if no recent read ended at that offset. */
   positionOf(offset: number): number | null {
     return this.#ends.find((end) => end.offset === offset)?.position ?? null
   }

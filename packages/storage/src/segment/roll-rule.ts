@@ -15,7 +15,7 @@ export function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSett
   if (active.bytes === 0) return false
   if (active.bytes > settings.segmentBytes - batch.bytes) return true
   const { firstTimestamp } = active
-  // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would roll a segment within a second.
+  // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll within a second.
   const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
   const coveredMs = areInMs ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
   if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true

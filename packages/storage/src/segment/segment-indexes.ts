@@ -1,8 +1,8 @@
 /**
- * Owns the two indexes of one segment, and the values that decide when they get their next entries: the bytes since the
+ * Owns the two indexes of one segment, and the state that determines when the next entries are added: the bytes since the
  * last entry, and the largest timestamp so far. The file formats are in offset-index.ts and time-index.ts.
  *
- * The indexes of a sealed segment are in memory completely or not at all. Those of an active segment can be unloaded:
+ * The indexes of a sealed segment are either fully loaded or fully unloaded. The indexes of an active segment can be unloaded:
  * an append needs only a summary of their last entries. A lookup loads the entries from the files again.
  */
 import { DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
@@ -43,7 +43,7 @@ export interface SegmentTimestamps {
   readonly largestMs: number
 }
 
-/** The state that an append needs from unloaded indexes. */
+/** The state that appends need while the indexes are unloaded. */
 export interface IndexesEnd {
   readonly offset: OffsetIndexEnd
   readonly time: TimeIndexEnd
@@ -194,8 +194,8 @@ export class SegmentIndexes {
 
   /**
    * Writes the rebuilt indexes of a sealed segment. They are renamed into place once durable: after a crash, a partial index could be
-   * mistaken for a complete one, and the segment would appear older than it is. Lookups are served from memory, so a failed write is not an
-   * error. `isCurrent` returns whether these paths still belong to this segment.
+   * mistaken for a complete index, and the segment would appear older than it is. Lookups are served from memory, so a failed write is not
+   * an error. `isCurrent` returns whether these paths still belong to this segment.
    */
   async storeWhole(logFiles: LogFiles, paths: IndexPaths, isCurrent: () => boolean): Promise<void> {
     const temporary = { offset: paths.offset + TEMPORARY_SUFFIX, time: paths.time + TEMPORARY_SUFFIX }
@@ -246,7 +246,7 @@ async function isOf(
   // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   if (header.readUInt32BE(0) > OFFSET_HIGH_MAX || batchSize(header, 0) < MESSAGE_BYTES_MIN) return false
   if (batchBaseOffset(header, 0) < baseOffset || batchBaseOffset(header, 0) > end.lastOffset) return false
-  // Batches of the message formats v0 and v1 are not checked further: a read of them fails anyway.
+  // Batches of the message formats v0 and v1 are not checked further: reading them fails anyway.
   if (batchMagic(header, 0) < MAGIC_V2) return true
   // Reject an empty time index for a segment that has timestamps. Earlier versions could leave such an index after a crash.
   if (time.count === 0 && batchMaxTimestamp(header, 0) >= 0) return false

@@ -40,7 +40,7 @@ export async function readSegment(
   segment.readEnds ??= new ReadEnds()
   const { readEnds } = segment
   let position = readEnds.positionOf(request.offset) ?? segment.offsetIndex.lookup(request.offset)
-  // A `maxBytes` that fits into a small block indicates that the reader is low on memory, so use only a small block.
+  // If `maxBytes` fits into a small block, the reader is low on memory, so use only a small block.
   const firstBytesMax = request.maxBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
   let wantedBytes = Math.min(request.maxBytes + LOOKUP_SLACK_BYTES, firstBytesMax)
   const end = segment.writtenBytes

@@ -5,8 +5,8 @@
  * Validity: each batch starts where the previous one ends, with a larger offset. Crash rule: the fsynced part is complete. Anything may
  * follow it, and recovery.ts truncates the file at the first batch that is incomplete or has a wrong checksum.
  *
- * A segment can be unloaded: its file is closed, and its index entries are not in memory. OpenSegments decides when. A read reloads the
- * segment, whereas a write only opens the file, because the active segment keeps a summary of its last index entries in memory.
+ * A segment can be unloaded: its file is closed, and its index entries are not in memory. OpenSegments decides when to unload it. A read
+ * reloads the segment, whereas a write only opens the file, because the active segment keeps a summary of its last index entries in memory.
  */
 import { assert } from '@ottla/base'
 import { DiskError, type DiskFile } from '@ottla/base/disk'
@@ -30,7 +30,7 @@ import { type IndexedBatch, type IndexesEnd, SegmentIndexes, type SegmentTimesta
 import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
 import { truncateTransactionIndex } from './transaction-index.ts'
 
-/** Once an index has more unwritten bytes than this, the next write of batches also writes the index. */
+/** Once the unwritten entries of an index exceed this size, the next batch write also writes the index. */
 const UNFLUSHED_INDEX_BYTES_MAX = 64 * 1024
 
 /** The segment metadata that a clean shutdown records, so that the next startup need not read its files. */
@@ -94,7 +94,10 @@ export class Segment {
     this.baseOffset = baseOffset
   }
 
-  /** Creates the active segment with an empty file, replacing any file of this name. The name is durable once the directory is fsynced. */
+  /**
+   * Creates the active segment with an empty file, replacing any file of this name. The directory entry is durable once the directory is
+   * fsynced.
+   */
   static create(logFiles: LogFiles, options: { baseOffset: number; nowMs: number }): Segment {
     const segment = new Segment(logFiles, options.baseOffset)
     segment.createdMs = options.nowMs
@@ -141,7 +144,9 @@ export class Segment {
     const { baseOffset, bytes, createdMs, largestTimestamp } = this
     return { baseOffset, bytes, createdMs, firstTimestamp: this.#firstTimestamp, largestTimestamp }
   }
-  /** The indexes of the active segment, which are available even while their entries are unloaded. Must not be used on other segments. */
+  /**
+   * The indexes of the active segment, which are available even while their entries are unloaded. Must not be accessed on a sealed segment.
+   */
   get activeIndexes(): SegmentIndexes {
     assert(this.#indexes !== null, 'An active segment must have indexes')
     return this.#indexes
@@ -232,7 +237,7 @@ export class Segment {
     return this.flushIndexes()
   }
 
-  /** Called when the segment stops being the active one. */
+  /** Called when the segment stops being the active segment. */
   deactivate(): void {
     if (!this.#isActive) return
     this.#largestTimestamp = this.activeIndexes.maxTimestamp
@@ -293,7 +298,7 @@ export class Segment {
     }
   }
 
-  /** The largest timestamp of the first batch, or −1 if it has none. The batch must be in the file. Throws DiskError, CorruptLogError. */
+  /** The largest timestamp of the first batch, or −1 if it has none. The batch must be in the file. Throws DiskError or CorruptLogError. */
   get firstTimestamp(): number {
     if (this.#firstTimestamp !== null) return this.#firstTimestamp
     assert(this.writtenBytes > 0, 'The first batch must have been written to the file')
@@ -350,8 +355,8 @@ export class Segment {
   }
 
   /**
-   * Reads the batches from the last indexed one to the end. Restores the largest timestamp and the bytes since the last entry, which no
-   * file records. Returns the end offset, and the position after the last complete batch.
+   * Reads the batches from the last indexed batch to the end. Restores the largest timestamp and the bytes since the last index entry,
+   * which are not persisted. Returns the end offset, and the position after the last complete batch.
    */
   async readEnd(): Promise<{ endOffset: number; position: number }> {
     const indexes = this.#loadedIndexes()
@@ -493,7 +498,8 @@ export class Segment {
     if (this.#indexes !== null) indexes.continueWith(this.#indexes)
     if (!this.#isActive) indexes.seal()
     this.#indexes = indexes
-    // The rebuilt indexes have no entries after the corruption, so they are not written to disk. A read past the corruption reports it.
+    // The rebuilt indexes have no entries after the corruption, so they are not written to disk. A read that reaches the corruption reports
+    // an error.
     if (this.isRetired || end < to) return
     if (this.#isActive) this.flushIndexes().forEach(closeFile)
     else await indexes.storeWhole(this.#logFiles, this.#indexPaths, () => !this.isRetired && !this.#logFiles.isClosed)

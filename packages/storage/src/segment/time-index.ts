@@ -1,5 +1,5 @@
 /**
- * The time index, `<base offset>.timeindex`. It maps a timestamp to the offset at which a search for it begins.
+ * The time index, `<base offset>.timeindex`. It maps a timestamp to the offset at which the search for that timestamp begins.
  *
  * | offset | bytes | field                                                                              |
  * | ------ | ----- | ---------------------------------------------------------------------------------- |
@@ -19,7 +19,7 @@ import type { LogFiles } from './log-files.ts'
 
 export const TIME_ENTRY_BYTES = 12
 
-/** The state that an append needs from an index whose entries are not in memory. The fields are −1 if the index is empty. */
+/** The state that appends need while the index entries are not in memory. The fields are −1 if the index is empty. */
 export interface TimeIndexEnd {
   readonly count: number
   readonly lastTimestamp: number
@@ -85,7 +85,7 @@ export class TimeIndex {
     this.#lastOffset = offset
   }
 
-  /** Returns the offset at which a search can start: no earlier record of the segment has this timestamp or a larger one. */
+  /** Returns the offset at which a search can start: no earlier record of the segment has an equal or larger timestamp. */
   lookup(timestamp: number): number {
     const found = this.#lastBelow(timestamp)
     return found < 0 ? this.#baseOffset : this.#offset(found)
@@ -143,7 +143,7 @@ export class TimeIndex {
 
 /**
  * Earlier versions stored 2^53 − 1 in place of any larger timestamp. A segment with this value may therefore contain any larger timestamp,
- * so every lookup of such a timestamp searches it.
+ * so every lookup of such a timestamp searches the segment.
  */
 export function storedTimestamp(timestamp: number): number {
   return timestamp === Number.MAX_SAFE_INTEGER ? Number.MAX_VALUE : timestamp

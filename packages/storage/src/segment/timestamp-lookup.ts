@@ -64,7 +64,7 @@ export async function largestTimestampIn(
 ): Promise<number> {
   const to = segment.writtenBytes
   let largest = -1
-  // If the log starts inside a batch, the largest timestamp of that batch may belong to a record before the start.
+  // If the log starts inside a batch, the largest timestamp of that batch may belong to a record below the log start offset.
   const start = segment.offsetIndex.lookup(startOffset)
   const near = { from: start, to, depth: 'whole', firstBytes: LOOKUP_BYTES } as const
   const from = await scanBatches(segment.file, near, (buffer, at) => {

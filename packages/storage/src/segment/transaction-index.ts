@@ -64,8 +64,8 @@ export class TransactionIndexReader {
   }
 
   /**
-   * Reads entries from this index on, or none at the end of the file. Rejects with DiskError, and with CorruptLogError for an unknown
-   * version.
+   * Reads entries starting at this entry number. Returns no entries at the end of the file. Rejects with DiskError, and with
+   * CorruptLogError for an unknown version.
    */
   async read(index: number, entriesMax = BLOCK_ENTRIES): Promise<AbortedTransaction[]> {
     const bytes = Buffer.alloc(Math.min(entriesMax, this.count - index) * TRANSACTION_ENTRY_BYTES)

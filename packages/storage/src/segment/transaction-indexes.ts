@@ -84,7 +84,7 @@ export class TransactionIndexes {
 
   /**
    * Returns true if no later segment can contain an aborted transaction that overlaps the range. `scanned` receives the first entries that
-   * were read.
+   * are read.
    */
   async #findIn(
     segment: IndexedSegment,
@@ -188,9 +188,9 @@ function countBefore<Item>(items: readonly Item[], isBefore: (item: Item) => boo
 }
 
 /**
- * Rewrites a segment's transaction index after its batches were scanned from `from` on, so that it lists the transactions that these
- * batches abort. The entries of earlier batches are retained, because they were already durable. Returns the file for the caller to fsync
- * and close, or null if the segment needs none. Rejects with DiskError.
+ * Rewrites a segment's transaction index after the segment's batches were scanned from `from` on, so that the index lists the transactions
+ * that these batches abort. The entries of earlier batches are retained, because they were already durable. Returns the file for the caller
+ * to fsync and close, or null if the segment needs no index. Rejects with DiskError.
  *
  * The entries are rewritten even if the file has them: a process that was killed, or whose fsync failed, may have left them only in the
  * page cache.

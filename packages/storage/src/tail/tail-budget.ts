@@ -3,11 +3,11 @@
  * pool of free chunks.
  *
  * The least recently used tail loses its oldest chunk first. A chunk is not evicted until all its bytes are written to the file. So the
- * tails may exceed the limit, but only by as much as each log's writer allows.
+ * tails may exceed the limit, but only by the amount of unwritten data that each log's writer allows.
  *
  * A chunk can be evicted while readers still use it; the last reader then releases it. A client that does not read its response holds such
  * chunks for minutes, and a response of a few bytes pins a whole chunk. So readers may hold at most half of the memory (plus one chunk).
- * Beyond that they read from the files, using memory from the response budget.
+ * Beyond that limit, they read from the files, using memory from the response budget.
  */
 import { assert, FreeList, freeBuffer, getOrInsert } from '@ottla/base'
 
@@ -118,7 +118,7 @@ export class TailBudget {
     return this.#lentBytes
   }
 
-  /** Returns a chunk of at least `bytes`, evicting the oldest chunks of other tails if necessary. */
+  /** Returns a chunk of at least `bytes`, evicting the oldest chunks from other tails if necessary. */
   take(bytes: number): TailChunk {
     const size = bytes > CHUNK_BYTES_MAX ? bytes : Math.max(CHUNK_BYTES_MIN, 2 ** Math.ceil(Math.log2(bytes)))
     this.#evict(size)
@@ -222,7 +222,7 @@ export class TailBudget {
     )
   }
 
-  /** Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually evict one. */
+  /** Evicts chunks until a new chunk of `bytes` fits. All tails in the list have chunks, so the oldest tail can usually evict a chunk. */
   #evict(bytes: number): void {
     for (let failures = 0; failures < FAILED_EVICTIONS_MAX && this.#isOver(bytes); ) {
       // Reuse a free chunk of the right size: it adds no memory, and new memory would cause page faults.
@@ -246,7 +246,7 @@ export class TailBudget {
     return (this.#pool.get(bytes)?.count ?? 0) > 0
   }
 
-  /** Frees chunks until at most `bytesMax` are left. */
+  /** Frees pooled chunks until their total size is at most `bytesMax`. */
   #shrinkPool(bytesMax: number): void {
     for (const chunks of this.#pool.values()) {
       while (chunks.count > 0 && this.#pooledBytes > bytesMax) this.#free(chunks.take()!)

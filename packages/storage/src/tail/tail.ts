@@ -4,7 +4,7 @@
  *
  * The chunks hold one contiguous run of batches, up to the end of the log. Batches that compaction has replaced in the files are no longer
  * served: `startOffset` is the first offset that is read from here. A tail without chunks uses almost no memory. The first chunk is small,
- * and each further one is twice as large as its predecessor.
+ * and each further chunk is twice as large as its predecessor.
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
@@ -51,7 +51,7 @@ export class Tail implements BudgetedTail {
 
   /**
    * Reads complete batches starting with the batch that contains `request.offset`, which must not be below `startOffset`. Returns null if
-   * readers already hold their share of the tail memory.
+   * readers have reached their limit on tail memory.
    */
   read(request: ReadRequest): ReadLease | null {
     const { offset, maxOffset, maxBytes } = request
@@ -83,7 +83,7 @@ export class Tail implements BudgetedTail {
     return lease.bytes === 0 ? EMPTY_LEASE : lease
   }
 
-  /** Copies the last `bytes` of the log, without a lease. Returns false if the tail no longer has all of them. */
+  /** Copies the last `bytes` of the log, without a lease. Returns false if the tail no longer holds all these bytes. */
   copyNewest(bytes: number, { into, at }: { readonly into: Buffer; readonly at: number }): boolean {
     let left = bytes
     for (let index = this.#chunks.length - 1; index >= 0 && left > 0; index--) {
@@ -196,7 +196,7 @@ function batchHolding(chunk: TailChunk, offset: number): number {
   return batchLastOffset(chunk.buffer, chunk.positions[batch]!) < offset ? batch + 1 : batch
 }
 
-/** The end of the last batch, from batch `from` on, that starts before `maxOffset` and ends within `maxBytes`. */
+/** Returns the end position of the last batch that starts before `maxOffset` and fits within `maxBytes`, searching from batch `from`. */
 function endOfBatches(chunk: TailChunk, limit: { from: number; maxOffset: number; maxBytes: number }): number {
   const start = chunk.positions[limit.from]!
   const last = countBelow(chunk, limit.maxOffset) - 1

@@ -1,6 +1,6 @@
 /**
- * A simulated process's view of the disk. After the process has ended, its remaining callbacks can no longer change the disk, so that only
- * the next process uses it. The disk can also ignore fsyncs, so that a test can prove that it would detect lost data.
+ * A simulated process's view of the disk. After the process has ended, its remaining callbacks can no longer change the disk, so that the
+ * next process has exclusive access. The disk can also ignore fsyncs, so that a test can prove that it would detect lost data.
  */
 import {
   type BlockingDisk,

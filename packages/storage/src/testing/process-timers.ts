@@ -1,6 +1,6 @@
 /**
  * A simulated process's view of timers and clocks. No callback runs after the process has ended. While the process is stopped (SIGSTOP),
- * callbacks wait, and all that are due run when it resumes. The wall clock is the machine's, which may be wrong and may jump.
+ * callbacks are deferred, and all overdue callbacks run when it resumes. The wall clock is the machine's, which may be wrong and may jump.
  */
 import { type Clock, sleepWith, type Timer, type Timers } from '@ottla/base/time'
 

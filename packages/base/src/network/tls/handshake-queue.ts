@@ -1,9 +1,9 @@
 /**
- * Starts the TLS handshakes of accepted connections, a few per event loop turn. The server side takes a few milliseconds, and all clients
- * of a broker may reconnect at the same moment.
+ * Starts the TLS handshakes of accepted connections, a few per event loop turn. The server side of a handshake takes a few milliseconds,
+ * and all clients of a broker may reconnect at the same moment.
  *
- * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first, and then all send the
- * rest at once.
+ * A connection is queued only when its ClientHello is complete. Otherwise many clients could open connections first, and then all complete
+ * their ClientHello at once.
  */
 import type { Socket } from 'node:net'
 import { realTime } from '../../time/clock.ts'
@@ -94,7 +94,7 @@ export class ClientHello {
     this.#bytes = Buffer.concat([this.#bytes, bytes])
   }
 
-  /** Whether the server has enough bytes to respond. This includes data that is not TLS, to which the server responds with an error. */
+  /** Whether the server has enough bytes to respond. Also true for non-TLS data, to which the server responds with an error. */
   isComplete(): boolean {
     for (;;) {
       const begin = this.#next + RECORD_HEADER_BYTES

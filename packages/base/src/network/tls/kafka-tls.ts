@@ -25,7 +25,7 @@ export class TlsSettingsError extends Error {
 const VERSIONS: readonly string[] = ['TLSv1.2', 'TLSv1.3'] satisfies TlsVersion[]
 /** Obsolete protocol versions that Java recognizes but no longer supports. Older Kafka configurations often still list them. */
 const OLD_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2Hello']
-/** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always has. */
+/** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always provides. */
 const NO_CIPHER = 'TLS_EMPTY_RENEGOTIATION_INFO_SCSV'
 const CLIENT_AUTH: readonly string[] = ['none', 'requested', 'required']
 const SERVER_PURPOSE = '1.3.6.1.5.5.7.3.1'

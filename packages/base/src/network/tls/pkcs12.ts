@@ -1,6 +1,6 @@
 /**
  * Reads PKCS#12 files (RFC 7292), as `keytool` and `openssl pkcs12` write them. Node's `pfx` option is not used, because it would also
- * trust the certificates that only prove a server's identity. `node-forge` and `pkijs` are not used either: this file parses only the
+ * trust the CA certificates in the key's own chain. `node-forge` and `pkijs` are not used either: this file parses only the
  * operator's own files, Node does all the cryptography, and each library is many times the size of this file and `der.ts`.
  *
  * The checksum of the file is not verified. A wrong password is detected when the content is decrypted.

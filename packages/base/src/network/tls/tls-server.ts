@@ -71,7 +71,7 @@ export class TlsAcceptor {
     const server = createServer({ ...tlsOptions(settings), handshakeTimeout: this.#handshakeMsMax })
     server.on('secureConnection', (socket) => {
       const connection = this.#take(socket)
-      // `authorized` is also false if the client has no certificate.
+      // `authorized` is also false if the client presented no certificate.
       const isUnknown = !socket.authorized && socket.getPeerX509Certificate() !== undefined
       if (settings.clientCertificate !== 'none' && isUnknown) this.#fail(connection, { socket, error: null })
       else connection?.secured(socket, this.#buffers)
@@ -125,7 +125,7 @@ export class TlsConnection implements Connection {
   #secured: ConnectionOnSocket | null = null
   #isPaused = false
   #isClosed = false
-  /** Begins the handshake. Null once it has begun. */
+  /** Starts the handshake. Null once the handshake has started. */
   #begin: (() => void) | null
 
   constructor(accepted: Socket, begin: () => void) {
@@ -162,7 +162,7 @@ export class TlsConnection implements Connection {
     begin?.()
   }
 
-  /** Reports a close that occurs before the handshake starts. After that, the outcome of the handshake is reported instead. */
+  /** Reports a close that occurs before the handshake starts. Once it has started, the outcome of the handshake is reported instead. */
   #closedEarly(): void {
     if (this.#begin === null) return
     this.#isClosed = true

@@ -21,7 +21,7 @@ export interface S3Location {
   readonly encryption: { readonly algorithm: 'AES256' | 'aws:kms'; readonly key: string | null } | null
   /** The trusted CA certificates as PEM text, or null for Node's default CAs. */
   readonly authorities: string | null
-  /** A request fails and is retried after this much time without any data. */
+  /** The idle timeout: a request that transfers no data for this long fails and is retried. */
   readonly idleTimeoutMs: number
 }
 

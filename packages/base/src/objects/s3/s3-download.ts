@@ -1,4 +1,4 @@
-/** Reads a range of one object. If the connection closes during the response, requests the rest of the same version. */
+/** Reads a range of one object. If the connection closes during the response, requests the remaining bytes of the same object version. */
 import type { GetObjectCommandOutput, S3Client } from '@aws-sdk/client-s3'
 import { freeBuffer } from '../../free-buffer.ts'
 import { systemRandom } from '../../random.ts'
@@ -20,7 +20,7 @@ export interface DownloadOptions {
   readonly signal: AbortSignal
 }
 
-/** The state of the download since the first response. */
+/** The download's progress, tracked from the first response on. */
 interface Progress extends ObjectPart {
   readBytes: number
 }

@@ -1,7 +1,4 @@
-/**
- * The part buffers that all uploads share. A buffer is acquired for one part at a time, in FIFO order, so no upload waits for another to
- * finish.
- */
+/** The part buffers that all uploads share. Buffers are acquired per part, in FIFO order, so no upload waits for another to finish. */
 import { allocateForReads } from '../../read-memory.ts'
 import { Semaphore } from '../../semaphore.ts'
 

@@ -157,7 +157,7 @@ export class S3ObjectStore implements ObjectStore {
         const found = objects.map(({ Key = '', Size = 0, LastModified }) => {
           return { key: Key.slice(own.length), size: Size, modifiedMs: LastModified?.getTime() ?? 0 }
         })
-        // A page may be empty because the store scanned only deleted objects.
+        // A page may be empty if the store scanned only deleted objects.
         if (found.length > 0 || page.IsTruncated !== true || page.NextContinuationToken === undefined) return found
         continued = page.NextContinuationToken
       }
@@ -247,9 +247,9 @@ interface WriteProbeOptions {
 }
 
 /**
- * Tests a bucket before the first upload, with the code and the headers of real uploads. Some stores silently ignore the conditions by which
- * brokers fence each other, Ceph rejects a matching ETag in quotes, and a bucket policy may deny requests that lack a header.
- * Rejects with `denied` and the reason if brokers cannot write to the bucket safely, or with the error of a request.
+ * Tests a bucket before the first upload, using the same code path and headers as real uploads. Some stores silently ignore the conditional
+ * headers with which brokers fence each other, Ceph rejects a matching ETag in quotes, and a bucket policy may deny requests that lack a
+ * header. Rejects with `denied` and the reason if brokers cannot write to the bucket safely, or with the error of a request.
  */
 async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchFormat> {
   const unusable = (reason: string, cause?: unknown): ObjectStoreError =>

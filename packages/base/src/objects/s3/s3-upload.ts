@@ -1,8 +1,8 @@
 /**
  * Stores one object in a bucket: with a single request if it is small or urgent, otherwise as a multipart upload.
  *
- * A retried request can fail because the first attempt succeeded: its condition no longer holds, or the upload is already complete. So each
- * object has an ID in its metadata, which is checked after a failure to determine whether this upload stored the object.
+ * A retried request can fail because the first attempt succeeded: its precondition is no longer met, or the upload is already complete. So
+ * each object has an ID in its metadata, which is checked after a failure to determine whether this upload stored the object.
  */
 
 import { createHash } from 'node:crypto'
@@ -48,7 +48,7 @@ export class Upload {
   readonly #options: UploadOptions
   readonly #location: Pick<Target, 'Bucket' | 'Key'>
   readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
-  /** Whether an attempt may have succeeded without a response. */
+  /** Whether an attempt may have succeeded although its response was lost. */
   #wasRetried = false
 
   constructor(options: UploadOptions) {
@@ -144,8 +144,8 @@ export class Upload {
   }
 
   /**
-   * Returns the object's version if this upload stored it. Returns null if another upload did, if there is no object, or if the outcome is
-   * unknown.
+   * Returns the object's version if this upload stored it. Returns null if another upload stored it, if there is no object, or if the
+   * outcome is unknown.
    */
   async #storedVersion(): Promise<string | null> {
     const { library, client, id, signal } = this.#options
@@ -158,8 +158,8 @@ export class Upload {
   }
 
   /**
-   * Translates the error of a failed condition. After a retry the outcome is unknown, because the first attempt may have stored the object
-   * and another client may have replaced it since.
+   * Translates the error of a failed precondition. After a retry the outcome is unknown, because the first attempt may have stored the
+   * object and another client may have replaced it since.
    */
   #translateConditionError(error: unknown): unknown {
     const { IfMatch } = this.#conditions
@@ -188,8 +188,8 @@ export function versionOf(tag: string | undefined): string {
 }
 
 /**
- * Signs the content of large requests. The SDK would hash several parts synchronously in a row, and block the event loop for tens of
- * milliseconds. It uses the hash from the header instead if the header is set.
+ * Computes the content hash for large requests. The SDK would hash several parts synchronously in a row, and block the event loop for tens
+ * of milliseconds. The SDK skips its own hashing if the hash header is already set.
  */
 async function signContent(command: PutObjectCommand | UploadPartCommand, content: Uint8Array): Promise<void> {
   const hash = createHash('sha256')

@@ -37,7 +37,7 @@ export function allPartitions(counts: PartitionCounts): GroupPartition[] {
 
 /**
  * Sorts static members first, by instance id, so that they get the same partitions after a restart. Dynamic members come last, so that
- * their changing ids do not affect the static ones.
+ * their changing ids do not affect the assignment of static members.
  */
 export function inOrder(members: readonly AssignorMember[]): AssignorMember[] {
   const compare = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0)

@@ -8,7 +8,7 @@ import { type GroupPartition, partitionKey } from './membership.ts'
 
 const TOPICS = ['a', 'b', 'c']
 const RACKS = ['a', 'b', 'c'] as const
-/** Each partition has its replica in one rack. The racks are assigned round-robin. */
+/** Each partition has one replica. Racks are assigned to partitions round-robin. */
 const IN_TURN = new Map(TOPICS.map((topic) => [topic, Array.from({ length: 12 }, (_, i) => new Set([RACKS[i % 3]!]))]))
 /** The maximum number of rebalances to converge. If subscriptions differ, partitions freed in the previous round may have to move again. */
 const ROUNDS_MAX = 4
@@ -96,7 +96,7 @@ test('range: assigns consecutive partitions per topic, and assigns the remainder
   )
 })
 
-/** Builds the next rebalance: some members have left, some have joined, and the others own their previous assignment. */
+/** Builds the next rebalance: some members have left, some have joined, and the others still own their previous assignment. */
 function nextRound(
   group: { wanted: string[][]; stays: boolean[]; joins: number },
   before: Assignment,

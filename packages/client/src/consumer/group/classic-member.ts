@@ -3,7 +3,7 @@
  * KIP-345). An `EmbeddedProtocol` defines the metadata that members exchange and the meaning of an assignment. The embedded protocol for
  * consumers is in classic-membership.ts.
  *
- * Heartbeats are sent from one SyncGroup to the next JoinGroup, including while the embedded protocol prepares that join. No heartbeats are
+ * Heartbeats are sent from one SyncGroup to the next JoinGroup, including while the embedded protocol prepares to rejoin. No heartbeats are
  * needed while a JoinGroup is pending at the coordinator.
  */
 
@@ -29,11 +29,11 @@ export type Joined = ResponseOf<typeof JoinGroup>
 export interface EmbeddedProtocol {
   /** The group's protocol type. */
   readonly type: string
-  /** Finishes the work that must not continue during a rebalance. Returns null if there is none. */
+  /** Finishes the work that must not continue during a rebalance. Returns null if no such work is in progress. */
   beforeJoin(): Promise<void> | null
   /** Returns the protocols for JoinGroup, in order of preference. */
   protocols(): Promise<{ name: string; metadata: Buffer }[]>
-  /** Returns the assignments of all members if this member is the leader, and otherwise none. */
+  /** Returns the assignments of all members if this member is the group leader, and no assignments otherwise. */
   assign(joined: Joined): Promise<{ memberId: string; assignment: Buffer }[]>
   /** Receives this member's assignment. */
   adopt(assignment: Buffer): Promise<void>
@@ -77,7 +77,7 @@ export class ClassicMember {
     return this.#nowMs - this.#confirmedMs < this.#options.sessionTimeoutMs
   }
 
-  /** Stays in the group until the signal aborts, or until `fail` was called. Never rejects. */
+  /** Maintains the group membership until the signal aborts or `fail` is called. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     this.#signal = signal
     try {
@@ -254,7 +254,7 @@ export class ClassicMember {
     }
   }
 
-  /** Rejoins, with a new member id if the coordinator no longer recognizes the old one. Throws if the member cannot continue. */
+  /** Rejoins, with a new member id if the coordinator no longer recognizes the old id. Throws if the member cannot continue. */
   async #onError(what: string, error: ReturnType<typeof errorName>): Promise<void> {
     const { coordinator, client } = this.#options
     const isThrownOut = error === 'UNKNOWN_MEMBER_ID' || error === 'ILLEGAL_GENERATION'

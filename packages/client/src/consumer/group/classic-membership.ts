@@ -44,7 +44,7 @@ export class ClassicMembership implements Membership {
   readonly #member: ClassicMember
   #signal = AbortSignal.abort()
   #owned: readonly GroupPartition[] = []
-  /** The last assignment and its generation. Sticky assignors need it even after the partitions were revoked before a rejoin. */
+  /** The last assignment and its generation. Sticky assignors need them even after the partitions were revoked before a rejoin. */
   #last: { partitions: readonly GroupPartition[]; generation: number } = { partitions: [], generation: -1 }
   #losses = 0
   #joinedNames: readonly string[] = []
@@ -143,7 +143,7 @@ export class ClassicMembership implements Membership {
     this.#owned = without(this.#owned, partitions)
   }
 
-  /** Checks whether the subscribed topics, or the topics of all members, have changed. */
+  /** Checks for metadata changes in this member's subscribed topics or, on the group leader, in the topics of all members. */
   async #watch(): Promise<void> {
     this.#options.client.metadata.refreshIfOld()
     const shared = this.#shared

@@ -9,9 +9,9 @@
  * Other heartbeats do not list partitions. After an error, the next heartbeat is a full heartbeat, because the coordinator may not have
  * received the previous one.
  *
- * Kafka's coordinator rejects a join with a group instance id that a live member holds. It even rejects the holder itself, if the holder
- * was fenced or never received the response to its join. A rejected member therefore tries to release the instance id, which succeeds only
- * for the holder, and then rejoins.
+ * Kafka's coordinator rejects a join with a group instance id that a live member holds. It even rejects a join by the holder itself, if the
+ * holder was fenced or never received the response to its join. A rejected member therefore tries to release the instance id, which
+ * succeeds only for the holder, and then rejoins.
  */
 
 import { getOrInsert, randomUuid } from '@ottla/base'
@@ -159,7 +159,7 @@ export class ConsumerMembership implements Membership {
       topicPartitions: sentOwned === null ? null : byId(sentOwned),
       ...(isAll ? { rebalanceTimeoutMs, serverAssignor, rackId } : {}),
       ...(isAll && !isPattern ? { subscribedTopicNames: subscription.topics } : {}),
-      // To the coordinator, null means "unchanged", so an empty list is needed to clear the topic names.
+      // The coordinator interprets null as "unchanged", so an empty list is needed to clear the topic names.
       ...(isAll && isPattern
         ? { subscribedTopicRegex: subscription.pattern, subscribedTopicNames: [] as string[] }
         : {}),
@@ -232,7 +232,7 @@ export class ConsumerMembership implements Membership {
       error === 'FENCED_MEMBER_EPOCH' ||
       error === 'UNKNOWN_MEMBER_ID' ||
       error === 'STALE_MEMBER_EPOCH' ||
-      // The group was deleted, or its newest state was lost. The next join creates it again.
+      // The group was deleted, or its latest state was lost. The next join recreates the group.
       (error === 'GROUP_ID_NOT_FOUND' && isMember)
     if (isFenced) {
       await this.#lose()
@@ -244,8 +244,7 @@ export class ConsumerMembership implements Membership {
   }
 
   /**
-   * Tries to release the group instance id. Returns false if another member holds it, which the coordinator determines by comparing member
-   * ids.
+   * Tries to release the group instance id. Returns false if the coordinator reports that the instance id belongs to a different member id.
    */
   async #releaseInstance(): Promise<boolean> {
     const { errorCode } = await this.#sendLeave(LEAVE_GROUP_STATIC_MEMBER_EPOCH, this.#signal)

@@ -29,8 +29,8 @@ const EXCEPTION = `${PREFIX}exception-`
 const ERROR_TEXT_LENGTH_MAX = 8192
 
 /**
- * Builds the dead-letter record. Error headers from an earlier failure are replaced. Origin headers from an earlier topic are kept, before
- * the new origin headers.
+ * Builds the dead-letter record. Error headers from an earlier failure are replaced. Origin headers from an earlier topic are preserved,
+ * and precede the new origin headers.
  */
 export function deadLetterOf(record: ConsumerRecord, { error, group, isLogAppendTime }: Failure): ProducerRecord {
   const { key, value, topic, partition, offset, timestampMs } = record

@@ -49,7 +49,7 @@ export class Deliveries {
   readonly #timers: Timers
   /** Tracks the application's processing time while no reader is active. */
   #workOutsideReader = new Work()
-  /** The partition whose batch was left unfinished when a `for await` loop exited early. */
+  /** The partition whose batch was only partly processed when a `for await` loop exited early. */
   #left: OwnedPartition | null = null
   /** The handler calls that have called `leave`. */
   readonly #leavingCalls = new Set<HandlerCall>()
@@ -116,8 +116,8 @@ export class Deliveries {
 
   /**
    * Returns the running handler calls whose records are included in the caller's commit. For a handler, that is its own call. For a
-   * rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be used, because it belongs to
-   * whichever code called `leave` first.
+   * rebalance callback, it is all calls that have called `leave`. A callback's async context cannot be used, because that context belongs
+   * to whichever code called `leave` first.
    */
   callsToCommit({ isInCallback }: { readonly isInCallback: boolean }): HandlerCall[] {
     if (isInCallback) return [...this.#leavingCalls].filter(({ isRunning }) => isRunning)
@@ -132,7 +132,7 @@ export class Deliveries {
     for (const call of this.callsToCommit({ isInCallback: false })) this.#leavingCalls.add(call)
   }
 
-  /** Aborts all deliveries. Each delivery ends after its records in progress. */
+  /** Aborts all deliveries. Each delivery ends once its records in progress are finished. */
   abort(): void {
     for (const delivery of this.#current) delivery.abort('the consumer is stopping')
   }
@@ -156,7 +156,7 @@ export class Deliveries {
     delivery.hasEnded = true
     this.#current.delete(delivery)
     if (!isExhausted && !this.#reader.callsHandlers) this.#left = owned
-    // Keep tracking the lost partition, because the application may still hold results for a record that will be redelivered.
+    // Keep tracking the lost partition, because the application may still hold uncommitted results for a record that will be redelivered.
     if (owned.progress.isLost && delivery.lease.isProcessedLate) this.#partitions.handedOver ??= owned
     const retryOrDeadLetter = owned.progress.end(delivery.lease, { isExhausted })
     if (retryOrDeadLetter) this.#fetcher.putBack(batch)

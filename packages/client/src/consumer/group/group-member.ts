@@ -125,9 +125,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether the next reader may rejoin the group. This member must have failed with an error, and the application must have received the
-   * error, unless the application exceeded the processing timeout while it was not reading. A member is not replaced if its client is
-   * closed, or if another instance has taken over its instance id, because the two would fence each other indefinitely.
+   * Whether the next reader may rejoin the group. True if this member has failed, and the application either has received the error or
+   * exceeded the processing timeout while not reading. A member is not replaced if its client is closed, or if another instance has taken
+   * over its instance id, because the two instances would fence each other indefinitely.
    */
   get isReplaceable(): boolean {
     const error = this.#endReason
@@ -190,7 +190,7 @@ export class GroupMember implements CallHost {
 
   /**
    * Leaves the group after the running handlers have finished, except for handlers that call this method. Idempotent. Inside a rebalance
-   * callback, the call starts leaving without waiting for it.
+   * callback, the call starts leaving the group, but does not wait for completion.
    */
   async leave(): Promise<void> {
     this.deliveries.callerLeaves()
@@ -203,7 +203,10 @@ export class GroupMember implements CallHost {
     await this.leave()
   }
 
-  /** Commits the valid offsets before throwing for stale ones, so that an offset of a lost partition does not block the others. */
+  /**
+   * Commits the valid offsets before throwing an error for stale offsets, so that a lost partition does not block commits for other
+   * partitions.
+   */
   async #commitGiven(offsets: readonly NewOffset[]): Promise<void> {
     const { valid, stale } = this.partitions.classify(offsets, 'given')
     await this.#commitTracked(valid, 'given')
@@ -298,7 +301,7 @@ export class GroupMember implements CallHost {
     const { signal } = this.#ending
     while (!signal.aborted) {
       await pause(everyMs, { timers: this.#client.ports.timers, signal })
-      // Partitions that are being revoked are committed by `#revoke`.
+      // The offsets of partitions that are being revoked are committed by `#revoke`.
       if (!signal.aborted) await this.#commitOrReport(this.partitions.all.filter(({ progress }) => progress.isReadable))
     }
   }
@@ -329,7 +332,10 @@ export class GroupMember implements CallHost {
     )
   }
 
-  /** Stops the member after a fatal error, and reports the error to the reader. `leave` also waits until the member has left the group. */
+  /**
+   * Stops the member after a fatal error, and reports the error to the reader. A later `leave` call waits until the member has left the
+   * group.
+   */
   async #end(error: Error): Promise<void> {
     const awaited = this.deliveries.handled.filter((delivery) => !delivery.isOverdue)
     if (this.#leaving === null) this.#client.events.emit({ type: 'consumer-failed', group: this.#options.group, error })
@@ -386,7 +392,7 @@ export class GroupMember implements CallHost {
     return mayCommit ? this.#client.ports.timers.sleep(0) : null
   }
 
-  /** Runs one step of leaving, with a timeout of LEAVE_TIMEOUT_MS. */
+  /** Runs one step of the leave sequence, with a timeout of LEAVE_TIMEOUT_MS. */
   async #bounded(act: (signal: AbortSignal) => Promise<void>): Promise<void> {
     const deadline = new AbortController()
     const timer = this.#client.ports.timers.after(LEAVE_TIMEOUT_MS, () =>

@@ -12,14 +12,14 @@ export interface StoredOffset {
 interface InDoubtCommit {
   /** The group's offset before the in-doubt commit. */
   readonly before: StoredOffset | null
-  /** The highest offset of the in-doubt commits. A lower offset must not overwrite it. */
+  /** The highest offset of the in-doubt commits. It must not be overwritten with a lower offset. */
   floor: number | null
 }
 
 export class GroupOffset {
   /** The group's committed offset, or null if the group has none or it is unknown. */
   #committed: StoredOffset | null = null
-  /** The offset of the latest commit while that commit is not yet stored. */
+  /** The offset of the latest commit, until the coordinator has stored it. */
   #sentOffset: number | null = null
   #inDoubt: InDoubtCommit | null = null
   /**
@@ -69,7 +69,7 @@ export class GroupOffset {
     this.#committed = null
   }
 
-  /** Allows lower offsets again, after the log was truncated. */
+  /** Allows lower offsets to be committed again, after the log was truncated. */
   dropFloor(): void {
     if (this.#inDoubt !== null) this.#inDoubt.floor = null
   }
@@ -80,8 +80,8 @@ export class GroupOffset {
 
   /**
    * Resolves the in-doubt commits, given the group's committed offset. Returns whether that offset was stored by an in-doubt commit. After
-   * a seek or a log truncation, an offset committed earlier may be higher than the in-doubt offsets. After a truncation, it may also be
-   * equal but have a different leader epoch.
+   * a seek or a log truncation, a previously committed offset may be higher than the in-doubt offsets. After a truncation, that offset may
+   * also equal an in-doubt offset but have a different leader epoch.
    */
   resolve(committed: StoredOffset | undefined): boolean {
     const inDoubt = this.#inDoubt

@@ -15,13 +15,14 @@ export interface HandlerContext {
   readonly attempt: number
   /**
    * Aborts when the call should end early: the partition is revoked or lost, the application has called `seek`, or `forEach` stops. If the
-   * handler then throws, its record is not processed and uses up no attempt. If it returns, the record is processed.
+   * handler then throws, its record stays unprocessed, and the attempt is not counted. If the handler returns, the record is treated as
+   * processed.
    */
   readonly signal: AbortSignal
   /**
    * Marks the call's record or batch as processed, and commits the offset of its partition. With `concurrency: { keys }`, that offset does
-   * not pass the first unprocessed record. After the call has ended, commits only what is processed. Rejects with ProtocolError, for
-   * example if the partition is no longer assigned to the member.
+   * not advance past the first unprocessed record. After the call has ended, commits only the records that are already processed. Rejects
+   * with ProtocolError, for example if the partition is no longer assigned to the member.
    */
   readonly commit: () => Promise<void>
 }

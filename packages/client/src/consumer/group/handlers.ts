@@ -34,7 +34,7 @@ export class Handlers {
     this.options = options
   }
 
-  /** Calls the handler for each record. Rejects with an error that ends `forEach`. */
+  /** Calls the handler for each record. Rejects if an error is fatal to `forEach`. */
   async records(delivery: Delivery, handler: Handler<ConsumerRecord>): Promise<void> {
     const { retries, turn } = this.options
     let caller: Caller | null = null
@@ -68,7 +68,7 @@ export class Handlers {
     }
   }
 
-  /** Calls the handler with the batch. Returns whether it has succeeded. Rejects with an error that ends `forEachBatch`. */
+  /** Calls the handler with the batch, and returns whether the handler succeeded. Rejects if an error is fatal to `forEachBatch`. */
   async batch(delivery: Delivery, handler: Handler<FetchedBatch>): Promise<boolean> {
     const batch = delivery.wholeBatch()
     if (batch === null) return false
@@ -90,7 +90,7 @@ export class Handlers {
     }
   }
 
-  /** Creates the call for the record at this offset. */
+  /** Creates the handler call for the record at this offset. */
   newCall(delivery: Delivery, offset: number): HandlerCall {
     const attempt = this.options.retries.attemptAt(delivery, offset)
     return new HandlerCall(delivery, { settings: this.options, nextOffset: offset + 1, attempt })
@@ -107,7 +107,7 @@ export class Handlers {
    * Returns the scope in which calls of a batch share an async context, or null if the call needs its own context. Creating a context costs
    * as much as processing a small record, so calls in the same event loop turn share a context as long as the application uses only
    * auto-commit. If such a call then awaits, `consumer.commit()` leaves its record to the next auto-commit, and a `leave` from an earlier
-   * call's timer does not wait for it.
+   * call's timer does not wait for that call.
    */
   #sharingScope(): object | null {
     const { isAutoCommitted, deliveries } = this.options

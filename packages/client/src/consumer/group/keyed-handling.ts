@@ -1,7 +1,7 @@
 /**
  * Calls a handler for the records of one batch: concurrently for different keys, and in order for the same key. Records without a key are
- * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except later ones with the same key.
- * No call starts after an interrupt.
+ * unordered. When a handler fails, no further records are claimed. Claimed records are still handled, except for later records with the
+ * failed record's key. No call starts after an interrupt.
  */
 import { Notifier } from '@ottla/base'
 import type { ConsumerRecord } from '../fetched-batch.ts'

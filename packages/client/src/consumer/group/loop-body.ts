@@ -1,4 +1,6 @@
-/** Gives each iteration of an application's loop its own async context, so that `leave` can tell the loop body from other callers. */
+/**
+ * Gives each iteration of an application's loop its own async context, so that `leave` can distinguish the loop body from other callers.
+ */
 import type { Caller, Deliveries } from './deliveries.ts'
 
 /**

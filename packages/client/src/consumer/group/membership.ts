@@ -1,6 +1,6 @@
 /**
  * The interface between a consumer and the two group protocols. A membership keeps the member in its group, and reports assigned and
- * revoked partitions, which the consumer reads. This file also defines the errors that are fatal to a consumer.
+ * revoked partitions, so that the consumer can start and stop reading them. This file also defines the errors that are fatal to a consumer.
  */
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -23,7 +23,7 @@ export interface MemberIdentity {
 /** The callbacks through which a membership notifies the consumer. */
 export interface MembershipHost {
   /**
-   * Stops delivering records of these partitions. Resolves when the application has processed what it received and the offsets are
+   * Stops delivering records of these partitions. Resolves when the application has processed the delivered records and the offsets are
    * committed, so that the partitions can be reassigned. A call of `lose` ends the wait.
    */
   revoke(partitions: readonly GroupPartition[]): Promise<void>
@@ -54,7 +54,7 @@ export type Subscription = { readonly topics: readonly string[] } | { readonly p
 
 export interface Membership {
   readonly identity: MemberIdentity
-  /** Stays in the group until the signal aborts, or until `fail` was called. Never rejects. */
+  /** Maintains the group membership until the signal aborts or `fail` is called. Never rejects. */
   run(signal: AbortSignal): Promise<void>
   /** Replaces the member's subscription. */
   subscribe(topics: readonly string[]): void

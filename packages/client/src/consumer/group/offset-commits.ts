@@ -38,7 +38,7 @@ const MEMBER_REMOVED_ERRORS: readonly ErrorName[] = [
 export class OffsetCommits {
   readonly #options: OffsetCommitsOptions
   #turn: Promise<void> = Promise.resolve()
-  /** The number of times that the member has lost its partitions. */
+  /** The number of times that the member has lost its assignment. */
   #losses = 0
 
   constructor(options: OffsetCommitsOptions) {

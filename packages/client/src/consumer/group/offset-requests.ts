@@ -9,7 +9,7 @@ import { byTopic, type GroupPartition, groupError, type MemberIdentity } from '.
 export interface CommittedOffset extends GroupPartition {
   /** The offset of the first record that the group has not processed. */
   readonly offset: number
-  /** −1 if unknown. */
+  /** The leader epoch, or −1 if unknown. */
   readonly leaderEpoch: number
   readonly metadata: string
   /** The id of the topic that the offset belongs to. Absent if the offset was requested by topic name. @internal */
@@ -113,7 +113,7 @@ export function haveIds(offsets: readonly RequestedPartition[]): boolean {
 
 /**
  * Splits offsets into at most two requests, and omits empty ones. A request uses either topic ids or names, so offsets without a topic id
- * are sent separately, so that the coordinator can still validate the topic ids of the rest.
+ * are sent separately. The coordinator can then still validate the topic ids of the other offsets.
  */
 export function splitByIdPresence(offsets: readonly NewOffset[]): NewOffset[][] {
   return [...Map.groupBy(offsets, (one) => haveIds([one])).values()]
@@ -144,7 +144,7 @@ function topicsById(offsets: readonly NewOffset[]) {
  *
  * A member must not reread records whose offsets an open transaction is about to commit, so for a member the coordinator returns
  * UNSTABLE_OFFSET_COMMIT until the transaction has ended. Without an identity, the coordinator returns the committed offsets immediately,
- * because a busy group almost always has an open transaction, and an operator still wants to see its lag.
+ * because a busy group almost always has an open transaction, and an operator still needs the group's lag.
  */
 export async function fetchOnce(coordinator: Coordinator, call: FetchCall): Promise<CommittedOffset[]> {
   return (await fetchAllOnce(coordinator, call)).filter(({ offset }) => offset >= 0)

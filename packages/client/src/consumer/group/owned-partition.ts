@@ -21,7 +21,7 @@ export class OwnedPartition implements GroupPartition {
   readonly partition: number
   /** Null until the start position is known. */
   position: PartitionPosition | null = null
-  /** Identifies the latest `seek` call, so that an earlier call whose offset lookup finishes later has no effect. */
+  /** Identifies the latest `seek` call, so that a superseded call has no effect if its offset lookup finishes late. */
   latestSeek: object | null = null
   readonly #progress = new PartitionProgress()
   readonly #fetcher: Fetcher
@@ -119,7 +119,7 @@ export class OwnedPartition implements GroupPartition {
     this.release()
   }
 
-  /** Whether `onRevoked` or `onLost` was called for the partition. */
+  /** Whether `onRevoked` or `onLost` has been called for the partition. */
   get isNotified(): boolean {
     return this.#isNotified
   }

@@ -31,12 +31,14 @@ export interface OwnedPartitionsOptions {
   readonly signal: AbortSignal
 }
 
-/** Rebalance errors, which last until the member receives its new epoch or, if it was removed from the group, loses the partition. */
+/**
+ * Errors during a rebalance. They persist until the member receives its new epoch, or is removed from the group and loses the partition.
+ */
 const REBALANCING: readonly ErrorName[] = ['STALE_MEMBER_EPOCH', 'UNKNOWN_MEMBER_ID', 'ILLEGAL_GENERATION']
 
 /**
- * The number of formerly owned partitions to track, in addition to the most recently removed ones. A subscription to short-lived
- * topics would otherwise accumulate them indefinitely.
+ * The number of formerly owned partitions to track, in addition to the most recently removed ones. A subscription to short-lived topics
+ * would otherwise make the list grow without bound.
  */
 export const FORMER_PARTITIONS_MAX = 10_000
 
@@ -180,8 +182,8 @@ export class OwnedPartitions {
 
   /**
    * Selects the explicit offsets that must be sent. The coordinator accepts any partition from a current member, so an offset for a
-   * formerly owned partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed.
-   * Otherwise it is `stale`, except for a late commit of a revoked partition outside a transaction, which at-least-once processing
+   * formerly owned partition would overwrite the progress of its new owner. Such an offset is omitted if it was already committed, and is
+   * otherwise reported as `stale`, except for a late commit of a revoked partition outside a transaction, which at-least-once processing
    * tolerates.
    */
   classify(given: readonly NewOffset[], kind: 'given' | 'transaction'): { valid: NewOffset[]; stale: NewOffset[] } {
@@ -204,7 +206,7 @@ export class OwnedPartitions {
 
   /**
    * Fetches the group's committed offset for a partition whose last commit has an unknown outcome. Waits for any open transaction, which
-   * could still change it. Retries until this succeeds or the partition is revoked.
+   * could still change the offset. Retries until this succeeds or the partition is revoked.
    */
   async resolve(markCommitInDoubt: OwnedPartition): Promise<void> {
     const { progress } = markCommitInDoubt
@@ -285,7 +287,7 @@ export class OwnedPartitions {
     this.changes.notifyAll()
   }
 
-  /** Queries each leader separately, so that a missing leader does not delay partitions with other leaders. */
+  /** Queries each leader separately, so that an unavailable leader does not delay the partitions on other brokers. */
   async #startByPolicy(open: readonly OwnedPartition[], lookup: Lookup): Promise<void> {
     const { from, coordinator } = this.#options
     if (from === 'error') {

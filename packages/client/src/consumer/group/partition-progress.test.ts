@@ -13,7 +13,7 @@ function started(): PartitionProgress {
   return progress
 }
 
-/** Simulates a batch that fails after the commit of its end offset received no response. */
+/** Simulates a batch that fails after a commit of its end offset got no response. */
 function markCommitInDoubt(progress: PartitionProgress, batch = span(2, 4)): void {
   const lease = progress.begin(batch)!
   progress.markInDoubt(batch.nextOffset, progress)

@@ -47,7 +47,7 @@ export class PartitionProgress {
   #leaderEpoch = -1
   /** The offset after the records yielded to a `for await` loop. They are marked as processed once the loop continues or commits. */
   #yielded: StoredOffset | null = null
-  /** The offset up to which no record is uncommitted: there are no records between the committed offset and this one. */
+  /** An offset that is equivalent to the committed offset, because there are no records between the two. */
   #cleanOffset: number | null = null
   #hasRest = false
   /** The offsets in the current batch that are processed although an earlier record is still unprocessed. */
@@ -242,9 +242,9 @@ export class PartitionProgress {
   }
 
   /**
-   * Records that the coordinator has stored an offset that was sent in this generation. An offset that the application declared explicitly
-   * counts as processed, even beyond the delivered records. For any other offset, a value above the current offset means that the log was
-   * truncated meanwhile.
+   * Records that the coordinator has stored an offset that was sent in the given generation. An offset that the application declared
+   * explicitly is treated as processed, even beyond the delivered records. For any other offset, a value above the current offset means
+   * that the log was truncated meanwhile.
    */
   stored(stored: StoredOffset, sent: { readonly generation: number; readonly isDeclared: boolean }): void {
     if (sent.generation !== this.#generation) return this.group.forget()
@@ -253,7 +253,7 @@ export class PartitionProgress {
     if (sent.isDeclared && this.#doneOffset !== null) this.#doneOffset = Math.max(this.#doneOffset, stored.offset)
   }
 
-  /** Records that a commit sent in this generation has failed, but may still have been stored. */
+  /** Records that a commit sent in the given generation has failed, but may still have been stored. */
   markInDoubt(offset: number, { generation }: { readonly generation: number }): void {
     if (generation === this.#generation) this.group.markInDoubt(offset)
     else this.group.forget()

@@ -11,7 +11,7 @@ import type { SeekTarget } from '../group-consumer-options.ts'
 import { type GroupPartition, partitionKey, type Subscription } from './membership.ts'
 
 /**
- * How long a join waits for the end offsets, in ms. A leaderless partition must not prevent the consumer from reading the other partitions.
+ * How long `join` waits for the end offsets, in ms. A leaderless partition must not prevent the consumer from reading the other partitions.
  */
 const END_OFFSETS_WAIT_MS_MAX = 5_000
 
@@ -73,8 +73,8 @@ export class PartitionsAtStart {
   }
 
   /**
-   * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes there. Processed but uncommitted
-   * records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
+   * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes at the recorded offset. Processed
+   * but uncommitted records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
    */
   advance(place: GroupPartition, offset: number | null): void {
     // Topics created after the join are not tracked, because they are read from the beginning and their number is unbounded.

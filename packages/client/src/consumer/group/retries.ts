@@ -1,6 +1,6 @@
 /**
  * Handles a failed record or batch: retries it with backoff, and sends it to the dead-letter topic after the last attempt. Only an error
- * caused by the record uses up an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
+ * caused by the record counts as an attempt or produces a dead letter (see blame.ts). No handler holds the record during a backoff, so the
  * backoff does not count as processing time, other partitions continue, and the partition can be revoked.
  */
 import { getOrInsert } from '@ottla/base'
@@ -72,7 +72,7 @@ export class Retries {
     if (call.wasAborted) return true
     const blame = blameOf(error)
     if (blame === 'fatal' || (attempts === 1 && deadLetters === undefined)) throw error
-    // After a seek the record is no longer needed. A record of a lost partition goes to another member.
+    // After a seek the record need not be retried. If the partition was lost, the record is redelivered to another member.
     if (delivery.lease.state === 'void') return true
     const count = ++this.#countsOf(failed)[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.

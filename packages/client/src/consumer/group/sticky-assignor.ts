@@ -53,7 +53,8 @@ export function cooperativeStickyAssignor(
   const holders = new Map<string, string[]>()
   for (const { memberId, owned } of members)
     for (const key of owned.map(partitionKey)) holders.set(key, [...(holders.get(key) ?? []), memberId])
-  // A member may still own partitions of a topic that it no longer subscribes to, and consumes them until it receives its new assignment.
+  // A member may still own partitions of a topic that it no longer subscribes to, and continues to consume them until it receives its new
+  // assignment.
   const isFree = (key: string, memberId: string): boolean =>
     owners.get(key) === memberId || (holders.get(key) ?? []).every((holder) => holder === memberId)
   return new Map(
@@ -61,7 +62,7 @@ export function cooperativeStickyAssignor(
   )
 }
 
-/** Returns the owner of each partition. If two members of the same generation claim a partition, neither keeps it. */
+/** Returns the owner of each partition. If two members of the same generation claim a partition, neither member keeps the partition. */
 function claims(members: readonly AssignorMember[], counts: PartitionCounts): Map<string, string> {
   const best = new Map<string, { memberId: string | null; generation: number }>()
   const subscribers = new Subscribers(members)
@@ -127,8 +128,8 @@ interface Rules {
 }
 
 /**
- * Runs one balancing pass, starting with the member that has the fewest partitions. Each member takes partitions from the member that has
- * the most. Returns false if no partition moved.
+ * Runs one balancing pass, starting with the member that has the fewest partitions. Each member takes partitions from the most loaded
+ * member. Returns false if no partition moved.
  */
 function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   let moved = false
@@ -147,7 +148,10 @@ function balanceOnce(shares: readonly Share[], rules: Rules): boolean {
   return moved
 }
 
-/** Selects the partition to move. Prefers one that the source member did not own before, then one that is rack-local only to the target. */
+/**
+ * Selects the partition to move. Prefers a partition that the source member did not own before, then a partition that is rack-local only to
+ * the target.
+ */
 function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): number {
   const { partitions, retainedCount } = rich
   const newest = partitions.findLastIndex(({ topic }) => subscribers.has(poor, topic))

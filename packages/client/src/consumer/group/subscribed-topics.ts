@@ -33,7 +33,7 @@ export class SubscribedTopics {
   }
 
   /**
-   * Looks for new or newly matching topics, unless the last lookup was recent. The group's leader passes the topics of all members as
+   * Checks for new or newly matching topics, unless the last lookup was recent. The group's leader passes the topics of all members as
    * `also`, to detect topics that were deleted or have gained partitions.
    */
   async refresh(options: { now?: boolean; also?: readonly string[]; signal: AbortSignal }): Promise<void> {
@@ -47,8 +47,8 @@ export class SubscribedTopics {
         .filter(({ name, isInternal }) => !isInternal && this.#pattern!.test(name))
         .map(({ name }) => name)
     }
-    // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail and leave, and the
-    // partition would then go to the next member.
+    // The group leader refreshes its metadata so that it does not assign a deleted partition. The assignee would fail and leave the group,
+    // and the partition would then be assigned to the next member.
     if (options.also !== undefined) await this.#client.metadata.refresh({ signal })
     await this.learn([...this.#names, ...(options.also ?? [])], { signal })
   }

@@ -3,8 +3,8 @@
  *
  * Each offset has only one writer at a time. The transaction of a handler call therefore includes only the offset of its own partition, and
  * only a member that processes one partition at a time sends the offsets of all partitions. Offsets are rejected if their partition has
- * moved to another member. The offsets cover exactly the records that were processed at the time of the call. If that set is unknown, or
- * can no longer be committed, the call rejects.
+ * moved to another member. The offsets cover exactly the records that were processed at the time of the call. If that set of records is
+ * unknown, or can no longer be committed, the call rejects.
  */
 import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -121,9 +121,9 @@ export class TransactionOffsets {
 
   /**
    * Rejects a call from outside the running handler. If the caller is a task that the handler awaits, the transaction contains the output
-   * of the handler's record; if it is a timer, it does not. The two cases cannot be distinguished, and a wrong guess would duplicate or
-   * lose the record. The check does not apply to a rebalance callback, which is never such a task, or to a member that has left, which
-   * fails with its own error.
+   * of the handler's record; if the caller is a timer, the transaction does not. The two cases cannot be distinguished, and a wrong guess
+   * would duplicate or lose the record. The check does not apply to a rebalance callback, which is never such a task, or to a member that
+   * has left, which fails with its own error.
    */
   #checkNoHandlerRuns(): void {
     const { group, deliveries, isInCallback, signal } = this.#options
@@ -136,7 +136,7 @@ export class TransactionOffsets {
 
   /**
    * Rejects a commit of partitions whose output may have been discarded. The member owns a partition until `onRevoked` has returned, and
-   * only that callback knows whether it has discarded the output of the partition's records.
+   * only that callback knows whether the output for the partition's records was discarded.
    */
   #checkNoneIsDiscarded(partitions: readonly OwnedPartition[]): void {
     if (this.#options.isInCallback()) return
@@ -145,8 +145,8 @@ export class TransactionOffsets {
   }
 
   /**
-   * Sends the offsets. After a rebalance, the coordinator may have a newer generation or epoch than the member, so a
-   * rejected commit is retried with the new value if the member still owns its partitions. If a topic was deleted, its partitions without
+   * Sends the offsets. After a rebalance, the coordinator may have a newer generation or epoch than the member, so a rejected commit is
+   * retried with the new generation or epoch if the member still owns its partitions. If a topic was deleted, its partitions without
    * processed records must not block the commit of the other partitions.
    */
   async #commit({ send, given }: SendOffsets, choose: Choose): Promise<PendingCommit> {

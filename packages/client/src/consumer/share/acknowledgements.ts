@@ -2,8 +2,8 @@
  * Buffers the acknowledgements that a member has not yet sent to a broker, and tracks the calls that wait for their outcome.
  *
  * A broker rejects all acknowledgements for a partition if one of them refers to a lost lock. Records that were acquired in the same
- * response keep or lose their locks together. After a rejection, each such set is therefore retried in a separate request, so that a lost
- * lock does not affect other records.
+ * response share a lock expiry. After a rejection, the acknowledgements for each response are therefore retried in a separate request, so
+ * that a lost lock does not affect other records.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { HeldRecord } from './held-record.ts'
@@ -73,7 +73,10 @@ export class Acknowledgements {
     return taken
   }
 
-  /** Marks the record as complete, so that nothing more is sent for it. `error` is null if the broker has stored its acknowledgement. */
+  /**
+   * Marks the record as complete, so that no further acknowledgement or renewal is sent for it. `error` is null if the broker has stored
+   * its acknowledgement.
+   */
   end(held: HeldRecord, error: Error | null): void {
     this.#unsent.delete(held)
     if (this.#open.delete(held)) this.#error ??= error

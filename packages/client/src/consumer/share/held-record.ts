@@ -3,7 +3,7 @@
  */
 import type { SharedPartition } from './share-membership.ts'
 
-/** An acquisition lock. Records that were acquired in the same response share the object. */
+/** An acquisition lock. Records that were acquired in the same response share one lock object. */
 export interface Lock {
   readonly lockMs: number
   /** When the lock expires, on the client's monotonic clock. This is never later than the expiry on the broker. */

@@ -13,8 +13,8 @@ export interface HeldRecordsOptions {
   /** Called when there are acknowledgements to send. */
   readonly onUnsent: () => void
   /**
-   * Called for records that the application has acknowledged if the broker may not have stored the acknowledgement. The group redelivers
-   * these records.
+   * Called for records that the application has acknowledged, but whose acknowledgement the broker may not have stored. The group
+   * redelivers these records.
    */
   readonly onFailed: (records: readonly HeldRecord[], error: Error) => void
 }
@@ -91,7 +91,7 @@ export class HeldRecords {
   }
 
   /**
-   * Handles a rejected renewal. The same error is returned if the locks are lost and if the group or broker does not allow renewals. The
+   * Handles a rejected renewal. The error is ambiguous: either the locks are lost, or the group or broker does not allow renewals. The
    * handlers are therefore aborted, but acknowledgements that they make before the lock expires are still sent.
    */
   notRenewable(sent: readonly Acknowledgement[], error: Error): void {

@@ -1,10 +1,10 @@
 /**
- * Dispatches acquired records to idle handlers. A record waits briefly if no handler is idle, which happens if it was prefetched or if
- * several brokers responded at once. It is then returned to its broker for other members, without increasing the delivery count. Apache
- * Kafka does not support such a return, so records from Apache Kafka brokers keep waiting for one of this member's handlers.
+ * Dispatches acquired records to idle handlers. A record waits briefly if no handler is idle, which happens if the record was prefetched or
+ * if several brokers responded at once. After that wait, the record is released to other members, without increasing the delivery count.
+ * Apache Kafka does not support such a release, so records from Apache Kafka brokers keep waiting for one of this member's handlers.
  *
- * The fastest broker would always occupy the idle handlers, and starve the partitions on other brokers. A broker whose records were
- * returned therefore gets priority the next time a handler is idle.
+ * The fastest broker would otherwise always occupy the idle handlers, and starve the partitions on other brokers. A broker whose records
+ * were released therefore gets priority the next time a handler is idle.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -27,9 +27,9 @@ export interface ReadyRecordsOptions {
   readonly onWanted: () => void
 }
 
-/** How long a record waits for a handler. */
+/** How long a record waits for a handler before it is released. */
 const READY_MS_MAX = 100
-/** How long the other sessions wait for a session that has been given priority, in ms. */
+/** How long a session that has been given priority may block the other sessions, in ms. */
 const HEAD_START_MS_MAX = 100
 
 export class ReadyRecords {
@@ -75,8 +75,8 @@ export class ReadyRecords {
     signal.throwIfAborted()
     if (this.#failure !== null) throw this.#failure
     const nowMs = this.#options.clock.monotonicMs()
-    // Old records are also returned here, because no timer fires between synchronous handlers. Such handlers would otherwise work through
-    // all records while locks expire and nothing is acknowledged.
+    // Records that have waited too long are also released here, because no timer fires between synchronous handlers. Such handlers would
+    // otherwise work through all records while locks expire and nothing is acknowledged.
     if ((this.#ready[0]?.sinceMs ?? nowMs) <= nowMs - READY_MS_MAX) this.returnOlder(nowMs - READY_MS_MAX)
     for (let one = this.#ready.shift(); one !== undefined; one = this.#ready.shift()) {
       const { held } = one.delivery
@@ -151,12 +151,12 @@ export class ReadyRecords {
 }
 
 /**
- * Decides how many records a consumer fetches in addition to those that its idle handlers can start immediately. Slow handlers get no extra
- * records. Fast handlers get as many as they can start within HORIZON_MS, because one request per record would limit them to a few thousand
- * records per second. This class has no side effects.
+ * Decides how many records a consumer fetches in addition to those that its idle handlers can start immediately. Slow handlers get no
+ * prefetched records. Fast handlers get as many records as they can start within HORIZON_MS, because one request per record would limit
+ * them to a few thousand records per second. This class has no side effects.
  */
 class Prefetch {
-  /** The number of handler calls that have finished since the last slow one. */
+  /** The number of handler calls that have finished since the last slow call. */
   #count = 0
   #totalMs = 0
 

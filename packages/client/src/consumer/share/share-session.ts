@@ -43,7 +43,7 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly memberId: string
   /** The partitions that the member reads from this broker. */
   readonly partitions: () => readonly SharedPartition[]
-  /** How many records to fetch now. */
+  /** The number of records to request in the next fetch. */
   readonly wantedCount: (session: ShareSession) => number
   readonly onRecords: (deliveries: readonly Delivery[]) => void
   /** Called when the leader has changed, or the metadata must be refreshed. */
@@ -351,7 +351,7 @@ export function* acquiredOffsets(
   }
 }
 
-/** Returns the data batches up to the first corrupt one. `endOffset` is Infinity if none is corrupt. */
+/** Returns the data batches up to the first corrupt batch. `endOffset` is Infinity if no batch is corrupt. */
 function dataBatches(bytes: Buffer): { readonly batches: Buffer[]; readonly endOffset: number } {
   const batches: Buffer[] = []
   let endOffset = 0

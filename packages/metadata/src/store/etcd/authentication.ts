@@ -4,7 +4,7 @@
  *
  * - While authentication is disabled, etcd needs no token and rejects Authenticate requests. A channel with credentials then sends no
  *   token, and authenticates when a request without a token is rejected.
- * - A token expires when it is unused for a while, and on every change to users or roles. A rejected token is replaced.
+ * - A token expires after a period without use, and is invalidated by every change to users or roles. A rejected token is replaced.
  */
 import type { Clock } from '@ottla/base/time'
 import type { EtcdConnection } from './etcd-connection.ts'

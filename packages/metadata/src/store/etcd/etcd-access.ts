@@ -43,7 +43,9 @@ export async function checkAccess(
 export const CANNOT_COMPACT =
   'This etcd user cannot compact the history, which requires the root role, so etcd will run out of space. Set --auto-compaction-mode and --auto-compaction-retention on etcd, and remove compact=true from metadata.store: see docs/operate/etcd.md'
 
-/** Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early ones of 3.6. */
+/**
+ * Returns null if only an administrator may read the version, as in later patch releases of 3.4 and 3.5, and early patch releases of 3.6.
+ */
 async function versionOf(channel: Pick<EtcdChannel, 'call'>): Promise<string | null> {
   try {
     return (await channel.call(api.STATUS, {}, VERSION_TIMEOUT)).version

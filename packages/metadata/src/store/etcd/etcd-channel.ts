@@ -61,8 +61,8 @@ export class EtcdChannel implements Disposable {
   }
 
   /**
-   * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected it. If `accept`
-   * throws a transient EtcdError, the response is discarded and the request is retried.
+   * Sends a request that is safe to retry. Rejects with StoreUnavailable, or with EtcdError if etcd definitely rejected the request. If
+   * `accept` throws a transient EtcdError, the response is discarded and the request is retried.
    */
   call<Request, Response>(
     method: Method<Request, Response>,

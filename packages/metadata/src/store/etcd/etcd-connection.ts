@@ -36,8 +36,8 @@ export interface EtcdStream<Message> extends AsyncIterable<Message> {
 const MESSAGE_BYTES_MAX = 1024 * 1024 * 1024
 
 /**
- * The timeout of the probe call that diagnoses a connection failure. gRPC reports a failed connection immediately, so a short timeout
- * avoids waiting again for a connection that is still being established.
+ * The timeout of the probe call that diagnoses a connection failure. It is short, because gRPC reports a failed connection immediately, and
+ * a pending connection should not be awaited a second time.
  */
 const REASON_MS_MAX = 50
 
@@ -136,7 +136,7 @@ export class EtcdConnection {
     { token, timeoutMs }: { token: string | null; timeoutMs?: number },
   ): EtcdStream<Response> {
     const metadata = this.#metadata(token)
-    // With this header, a member that has no leader ends the stream. Without it, the member would just stop sending.
+    // With this header, an etcd member that has lost its leader closes the stream. Without the header, the stream would silently stall.
     metadata.set('hasleader', 'true')
     const duplex = this.#client.makeBidiStreamRequest(
       method.path,
@@ -198,8 +198,8 @@ function insecure({ credentials }: Grpc): Security {
 }
 
 /**
- * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC needs a name, and Node rejects an address as the
- * name. So gRPC is given a reserved name, and this function checks the certificate against the address.
+ * TLS sends no host name for a server that is reached by its IP address (RFC 6066). gRPC requires a server name, but Node rejects an IP
+ * address as a server name. So gRPC is given a reserved name, and this function checks the certificate against the address.
  */
 function secure({ experimental }: Grpc, address: string, files: TlsFiles): Security {
   const pem = new PemFiles(files)

@@ -121,8 +121,8 @@ export class Requests {
   }
 
   /**
-   * Verifies that etcd was not rolled back by checking a known write. The revision alone is not enough, because an etcd that was rolled
-   * back may since have reached a higher revision through new writes.
+   * Verifies that etcd was not rolled back by checking a known write. The revision alone is not enough, because a rolled-back etcd cluster
+   * may since have reached a higher revision through new writes.
    */
   async #confirm(signal?: AbortSignal): Promise<void> {
     const { knownWrite } = this.#revisions

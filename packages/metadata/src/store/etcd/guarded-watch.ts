@@ -18,7 +18,7 @@ const GRACE_MS = 200
 /** A watch that has not delivered the probe write within this time is considered stalled. */
 const STALL_MS_MAX = 2_000
 
-/** The maximum number of events in one message with all its fragments: 1,000 revisions with 128 changes each. */
+/** The maximum number of events in one message, including all its fragments: 1,000 revisions with 128 changes each. */
 const FRAGMENTED_EVENTS_MAX = 128_000
 
 export interface GuardedWatchOptions {
@@ -27,7 +27,7 @@ export interface GuardedWatchOptions {
   readonly timers: Timers
   /** The common prefix of the store's keys. */
   readonly root: string
-  /** The first key, in byte order, after all keys that start with the root. */
+  /** The first key, in byte order, after all keys that start with the root prefix. */
   readonly rootEnd: Buffer
   /** Maps an etcd key to its document key. Returns null for the store's internal keys. */
   readonly nameOf: (key: string) => string | null
@@ -68,7 +68,7 @@ export async function* guardedWatch(
     fetchRevision: () => options.fetchRevision(signal),
     mark: options.writeMark,
   })
-  // If the liveness check itself fails, the watch is also cancelled. Reading from it then ends with an error.
+  // If the liveness check itself fails, the watch is also cancelled. Reading from the watch then fails with an error.
   const guarded = guarding.then(
     (stalled) => stalled && stop.abort(),
     () => stop.abort(),

@@ -1,7 +1,7 @@
 /**
- * The memory that the event loop shares with the lease renewal thread. It holds the time of the event loop's last tick, and the time until
- * which each lease is certain to be live. All times come from the event loop's clock (`SuspendAwareClock`), so two different clocks are
- * never compared. The TTL of a renewed lease is measured from the last tick *before* the renewal request was sent.
+ * The memory that the event loop shares with the lease renewal thread. It holds the time of the event loop's last tick, and the earliest
+ * time at which each lease may expire. All times come from the event loop's clock (`SuspendAwareClock`), so two different clocks are never
+ * compared. The TTL of a renewed lease is measured from the last tick *before* the renewal request was sent.
  *
  *   int64[0]       µs of the last tick
  *   int64[1 + n]   µs at which lease n may expire; 0 if there is no lease n, −1 if etcd reported that it has ended

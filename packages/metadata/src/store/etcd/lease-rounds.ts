@@ -1,5 +1,5 @@
 /**
- * Renews leases periodically, as long as the event loop that uses them is responsive. Once the event loop has been blocked for a third of a
+ * Renews leases periodically, as long as the broker's event loop is responsive. Once the event loop has been blocked for a third of a
  * lease's TTL, the lease is no longer renewed, because a process that cannot do its work must lose its leases. This code can run in any
  * thread.
  */

@@ -2,9 +2,9 @@
  * Manages this process's etcd leases. Owns the renewal thread (`lease-thread.ts`), and a periodic tick that signals to the thread
  * that the event loop is running.
  *
- * In this process, a lease's TTL starts at the last tick before the request that renewed it. etcd starts the TTL later, so a lease always
- * expires here before it expires in etcd. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause of
- * the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
+ * In this process, a lease's TTL starts at the last tick before the renewal request was sent. etcd starts the TTL later, so a lease always
+ * expires locally before it expires in etcd. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause
+ * of the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
  *
  * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is attached to the
  * lease. So epochs are unique and increasing. A commit with a lease is conditional on the revision of that document.
@@ -66,7 +66,7 @@ export class Leases implements AsyncDisposable {
     this.time = new SuspendAwareClock(options.clock)
   }
 
-  /** Starts the renewal thread in advance, because on a busy machine starting it can take as long as the first lease's TTL. */
+  /** Starts the renewal thread in advance, because on a busy machine starting a thread can take as long as the first lease's TTL. */
   prepare(): void {
     this.#thread ??= this.#startThread()
   }
@@ -176,9 +176,9 @@ export class Leases implements AsyncDisposable {
 }
 
 /**
- * A monotonic clock that includes the time for which the machine was suspended, as with a sleeping laptop or a paused virtual machine. The
- * system's monotonic clock may stop during a suspension, and only the wall clock shows the elapsed time. So a forward jump of the wall
- * clock is treated as elapsed time. A backward jump is ignored.
+ * A monotonic clock that includes the time for which the machine was suspended, as happens with a sleeping laptop or a paused virtual
+ * machine. The system's monotonic clock may stop during a suspension, and only the wall clock shows the elapsed time. So a forward jump of
+ * the wall clock is treated as elapsed time. A backward jump is ignored.
  */
 class SuspendAwareClock {
   readonly #clock: Clock

@@ -1,6 +1,6 @@
 /**
  * The certificates for connections to etcd. The files are read for each new connection, so that they can be rotated while the broker runs:
- * the broker reconnects when etcd restarts, which may be years after the broker started. Unusable files, such as partially written ones,
+ * the broker reconnects when etcd restarts, which may be years after the broker started. Unusable files, such as partially written files,
  * are ignored, and the previous certificates stay in use.
  */
 import type { experimental } from '@grpc/grpc-js'

@@ -60,8 +60,8 @@ export class PermanentErrors {
   readonly #lockout: AlarmWatch
   readonly #limits: AlarmWatch
   /**
-   * Whether etcd has ever accepted the credentials. If it later rejects them, an operator is changing users, and may still revert the
-   * change.
+   * Whether etcd has ever accepted the credentials. A later rejection is then treated as temporary, because an operator is changing users
+   * and may still revert the change.
    */
   #wasAccountAccepted = false
 
@@ -131,8 +131,8 @@ interface AlarmTexts {
 }
 
 /**
- * Logs a problem that only an operator can solve: once when it starts, and once when it ends. While an alarm is active, etcd
- * rejects every change, but still serves reads.
+ * Logs a problem that only an operator can solve: once when it starts, and once when it clears. While an alarm is active, etcd rejects
+ * every change, but still serves reads.
  */
 class AlarmWatch {
   readonly #logger: Logger

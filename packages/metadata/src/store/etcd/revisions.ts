@@ -2,12 +2,12 @@
  * Tracks the latest etcd revision that this process has seen, and checks each response against it.
  *
  * The revision of a linearizable response is never below a revision that was known when the request was sent, and all members belong to one
- * cluster. An etcd that was restored from a backup, or has lost data, violates this rule: documents that brokers have used are gone, and no
- * conditional commit would detect that. The store then fails.
+ * cluster. An etcd cluster that was restored from a backup, or has lost data, violates this rule: documents that brokers have used are
+ * gone, and no conditional commit would detect that. The store then fails.
  *
- * A single stale response does not prove a rollback: etcd before 3.4.42, 3.5.28 and 3.6.9 may send one around an election, after a process
- * was paused. Stale responses are discarded, and the request is retried. etcd is considered to have been rolled back only if all responses
- * remain stale for longer than any election takes.
+ * A single stale response does not prove a rollback: etcd before 3.4.42, 3.5.28 and 3.6.9 may send a stale response around an election,
+ * after a process was paused. Stale responses are discarded, and the request is retried. etcd is considered to have been rolled back only
+ * if all responses remain stale for longer than any election takes.
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -51,7 +51,7 @@ export class Level {
     for (const waiter of this.#waiters) if (waiter.value <= value) waiter.done.resolve(true)
   }
 
-  /** Whether the level has reached `value` within `timeoutMs`; rejects when the signal aborts. */
+  /** Resolves with whether the level reached `value` within `timeoutMs`. Rejects if the signal aborts. */
   async until(value: number, { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal }): Promise<boolean> {
     if (this.#value >= value) return true
     signal.throwIfAborted()
@@ -72,7 +72,7 @@ export class Level {
 }
 
 /**
- * A key and the revision at which it was written. An etcd that was rolled back lacks this write, or has a different write at that revision.
+ * A key and the revision at which it was written. A rolled-back etcd cluster lacks this write, or has a different write at that revision.
  */
 export interface KnownWrite {
   readonly key: string
@@ -145,7 +145,7 @@ export class Revisions {
     this.latestSeen.raise(revision)
   }
 
-  /** `found` is the key's mod revision when it is read at the known write's revision, or 0 if the key is absent. Throws StoreBroken. */
+  /** `found` is the key's mod revision as of the known write's revision, or 0 if the key is absent. Throws StoreBroken. */
   confirm({ revision: known }: KnownWrite, found: number): void {
     if (found !== known) throw this.#rollbackError('has different data at that revision', known)
     this.#stalePeriod = null

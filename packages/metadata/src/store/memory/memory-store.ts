@@ -1,5 +1,5 @@
 /**
- * An in-memory metadata store, for embedded brokers that store nothing on disk, for tests and for the simulator.
+ * An in-memory metadata store, for embedded brokers without persistent storage, for tests and for the simulator.
  *
  * Its content is a separate object (`memoryContent()`), so that a broker can crash and another broker can open the same content. All
  * commits are then preserved, and the leases of the crashed process have ended. `faults` injects a commit with an unknown outcome, which

@@ -1,10 +1,10 @@
 /**
  * A proxy for a metadata store that another process or thread owns. The server side is store-server.ts. For brokers that run in their own
- * processes, the owner is the first process of `ottla start --brokers 3`. Otherwise it is a thread in the broker's process
+ * processes, the owner is the first process of `ottla start --brokers 3`. Otherwise the owner is a thread in the broker's process
  * (threaded-store.ts).
  *
- * In this process, a lease's TTL starts when the request that last renewed it was sent. The owner starts the TTL later, so a lease always
- * expires here first, and `isLive` is correct immediately after a pause of this process.
+ * In this process, a lease's TTL starts when the last renewal request was sent. The owner starts the TTL later, so a lease always expires
+ * locally first, and `isLive` is correct immediately after a pause of this process.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -27,7 +27,7 @@ export interface SharedStoreOptions {
   readonly send: (request: StoreRequest) => void
   /** Whether several brokers use the owner's store. */
   readonly isShared: boolean
-  /** Overrides the TTL of every lease. With Infinity, leases end only when this store does. */
+  /** Overrides the TTL of every lease. With Infinity, leases end only when this store is disposed. */
   readonly leaseMs?: number
   /** Called when this store has been disposed. */
   readonly close?: () => Promise<void>
@@ -169,8 +169,8 @@ export class SharedStore implements MetadataStore {
     const held = this.#leases.get(epoch)
     if (held === undefined) return false
     if (this.#options.clock.monotonicMs() < held.endMs) return true
-    // Release the lease explicitly, because the owner may not have expired it yet, and its keys must not remain once this broker considers
-    // it lost.
+    // Release the lease explicitly, because it may not have expired in the store yet, and its keys must be deleted once this broker
+    // considers the lease lost.
     void this.#release(epoch)
     return false
   }

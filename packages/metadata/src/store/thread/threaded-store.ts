@@ -22,8 +22,8 @@ export interface ThreadedStoreOptions {
 }
 
 /**
- * A thread that opens one store, and exits when that store is disposed. The thread starts immediately, so a process that creates it before
- * loading the broker's code does not have to wait for it later.
+ * A thread that opens one store, and exits when that store is disposed. The thread starts immediately, so its startup can overlap with
+ * loading the broker's code.
  */
 export class StoreThread {
   readonly #thread: BackgroundThread
