@@ -833,8 +833,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/cluster/controller/replica-logs.ts',
-        from: 'return inTurn.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]',
-        to: 'return inTurn[0]',
+        from: 'return rotation.toSorted((a, b) => compare(rankOf(stateOf(b)), rankOf(stateOf(a))))[0]',
+        to: 'return rotation[0]',
       },
     ],
   },

@@ -154,7 +154,7 @@ test('an exception during an election ends the controller’s term, and the elec
     epoch: 1,
     ended: ended.signal,
     writer: new MetadataWriter(known),
-    rotation: (operation) => operation(),
+    serialized: (operation) => operation(),
     electUncleanly: async () => assert.fail('broken'),
     onFailure: (error) => failures.push(error),
   })
