@@ -16,18 +16,33 @@ export interface FileImports {
  */
 export function resolveTypes(root: protobuf.Root, files: ReadonlyMap<string, FileImports>): void {
   const visibleFiles = new Map<string | null, ReadonlySet<string | null>>()
+  const fullName = (name: string, { parent, filename }: Field): string => {
+    if (name.startsWith('.')) return name
+    const visible = getOrInsert(visibleFiles, filename, () => visibleFrom(filename, files))
+    return findType(parent, name.split('.'), visible)?.fullName ?? name
+  }
+  for (const field of fieldsIn(root)) {
+    if (field.extend !== undefined) extend(field, fullName(field.extend, field))
+  }
   const fields = fieldsIn(root)
   for (const field of fields) {
-    if (field.type.startsWith('.') || Object.hasOwn(protobuf.types.basic, field.type)) continue
-    const { parent, filename } = field.declaringField ?? field
-    const visible = getOrInsert(visibleFiles, filename, () => visibleFrom(filename, files))
-    field.type = findType(parent, field.type.split('.'), visible)?.fullName ?? field.type
+    if (!Object.hasOwn(protobuf.types.basic, field.type))
+      field.type = fullName(field.type, field.declaringField ?? field)
   }
   root.resolveAll()
   for (const field of fields.filter(isMistakenForGroup)) {
     const internal = field as unknown as { _features: object }
     internal._features = { ...internal._features, message_encoding: 'LENGTH_PREFIXED' }
   }
+}
+
+/** protobufjs adds an extension to a message while it parses the file. It looks up the message again if the extension is added again. */
+function extend(field: Field, message: string): void {
+  const { parent, extensionField } = field
+  if (!message.startsWith('.') || extensionField?.parent?.fullName === message) return
+  parent!.remove(field)
+  field.extend = message
+  parent!.add(field)
 }
 
 function fieldsIn(object: ReflectionObject): Field[] {

@@ -6,6 +6,7 @@ import { type Longs, plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { MessageReader, messageAt, parseProtobuf } from './index.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
+import { encodeMessage } from './protobuf-writer.ts'
 
 const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
   message Order {
@@ -279,4 +280,17 @@ test('a field that has the type of a group is encoded as a message', () => {
     references: [],
   })
   assert.equal(Buffer.from(encode({ part: { n: 1 }, other: { n: 2 } })).toString('hex'), '0b08010c12020802')
+})
+
+test('an extension does not extend a message of the same name that is nested in another message', () => {
+  const references = [{ name: 'base', text: 'syntax = "proto2"; package shop; message Base { extensions 5 to 9; }' }]
+  const text = `syntax = "proto2"; package shop; import "base";
+    message Order { optional Base base = 1; }
+    message Report { message Base {} }
+    extend Base { optional int32 cents = 5; repeated int32 codes = 6; }`
+  const type = messageAt(parseProtobuf(text, references), [0])
+  const reader = new MessageReader(plainValues('number'), { names: 'camel', showsEmpty: false })
+  const value = { base: { '.shop.cents': 7, '.shop.codes': [1] } }
+  assert.deepEqual(reader.read(type, Buffer.from('0a0428073001', 'hex')), value)
+  assert.equal(Buffer.from(encodeMessage(type, value)).toString('hex'), '0a0428073001')
 })
