@@ -17,6 +17,8 @@ type RegistryRequester = Pick<RegistryConnection, 'requestObject'>
 const REFERENCES_MAX = 1_000
 /** The error code of Ottla's registry for a schema that exists but that the caller is not authorized to read. */
 const SCHEMA_FORBIDDEN = 40390
+/** The error code for a path that the registry does not serve. A missing schema has its own code. */
+const ROUTE_NOT_FOUND = 404
 
 /** Returns the context prefix of a subject, such as `:.eu:`. The prefix of the default context is empty. */
 export function contextPrefixOf(subject: string): string {
@@ -40,10 +42,21 @@ export async function fetchSchema(
   subject: string,
 ): ReturnType<RegistryRequester['requestObject']> {
   const path = `/schemas/${schema}`
-  return await registry.requestObject({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
+  const response = registry.requestObject({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
     if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
     if (contextPrefixOf(subject) !== '' || error.errorCode === SCHEMA_FORBIDDEN) throw error
     return registry.requestObject({ path })
+  })
+  return await response.catch((cause) => {
+    // Old registries have no route for GUIDs, but all have one for ids. If it is missing, the URL is wrong, and the record may be valid.
+    if (!(cause instanceof SchemaRegistryError) || cause.errorCode !== ROUTE_NOT_FOUND || !schema.startsWith('ids/'))
+      throw cause
+    const { message, status, errorCode } = cause
+    throw new SchemaRegistryError(`${message}. Check the path in the registry's URL`, 'refused', {
+      cause,
+      status,
+      errorCode,
+    })
   })
 }
 
@@ -52,11 +65,17 @@ export async function schemaOf(
   registry: RegistryRequester,
   response: Readonly<Record<string, unknown>>,
 ): Promise<RegisteredSchema & { readonly id: number; readonly guid: string | null }> {
-  const { schema: text, schemaType: type = 'AVRO', references = [], id, guid = null, subject, context = '.' } = response
+  const { schema: text, schemaType: type, references, id, guid = null, subject, context } = response
   if (typeof text !== 'string') throw new SchemaRegistryError("The registry's response contains no schema", 'refused')
-  const referrer = String(subject ?? (context === '.' ? '' : `:${context}:`))
-  const found = await referencedSchemas(registry, references as readonly SchemaReference[], referrer)
-  return { type: String(type), text, references: found, id: Number(id), guid: guid === null ? null : String(guid) }
+  const referrer = String(subject ?? ((context ?? '.') === '.' ? '' : `:${context}:`))
+  const found = await referencedSchemas(registry, (references ?? []) as readonly SchemaReference[], referrer)
+  return {
+    type: String(type ?? 'AVRO'),
+    text,
+    references: found,
+    id: Number(id),
+    guid: guid === null ? null : String(guid),
+  }
 }
 
 /** Returns all transitively referenced schemas, including soft-deleted schemas, which remain available to readers. */
@@ -75,8 +94,8 @@ export async function referencedSchemas(
       requested.add(name)
       const subject = referencedSubject(given, from)
       const path = `/subjects/${subjectSegment(subject)}/versions/${version}?deleted=true`
-      const { schema, references: own = [] } = await registry.requestObject({ path })
-      await collect(own as readonly SchemaReference[], subject)
+      const { schema, references: own } = await registry.requestObject({ path })
+      await collect((own ?? []) as readonly SchemaReference[], subject)
       found.set(name, String(schema))
     }
   }

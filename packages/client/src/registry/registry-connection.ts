@@ -2,7 +2,9 @@
  * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
  * address after another until one responds, and is not retried.
  */
+import { deferred } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
+import { systemTimers, type Timers } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import { SchemaRegistryError } from '../errors.ts'
 
@@ -32,19 +34,27 @@ const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 const BUSY: readonly number[] = [408, 425, 429]
 /** The maximum response size, which is enough for the names of several hundred thousand subjects. */
 const REPLY_BYTES_MAX = 32 * 1024 * 1024
+/** Records share one schema lookup, so a token function that never settles would otherwise block all later records. */
+const TOKEN_TIMEOUT_MS = 30_000
 
 type JsonObject = Readonly<Record<string, unknown>>
 
 export class RegistryConnection {
   readonly #address: () => RegistryAddress
   readonly #request: HttpClient
+  readonly #timers: Timers
   /** The index of the address that responded last. */
   #current = 0
 
   /** If `address` is a function, it is called for each request, so that the URLs can change. */
-  constructor(address: RegistryAddress | (() => RegistryAddress), request: HttpClient = httpRequest) {
+  constructor(
+    address: RegistryAddress | (() => RegistryAddress),
+    request: HttpClient = httpRequest,
+    timers: Timers = systemTimers,
+  ) {
     this.#address = typeof address === 'function' ? address : () => address
     this.#request = request
+    this.#timers = timers
   }
 
   /** Sends a request, and returns the JSON object in the response. Rejects with SchemaRegistryError. */
@@ -79,7 +89,7 @@ export class RegistryConnection {
     const { tls } = address
     const request = {
       url: new URL(text),
-      headers: await headersOf(address, body !== undefined),
+      headers: await headersOf(address, body !== undefined, this.#timers),
       replyBytesMax: REPLY_BYTES_MAX,
       ...(tls && { tls }),
       ...(method && { method }),
@@ -102,20 +112,31 @@ export function subjectSegment(subject: string): string {
   return encodeURIComponent(subject)
 }
 
-async function headersOf({ login, token = null }: RegistryAddress, hasBody: boolean): Promise<Record<string, string>> {
+async function headersOf(
+  { login, token = null }: RegistryAddress,
+  hasBody: boolean,
+  timers: Timers,
+): Promise<Record<string, string>> {
   const headers: Record<string, string> = { accept: `${MEDIA_TYPE}, application/json` }
   if (hasBody) headers['content-type'] = MEDIA_TYPE
-  if (token !== null) headers['authorization'] = `Bearer ${await tokenOf(token)}`
+  if (token !== null) headers['authorization'] = `Bearer ${await tokenOf(token, timers)}`
   else if (login !== null) headers['authorization'] = `Basic ${Buffer.from(login).toString('base64')}`
   return headers
 }
 
-async function tokenOf(token: string | (() => string | Promise<string>)): Promise<string> {
+async function tokenOf(token: string | (() => string | Promise<string>), timers: Timers): Promise<string> {
+  if (typeof token === 'string') return token
+  const timeout = deferred<never>()
+  const timer = timers.after(TOKEN_TIMEOUT_MS, () =>
+    timeout.reject(new Error(`timed out after ${TOKEN_TIMEOUT_MS} ms`)),
+  )
   try {
-    return typeof token === 'string' ? token : await token()
+    return await Promise.race([token(), timeout.promise])
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message : String(cause)
     throw new SchemaRegistryError(`Cannot get a token for the registry: ${reason}`, 'away', { cause })
+  } finally {
+    timer.cancel()
   }
 }
 

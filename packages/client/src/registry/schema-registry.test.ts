@@ -299,7 +299,7 @@ test('a decoding failure is returned as a value, and does not cause repeated reg
   assert.equal(fake.requests.filter((requestLine) => requestLine.endsWith('/99')).length, 4)
 })
 
-test('reports an unknown schema if the registry does not support GUIDs or the schema id format', async () => {
+test('reports an unknown schema if the registry does not support GUIDs', async () => {
   const { registry, fake } = open()
   fake.intercept = () => ({ status: 404, body: { error_code: 404, message: 'HTTP 404 Not Found' } })
   const headers = [{ key: '__value_schema_id', value: Buffer.alloc(17, 1) }]
@@ -328,11 +328,12 @@ test('retries an unavailable registry, and then throws instead of marking the re
   assert.deepEqual((await settled(time, delayed, 10_000)).value, EMMA)
 })
 
-test('fails immediately if the server is not a registry, or requires credentials', async () => {
+test('fails immediately if the URL is not that of a registry, or the registry requires credentials', async () => {
   const { registry, fake } = open()
   const record = received({ value: Buffer.from('000000000100', 'hex') })
   for (const [status, body] of [
     [404, {}],
+    [404, { error_code: 404, message: 'HTTP 404 Not Found' }],
     [401, { message: 'Unauthorized' }],
     [200, { hello: 'there' }],
   ] as const) {
@@ -554,4 +555,26 @@ test('rejects a subject name that would change the path of the request', async (
       await assert.rejects(orders(format).encode({ value: 1 }), /is not a valid subject name/)
   }
   assert.deepEqual(fake.requests, [])
+})
+
+test('calls the token function again if an earlier call never settles', async () => {
+  let calls = 0
+  const { registry, time } = open({ auth: { token: () => (++calls === 1 ? deferred<string>().promise : 'abc') } })
+  const topic = orders(registry.avro<Order>(ORDER))
+  await assert.rejects(settled(time, topic.encode({ value: EMMA }), 40_000), /Cannot get a token.*timed out/)
+  assert.deepEqual(await decoded(topic, await topic.encode({ value: EMMA })), EMMA)
+})
+
+test('treats null in an optional field of a response as absent', async () => {
+  const { registry, fake } = open()
+  const record = await orders(registry.avro<Order>(ORDER)).encode({ value: EMMA })
+  const absent = { schemaType: null, references: null, context: null }
+  fake.intercept = (requestLine) => {
+    const referrer = { schema: '"shop.Order"', references: [{ name: 'shop.Order', subject: 'order', version: 1 }] }
+    if (requestLine.endsWith('/ids/1')) return { status: 200, body: { ...absent, ...referrer } }
+    return requestLine.includes('/subjects/order/')
+      ? { status: 200, body: { ...absent, schema: JSON.stringify(ORDER) } }
+      : null
+  }
+  assert.deepEqual(await decoded(orders(registry.avro<Order>()), record), EMMA)
 })

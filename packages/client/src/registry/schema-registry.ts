@@ -84,6 +84,7 @@ export class SchemaRegistry {
     const connection = new RegistryConnection(
       () => ({ ...(address?.() ?? { urls, login: userInfo }), ...given }),
       ports.request,
+      ports.timers,
     )
     this.#registry = new RetryingRegistry(connection, { ports, timeoutMs })
   }
