@@ -16,6 +16,8 @@ interface Values {
   readonly type: string
   readonly message: Type | null
   readonly items: readonly unknown[]
+  /** Whether the field is a list. In a list, a zero differs from a missing value. */
+  readonly isList?: boolean
 }
 
 /** Returns a check that has no per-record cost if the schemas differ only in added, removed and renamed fields. */
@@ -66,6 +68,7 @@ function valueField(field: Field): Field {
 function compare(before: Values, after: Values, path: string): void {
   const changed = (): FormatError =>
     new FormatError(`${path} was written as ${before.type}, and the reader schema would change its value`)
+  if (before.isList && after.isList && before.items.length !== after.items.length) throw changed()
   // Bytes may hold an encoded message.
   const isEmbedded =
     (before.message === null) !== (after.message === null) && [before.type, after.type].includes('bytes')
@@ -106,11 +109,12 @@ function mapValues(keyType: string, value: Field, entries: readonly (readonly [s
   return [fieldValues(value, items), { type: keyType, message: null, items: keys }]
 }
 
-function fieldValues({ type, resolvedType }: Field, items: readonly unknown[]): Values {
+function fieldValues({ type, resolvedType, repeated }: Field, items: readonly unknown[]): Values {
   return {
     type: resolvedType?.name ?? type,
     message: resolvedType instanceof protobuf.Type ? resolvedType : null,
     items,
+    isList: repeated,
   }
 }
 

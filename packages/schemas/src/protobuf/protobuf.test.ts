@@ -294,3 +294,13 @@ test('an extension does not extend a message of the same name that is nested in 
   assert.deepEqual(reader.read(type, Buffer.from('0a0428073001', 'hex')), value)
   assert.equal(Buffer.from(encodeMessage(type, value)).toString('hex'), '0a0428073001')
 })
+
+test('rejects a list whose length the reader schema would change, even if the difference consists of zeros', () => {
+  const schema = (type: string): RegisteredSchema => {
+    return { type: 'PROTOBUF', text: `syntax = "proto3"; message A { repeated ${type} n = 1; }`, references: [] }
+  }
+  const read = new ProtobufKind({ wanted: schema('int32'), longs: 'number', message: null }).reader(schema('fixed32'))
+  // The list [7] would be read as [7, 0, 0, 0].
+  const bytes = new ByteReader(Buffer.from('000a0407000000', 'hex'))
+  assert.throws(() => read(bytes, bytes), /A\.n was written as fixed32/)
+})
