@@ -280,7 +280,9 @@ test('a schemas topic written by another registry is read-only until it is taken
   await producer.send('_schemas', { key: key.replace('"s"', '"t"'), value: JSON.stringify(loser) })
   assert.equal(await registry.register('s', V1), 41)
   assert.match(await registry.fails(42205, 'POST /subjects/s/versions', V2), /POST \/takeover/)
-  assert.deepEqual(await registry.ok('POST /takeover'), { schemas: 1 })
+  const skipped = { offset: 1, key: key.replace('"s"', '"t"'), reason: 'id 41 belongs to another schema' }
+  assert.match(await registry.fails(42205, 'POST /takeover?force=true'), /discard=true.*offset 1, .*"t".*id 41 belongs/)
+  assert.deepEqual(await registry.ok('POST /takeover?discard=true'), { schemas: 1, discarded: [skipped] })
   await using reader = new RegistryReader({ client: registry.client, logger: registry.logger })
   assert.deepEqual((await reader.read()).state.repairs(), [])
   assert.equal(await registry.register('s', V2), 42)

@@ -4,10 +4,12 @@ import { describeCluster } from '@ottla/client/admin'
 import { RegistryError } from '../errors.ts'
 import { deleteContext, highestIdEntry } from '../rules/deletion.ts'
 import { deleteConfig, deleteMode, effectiveConfig, effectiveMode, setMode, updateConfig } from '../rules/settings.ts'
-import type { RegistryState } from '../store/state.ts'
+import type { Conflict, RegistryState } from '../store/state.ts'
 import { DEFAULT_CONTEXT, describeScope } from '../subject-names.ts'
 import { configOf, modeOf } from './bodies.ts'
 import type { Call, Route } from './call.ts'
+
+const CONFLICTS_LISTED_MAX = 100
 
 export const SETTING_ROUTES: readonly Route[] = [
   {
@@ -94,16 +96,19 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/takeover',
-    query: ['force'],
+    query: ['force', 'discard'],
     about:
-      'Makes this registry the writer of a `_schemas` topic that another registry has written. Only Ottla has this route.',
+      'Makes this registry the writer of a `_schemas` topic that another registry has written. It needs `discard` if the registry has ' +
+      'skipped records. Only Ottla has this route.',
     async handle(call) {
       await call.permissions.requireAdministrator()
       const takeover = call.flag('force') ? 'forced' : 'checked'
       const decide = (state: RegistryState) => {
+        const discarded = state.conflicts()
+        if (discarded.length > 0 && !call.flag('discard')) throw wouldDiscard(discarded)
         const contexts = new Set([DEFAULT_CONTEXT, ...state.contextsWithIds()])
         const highestIds = Array.from(contexts, (context) => highestIdEntry(state, context))
-        return { entries: [...highestIds, ...state.repairs()], result: { schemas: state.schemaCount } }
+        return { entries: [...highestIds, ...state.repairs()], result: { schemas: state.schemaCount, discarded } }
       }
       return await call.store.change(decide, { signal: call.checking.signal, takeover })
     },
@@ -126,6 +131,17 @@ export const REGISTRY_ROUTES: readonly Route[] = [
     handle: () => ({ version: VERSION, commitId: 'unknown' }),
   },
 ]
+
+function wouldDiscard(conflicts: readonly Conflict[]): RegistryError {
+  const listed = conflicts
+    .slice(0, CONFLICTS_LISTED_MAX)
+    .map(({ offset, key, reason }) => `offset ${offset}, key ${key}: ${reason}`)
+  return new RegistryError(
+    'OPERATION_NOT_PERMITTED',
+    'The takeover would discard records that this registry has skipped, and that the other registry may have served. Save a copy of ' +
+      `the topic, and then add discard=true. Skipped records (${listed.length} of ${conflicts.length}): ${listed.join('; ')}`,
+  )
+}
 
 /** Rejects if the subject does not override the setting, unless the request accepts the inherited value. */
 async function stateWith(call: Call, setting: 'config' | 'mode'): Promise<RegistryState> {

@@ -147,7 +147,12 @@ function fieldsOfVersion({ schema, isDeleted }: VersionValue): Fields {
 /** Returns null for a record that has no effect. Throws MalformedRecordError. */
 export function decodeRecord(record: TextRecord, offset: number): Entry | null {
   const key = objectIn(record.key)
-  if (record.value !== null && typeof key['seq'] === 'number' && key['seq'] !== offset) return null
+  const { seq } = key
+  if (record.value !== null && typeof seq === 'number' && seq !== offset) {
+    // A write that loses a race lands after the offset that it expected, never before it.
+    if (seq < offset) return null
+    throw new MalformedRecordError(`Redpanda wrote it at offset ${seq}, so the topic was copied without its offsets`)
+  }
   const subject = qualify(typeof key['subject'] === 'string' ? key['subject'] : '', DEFAULT_CONTEXT)
   const read = <T>(decode: (fields: Fields) => T): T | null => (record.value ? decode(objectIn(record.value)) : null)
   switch (key['keytype']) {

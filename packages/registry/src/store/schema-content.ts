@@ -33,6 +33,8 @@ export interface SchemaContent {
 const PRESENT = Buffer.of(1)
 /** Matches a Protobuf string literal, which it captures, or else a comment or whitespace. */
 const STRING_OR_IGNORED = /("(?:\\.|[^"\\])*")|\/\/.*|\/\*[\s\S]*?\*\/|\s+/g
+/** Matches a declaration, an option or the head of a block, and the character that ends it. */
+const DECLARATION = /([^;,{}[\]]*)([;,{}[\]]|$)/g
 
 /**
  * Equals Confluent's GUID for the same text, references and metadata. Rules are hashed differently, so the GUID of a schema with rules is
@@ -62,11 +64,13 @@ export function isSameJson(one: unknown, other: unknown): boolean {
 }
 
 /**
- * Whether two texts differ only in whitespace, comments, and the order of JSON keys or Protobuf declarations. Karapace formats the schemas
- * that it reads, and stores the formatted text under the same id. This test is too lenient for schemas that do not already share an id.
+ * Whether two texts differ only in whitespace, comments, and the order of JSON keys or of Protobuf declarations other than messages.
+ * Karapace formats the schemas that it reads, and stores the formatted text under the same id. This test is too lenient for schemas that do
+ * not already share an id.
  */
 export function isReformatted(one: SchemaContent, other: SchemaContent): boolean {
   if (one.type !== other.type) return false
+  if (one.text === other.text) return true
   const partsOf = one.type === 'PROTOBUF' ? declarationsOf : JSON.parse
   try {
     return isSameJson(partsOf(one.text), partsOf(other.text))
@@ -74,6 +78,13 @@ export function isReformatted(one: SchemaContent, other: SchemaContent): boolean
     // Another registry may have stored a text that is not JSON.
     return false
   }
+}
+
+export function isSameApartFromText(one: SchemaContent, other: SchemaContent): boolean {
+  return (
+    isSameReferences(one.references, other.references) &&
+    isSameJson([one.metadata, one.ruleSet], [other.metadata, other.ruleSet])
+  )
 }
 
 export function isSameReferences(one: readonly Reference[], other: readonly Reference[]): boolean {
@@ -88,12 +99,18 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
+/** Each declaration is prefixed with the block that contains it. Messages are numbered, because records refer to them by position. */
 function declarationsOf(protobuf: string): string[] {
-  const bare = protobuf.replace(STRING_OR_IGNORED, '$1')
-  return bare
-    .split(/[;,{}[\]]/)
-    .filter(Boolean)
-    .sort()
+  const declarations: string[] = []
+  const blocks: string[] = []
+  let messages = 0
+  for (const [, text, end] of protobuf.replace(STRING_OR_IGNORED, '$1').matchAll(DECLARATION)) {
+    const name = end === '{' && text!.startsWith('message') ? `${messages++} ${text}` : text!
+    if (name !== '') declarations.push(`${blocks.at(-1) ?? ''}/${name}`)
+    if (end === '{' || end === '[') blocks.push(name)
+    else if (end === '}' || end === ']') blocks.pop()
+  }
+  return declarations.sort()
 }
 
 function stringsOf({ tags, properties, sensitive }: Metadata): string[] {

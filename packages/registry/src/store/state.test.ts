@@ -4,7 +4,7 @@ import { seededRandom } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
 import { deleteSubject, deleteVersion } from '../rules/deletion.ts'
 import type { Entry } from './records.ts'
-import { guidOf } from './schema-content.ts'
+import { guidOf, isReformatted } from './schema-content.ts'
 import { RegistryState, type StoredRecord } from './state.ts'
 
 type Row = readonly [key: object, value: object | '' | null]
@@ -126,6 +126,62 @@ test('keeps a version whose schema another registry has stored again in its own 
   }
 })
 
+test('does not mistake a moved Protobuf field or message for formatting', () => {
+  const proto = (text: string) => ({ type: 'PROTOBUF', text, references: [], metadata: null, ruleSet: null })
+  const original = proto('message A { oneof o { int32 x = 1; } int32 y = 2; } message B {}')
+  for (const text of [
+    'message A { oneof o { int32 x = 1; } } message B { int32 y = 2; }',
+    'message A { oneof o { int32 x = 1; int32 y = 2; } } message B {}',
+    'message A { oneof o { int32 x = 1; } int32 y = 2; message B {} }',
+    'message B {} message A { oneof o { int32 x = 1; } int32 y = 2; }',
+  ]) {
+    assert.equal(isReformatted(original, proto(text)), false, text)
+  }
+  assert.ok(isReformatted(original, proto('message A { int32 y = 2; oneof o { int32 x = 1; } } message B {}')))
+})
+
+test('applies a soft delete however its writer has printed the schema', () => {
+  const [schemaType, metadata] = ['PROTOBUF', { properties: { owner: 'a' } }]
+  const original = { id: 1, schemaType, metadata, schema: 'enum E { A = 0; reserved 5; }' }
+  const topic = replay([
+    schemaRow('a', 1, original),
+    // Karapace drops the metadata, and the reserved numbers of an enum.
+    schemaRow('a', 1, { id: 1, schemaType, schema: 'enum E { A = 0; }', deleted: true, key: { magic: 0 } }),
+    schemaRow('b', 1, original),
+  ])
+  assert.deepEqual([topic.skipped, topic.state.conflicts()], [[], []])
+  write(topic, topic.state.repairs())
+  for (const state of [topic.state, afterCompaction(topic.log)]) {
+    assert.deepEqual(summary(state), ['a v1 #1 deleted', 'b v1 #1'])
+    assert.deepEqual(state.byId('.', 1)?.schema.metadata, metadata)
+  }
+})
+
+test('lists the skipped records that no later record has replaced, until a takeover discards them', () => {
+  const config = { keytype: 'CONFIG', magic: 0 }
+  const rolledBack = schemaRow('rolled-back', 1, { id: 1, schema: '"another"' })
+  const topic = replay([
+    schemaRow('a', 1, { id: 1 }),
+    [config, { compatibilityLevel: 'FULL' }],
+    rolledBack,
+    [rolledBack[0], null],
+    schemaRow('same-id', 1, { id: 1, schema: '"another"' }),
+    schemaRow('same-text', 1, { id: 1, references: [{ name: 'a', subject: 'a', version: 1 }] }),
+    schemaRow('a', 1, { id: 1, schema: 7 }),
+    [config, []],
+    schemaRow('copied', 1, { id: 2, key: { seq: 20, node: 1 } }),
+  ])
+  assert.deepEqual(
+    topic.state.conflicts().map(({ offset }) => offset),
+    [4, 5, 6, 7, 8],
+  )
+  write(topic, topic.state.repairs())
+  for (const state of [topic.state, afterCompaction(topic.log)]) {
+    assert.deepEqual([summary(state), state.conflicts()], [['a v1 #1', 'same-text v1 #1'], []])
+    assert.deepEqual(state.config(''), { compatibilityLevel: 'FULL' })
+  }
+})
+
 test('applies a record written by Redpanda only if its offset equals the sequence number in its key', () => {
   const { state } = replay([
     schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } }),
@@ -175,6 +231,13 @@ test('ignored records from another registry remain ignored after a takeover and 
     'winner v1 #1 deleted',
   ])
   assert.deepEqual([summary(compacted), compacted.mode('')], [summary(state), undefined])
+})
+
+test('a version that was replaced under another key serialization does not return after a takeover and compaction', () => {
+  const replacement = schemaRow('a', 1, { id: 1, schema: '"new"', key: { magic: 0 } })
+  const topic = replay([schemaRow('a', 1, { id: 1 }), [replacement[0], null], replacement])
+  write(topic, topic.state.repairs())
+  assert.equal(afterCompaction(topic.log).byId('.', 1)?.schema.text, '"new"')
 })
 
 test('a permanent delete writes a tombstone for each serialized variant of the record key', () => {

@@ -14,7 +14,7 @@ import {
   type StoredSchema,
   type TextRecord,
 } from './records.ts'
-import { isReformatted } from './schema-content.ts'
+import { isReformatted, isSameApartFromText } from './schema-content.ts'
 
 export interface Version {
   readonly subject: string
@@ -39,6 +39,15 @@ export interface Registered {
   readonly versions: readonly Version[]
 }
 
+/** A record that has content which the state lacks. The other registry may have served that content, and a takeover would discard it. */
+export interface Conflict {
+  readonly offset: number
+  readonly key: string
+  readonly reason: string
+}
+
+/** The kinds of entry that hold state. A leftover delete marker is harmless: it affects only the versions before it. */
+const REPAIRED_KINDS = ['version', 'config', 'mode']
 const NONE: readonly never[] = []
 
 export class RegistryState {
@@ -58,16 +67,21 @@ export class RegistryState {
   readonly #keySpellings = new Map<string, string[]>()
   /** The tombstones of keys whose records in the topic may differ from this state, by canonical key. See `repairs`. */
   readonly #diverged = new Map<string, Entry>()
+  /** By canonical key. Each key is also in `#diverged`. */
+  readonly #conflicts = new Map<string, Conflict>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
 
-  /** Returns the reason if the record was skipped and this should be reported to the operator; otherwise null. */
+  /** Returns the reason if the record was skipped, wholly or in part, and this should be reported to the operator; otherwise null. */
   apply(record: StoredRecord): string | null {
     this.#lastWriter = record.isOwn ? 'ottla' : 'other'
     const entry = decodeOrExplain(record)
-    if (entry === null || typeof entry === 'string') return entry
+    if (entry === null) return null
     // Most records that Ottla wrote need no bookkeeping, so their keys are not encoded again.
-    if (!record.isOwn || record.value === null || this.#diverged.size > 0) this.#noteKey(entry, record)
-    return this.#applyEntry(entry)
+    const isPlain = record.isOwn && record.value !== null && this.#diverged.size === 0
+    if (typeof entry !== 'string' && !isPlain) this.#noteKey(entry, record)
+    const reason = typeof entry === 'string' ? entry : this.#applyEntry(entry)
+    if (reason !== null) this.#noteConflict(record, reason)
+    return reason
   }
 
   /**
@@ -102,11 +116,20 @@ export class RegistryState {
 
   /**
    * Returns the entries that make this state independent of compaction. Another registry can leave records that are masked by other
-   * records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose tombstone has another key
+   * records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose successor has another key
    * serialization. A masked record would take effect once compaction removes the record that masks it.
    */
   repairs(): Entry[] {
-    return Array.from(this.#diverged.values(), (tombstone) => this.#currentEntry(tombstone))
+    return Array.from(this.#diverged).flatMap(([key, tombstone]) => {
+      const current = this.#currentEntry(tombstone)
+      // Only a tombstone is written for every serialization of the key.
+      return current.value !== null && this.#keySpellings.has(key) ? [tombstone, current] : [current]
+    })
+  }
+
+  /** The records whose content `repairs` would discard. */
+  conflicts(): Conflict[] {
+    return [...this.#conflicts.values()]
   }
 
   /** The kind of registry that wrote the last record. */
@@ -176,16 +199,26 @@ export class RegistryState {
     return this.#modes.get(scope)
   }
 
-  #noteKey(entry: Entry, { key: spelling, isOwn }: StoredRecord): void {
+  #noteKey(entry: Entry, { key: spelling, value, isOwn }: StoredRecord): void {
     const key = encodeKey(entry)
     if (spelling !== key) {
       removeFrom(this.#keySpellings, key, spelling)
-      if (entry.value !== null) addTo(this.#keySpellings, key, spelling)
+      if (value) addTo(this.#keySpellings, key, spelling)
     }
-    const mayLeaveValue = !isOwn && entry.value === null && (spelling !== key || this.#keySpellings.has(key))
-    // A leftover delete marker is harmless: it affects only the versions before it, which have their own tombstones.
-    if (mayLeaveValue && ['version', 'config', 'mode'].includes(entry.kind)) this.#diverged.set(key, entry)
+    this.#conflicts.delete(key)
+    const replaces = !value || this.#diverged.has(key) || this.#currentEntry(entry).value !== null
+    const mayLeaveValue = !isOwn && replaces && (spelling !== key || this.#keySpellings.has(key))
+    if (mayLeaveValue && REPAIRED_KINDS.includes(entry.kind)) this.#diverged.set(key, { ...entry, value: null })
     else this.#diverged.delete(key)
+  }
+
+  #noteConflict(record: StoredRecord, reason: string): void {
+    const tombstone = decodeOrExplain({ ...record, value: null })
+    if (tombstone === null || typeof tombstone === 'string' || !REPAIRED_KINDS.includes(tombstone.kind)) return
+    this.#noteKey(tombstone, record)
+    const key = encodeKey(tombstone)
+    this.#diverged.set(key, tombstone)
+    this.#conflicts.set(key, { offset: record.offset, key: record.key, reason })
   }
 
   #noteDiverged({ subject, version }: Pick<Version, 'subject' | 'version'>): void {
@@ -194,6 +227,8 @@ export class RegistryState {
   }
 
   #currentEntry(tombstone: Entry): Entry {
+    if (tombstone.kind === 'config') return { ...tombstone, value: this.config(tombstone.scope) ?? null }
+    if (tombstone.kind === 'mode') return { ...tombstone, value: this.mode(tombstone.scope) ?? null }
     if (tombstone.kind !== 'version') return tombstone
     return { ...tombstone, value: this.version(tombstone.subject, tombstone.version) ?? null }
   }
@@ -227,17 +262,22 @@ export class RegistryState {
   }
 
   #applyVersion({ subject, version, value }: Entry & { kind: 'version' }): string | null {
-    const context = contextOf(subject)
-    const owner = value === null ? undefined : this.byId(context, value.schema.id)?.schema
-    if (value !== null && owner !== undefined && owner.text !== value.schema.text) {
-      this.#noteDiverged({ subject, version })
-      // Two instances of another registry have assigned the same id. As in Confluent's registry, the first one wins.
-      if (!isReformatted(owner, value.schema)) return `id ${owner.id} belongs to another schema`
-    }
     const previous = this.version(subject, version)
+    const owner = value === null ? undefined : this.byId(contextOf(subject), value.schema.id)?.schema
+    let conflict: string | null = null
+    if (value !== null && owner !== undefined && !isIdentical(owner, value.schema)) {
+      this.#noteDiverged({ subject, version })
+      // A soft delete repeats the schema as its writer holds it, which may be in any format and without the fields that it does not know.
+      const isSoftDelete = value.isDeleted && previous?.schema === owner
+      // Two instances of another registry may have assigned the same id. As in Confluent's registry, the first one wins.
+      if (!isSoftDelete && !isReformatted(owner, value.schema)) return `id ${owner.id} belongs to another schema`
+      if (!isSoftDelete && !isSameApartFromText(owner, value.schema)) {
+        conflict = `id ${owner.id} has other references, metadata or rules`
+      }
+    }
     if (previous !== undefined) this.#remove(previous)
     if (value !== null) this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted })
-    return null
+    return conflict
   }
 
   #softDelete(subject: string, upTo: number): void {
@@ -296,6 +336,10 @@ function decodeOrExplain(record: StoredRecord): Entry | string | null {
     if (error instanceof MalformedRecordError) return error.message
     throw error
   }
+}
+
+function isIdentical(one: StoredSchema, other: StoredSchema): boolean {
+  return one.guid === other.guid && one.type === other.type && one.text === other.text
 }
 
 function positionOf(versions: readonly Version[], version: number): number {
