@@ -30,8 +30,8 @@ export interface AsyncFormat<In, Out = In> {
   /** Returns synchronously if possible. Throws or rejects if the value is invalid. */
   encode(value: In, part: NewRecordPart): RecordBytes | Promise<RecordBytes>
   /**
-   * Rejects with SchemaRegistryError if the bytes cannot be validated, in which case the record is not skipped. Any other error means
-   * that the bytes are invalid.
+   * Rejects with SchemaRegistryError if the schema is unavailable or unusable, in which case the record is not skipped. Any other error
+   * means that the bytes are invalid.
    */
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
 }

@@ -211,8 +211,8 @@ export class BrokerConfig {
   }
 
   /**
-   * Whether this is the inter-broker listener and clients have a separate listener, so that clients cannot use up this listener's
-   * connection limit.
+   * Whether this is the inter-broker listener and clients have a separate listener. Client connections then do not count against this
+   * listener's connection limit, so they cannot lock out other brokers.
    */
   isOnlyForBrokers(listener: string): boolean {
     return this.listeners.length > 1 && listener === this.interBrokerListenerName

@@ -1,6 +1,6 @@
 /**
  * Kafka settings that have no effect in Ottla. Most are accepted, so that Kafka's configuration files load, and are logged with the reason.
- * Unsupported security settings cause a startup failure, because ignoring them would silently allow access.
+ * Settings that name a Java policy or quota class cause a startup failure, because ignoring them would silently bypass its restrictions.
  */
 import { BROKER_KEYS, GROUP_RESOURCE_KEYS, TOPIC_KEYS } from './tables.ts'
 

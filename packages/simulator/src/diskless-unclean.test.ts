@@ -28,7 +28,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   for (const id of [1, 3]) await cluster.stopBroker(id)
   await leadAlone(2)
   await fixture.put(3, 'second')
-  // The broker deletes the objects for all records that it stored while it was first the leader.
+  // The broker deletes the objects for all records that it stored during its first term as leader.
   await cluster.startBroker(3)
   await passQuarantine()
   for (const id of [3, 2]) await cluster.stopBroker(id)

@@ -4,8 +4,8 @@
  * real stores.
  *
  * - Once `put` has resolved, the object is complete, durable and visible to every later call. A partial object is never visible.
- * - A write that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate of its request can be
- *   in flight for minutes. So give each object a unique key, never reuse a deleted key, and use `list` to find out what exists.
+ * - A write or deletion that fails with `unavailable` may have been applied, or may still be applied later, because a duplicate request can
+ *   be in flight for minutes. So give each object a unique key, never reuse a deleted key, and use `list` to find out what exists.
  * - A key consists of names separated by `/`. A key with other keys below it (`a` and `a/b`) cannot be an object.
  */
 import { assert } from '../assert.ts'

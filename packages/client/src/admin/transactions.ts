@@ -70,7 +70,7 @@ export interface PartitionProducers extends GroupPartition {
 export interface TransactionToAbort extends GroupPartition {
   readonly producerId: number
   readonly producerEpoch: number
-  /** The producer state, as returned by `describeProducers`. */
+  /** The coordinator epoch, as returned by `describeProducers`. */
   readonly coordinatorEpoch: number
 }
 

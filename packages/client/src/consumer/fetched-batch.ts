@@ -58,7 +58,7 @@ export interface FetchedBatchOptions {
   /** The partition's high watermark when the batch was fetched. */
   readonly highWatermark: number
   readonly isAborted?: boolean
-  /** The fetch position at which the batch was requested. */
+  /** The reader position for which the batch was fetched. It continues to advance with later fetches. */
   readonly position?: ReaderPosition
 }
 
@@ -116,7 +116,7 @@ export class FetchedBatch {
     return new FetchedBatch({ ...same, ...requested, bytes: parts[0]!, parts, ...changes })
   }
 
-  /** The fetch position at which the batch was requested, or null. @internal */
+  /** The reader position for which the batch was fetched, or null. @internal */
   get position(): ReaderPosition | null {
     return this.#position
   }

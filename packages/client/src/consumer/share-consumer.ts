@@ -68,7 +68,7 @@ export class ShareConsumer {
   readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
   /** The number of times that each delivery was retried after an error that the record did not cause. */
   readonly #retries = new WeakMap<Delivery, number>()
-  /** The topics for which `topic-denied` has been emitted since the consumer last received records. */
+  /** The topics for which `topic-denied` has been emitted. A topic is removed when the consumer receives records from it. */
   readonly #denied = new Set<string>()
   #assigned: readonly SharedPartition[] = []
   /** The partitions that the member reads, grouped by leader. */
@@ -198,7 +198,7 @@ export class ShareConsumer {
 
   /**
    * Resolves when the brokers have stored all acknowledgements since the last commit. Rejects with ProtocolError if some arrived after
-   * their locks had expired, or with another error if a broker's response is lost. The group may then redeliver these records.
+   * their locks were lost, or with another error if a broker's response is lost. The group may then redeliver these records.
    */
   async commit(): Promise<void> {
     const flushed = await Promise.allSettled(

@@ -178,9 +178,9 @@ export class OffsetCheckpoint {
  * The seven checkpoints of one log directory.
  *
  * Two rules hold for each log:
- * 1. Before the log is truncated, its recovery point is durably lowered to the new log end offset, because the records that are appended
- *    next are not durable yet. The other offsets are lowered too: otherwise the new records would be considered compacted or committed, or
- *    lie below the log start offset. `lower` does this at the log's request.
+ * 1. Before the log is truncated, its recovery point is durably lowered to at most the new log end offset, because the records that are
+ *    appended next are not durable yet. The other offsets are lowered too: otherwise the new records would be considered compacted or
+ *    committed, or lie below the log start offset. `lower` does this at the log's request.
  * 2. Before `advanceLogStartOffset`, the new start offset is durable, because any of the deleted segments may reappear after a crash. The
  *    log's owner calls `raiseStarts` for this.
  */

@@ -125,9 +125,9 @@ export class GroupMember implements CallHost {
   }
 
   /**
-   * Whether the next reader may rejoin the group. True if this member has failed, and the application either has received the error or
-   * exceeded the processing timeout while not reading. A member is not replaced if its client is closed, or if another instance has taken
-   * over its instance id, because the two instances would fence each other indefinitely.
+   * Whether the next reader may rejoin the group. True only if this member has failed, and the application either has received the error
+   * or exceeded the processing timeout while not reading. A member is not replaced if its client is closed, or if another instance has
+   * taken over its instance id, because the two instances would fence each other indefinitely.
    */
   get isReplaceable(): boolean {
     const error = this.#endReason
