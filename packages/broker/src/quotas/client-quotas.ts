@@ -116,7 +116,7 @@ export class ClientQuotas {
     return rate.waitMs(limit.perSecond, windows, nowMs)
   }
 
-  /** The largest burst whose throttle time does not exceed the quota window. */
+  /** The largest burst that stays within the quota: the amount that the quota allows in all quota windows but one. */
   burstOf(name: QuotaName, client: QuotaClient): number {
     const limit = this.limitOf(name, client)
     if (limit === null) return Number.POSITIVE_INFINITY

@@ -76,7 +76,7 @@ class MutationUsage {
     this.#options = options
   }
 
-  /** Returns false if the client has exceeded its quota, in which case the mutation is rejected. */
+  /** Returns false if the mutation must be rejected, because the client has exceeded its quota and the quota is strict. */
   take(partitions: number): boolean {
     const { clock, isStrict, take } = this.#options
     const owedMs = take(partitions)

@@ -85,9 +85,9 @@ export function planRegisterBroker(
 }
 
 /**
- * Returns the intact logs of a broker that has lost data. A log is intact if the broker is eligible to lead the partition and the log is in
- * a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because that
- * startup may have recreated it as an empty log.
+ * Returns the intact logs of a broker that has lost data. A log is intact if the broker is a leader candidate for the partition and the log
+ * is in a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because
+ * that startup may have recreated it as an empty log.
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command

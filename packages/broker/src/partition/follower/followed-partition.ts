@@ -19,7 +19,7 @@ export interface FollowedPartition extends ThrottledPartition {
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
-   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes that every fetch offset is fsynced,
+   * Whether the log is fsynced up to its end (or written, with `write.caching`). The leader assumes this for every fetch offset,
    * so the partition may be fetched only while this is true.
    */
   readonly isSettled: boolean

@@ -173,7 +173,7 @@ export class LeaderRole {
     this.#fetches.wakeFollowers()
   }
 
-  /** Leadership is confirmed only by follower fetches that are sent after this time; −Infinity if no confirmation is needed. */
+  /** A follower's fetch helps to confirm leadership only if it is sent after this time; −Infinity if no confirmation is needed. */
   get confirmationNeededMs(): number {
     return this.#confirmations?.neededMs ?? Number.NEGATIVE_INFINITY
   }

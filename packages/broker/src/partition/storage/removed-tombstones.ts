@@ -1,7 +1,7 @@
 /**
  * Tracks which tombstones and transaction markers compaction has removed from a log, either on this replica or on the replica that the log
- * was fetched from. A replica that missed a tombstone or a marker would retain a deleted key or an open transaction, so it must fetch the
- * log again.
+ * was fetched from. A replica that missed a removed tombstone or marker would retain a deleted key or an open transaction, so it must fetch
+ * the log again.
  *
  * There is an upper and a lower bound. The bounds differ if the exact offset is unknown, in which case both are conservative.
  */
