@@ -153,7 +153,7 @@ export function decodeRecord(record: TextRecord, offset: number): Entry | null {
     if (seq < offset) return null
     throw new MalformedRecordError(`Redpanda wrote it at offset ${seq}, so the topic was copied without its offsets`)
   }
-  const subject = qualify(typeof key['subject'] === 'string' ? key['subject'] : '', DEFAULT_CONTEXT)
+  const subject = subjectIn(key)
   const read = <T>(decode: (fields: Fields) => T): T | null => (record.value ? decode(objectIn(record.value)) : null)
   switch (key['keytype']) {
     case 'SCHEMA':
@@ -178,6 +178,22 @@ export function decodeRecord(record: TextRecord, offset: number): Entry | null {
     default:
       return null
   }
+}
+
+/** Returns the schema id in a record, even if the record has no effect or its other fields are malformed. */
+export function claimedIdOf(record: TextRecord): { readonly subject: string; readonly id: number } | null {
+  try {
+    const key = objectIn(record.key)
+    if (key['keytype'] !== 'SCHEMA' || !record.value) return null
+    return { subject: subjectIn(key), id: integerIn(objectIn(record.value), 'id') }
+  } catch (error) {
+    if (error instanceof MalformedRecordError) return null
+    throw error
+  }
+}
+
+function subjectIn({ subject }: Fields): string {
+  return qualify(typeof subject === 'string' ? subject : '', DEFAULT_CONTEXT)
 }
 
 function versionIn(fields: Fields): VersionValue {

@@ -27,11 +27,13 @@ function write({ state, log }: { state: RegistryState; log: StoredRecord[] }, en
   }
 }
 
-/** The state of a registry that starts after compaction has removed all tombstones and superseded records. */
-function afterCompaction(log: readonly StoredRecord[]): RegistryState {
+/** The state of a registry that starts after compaction has removed the tombstones and superseded records below `endOffset`. */
+function afterCompaction(log: readonly StoredRecord[], endOffset = log.length): RegistryState {
   const state = new RegistryState()
-  const last = new Map(log.map((record) => [record.key, record]))
-  for (const record of log) if (last.get(record.key) === record && record.value !== null) state.apply(record)
+  const last = new Map(log.slice(0, endOffset).map((record) => [record.key, record]))
+  for (const record of log) {
+    if (record.offset >= endOffset || (last.get(record.key) === record && record.value !== null)) state.apply(record)
+  }
   return state
 }
 
@@ -238,6 +240,37 @@ test('a version that was replaced under another key serialization does not retur
   const topic = replay([schemaRow('a', 1, { id: 1 }), [replacement[0], null], replacement])
   write(topic, topic.state.repairs())
   assert.equal(afterCompaction(topic.log).byId('.', 1)?.schema.text, '"new"')
+})
+
+test('after a takeover, the schema of an id does not depend on how much of the topic is compacted', () => {
+  const cleared: Row = [{ keytype: 'CLEAR_SUBJECT', magic: 0 }, {}]
+  const first = schemaRow('a', 1, { id: 1 })
+  const softDeleted = schemaRow('a', 1, { id: 1, deleted: true })
+  const another = schemaRow('b', 1, { id: 1, schema: '"another"' })
+  const cases: Row[][] = [
+    [first, another, softDeleted],
+    [first, schemaRow('b', 1, { id: 1, schema: ' "t1"' }), softDeleted],
+    [first, schemaRow('a', 1, { id: 1, schema: '"another"' })],
+    [softDeleted, cleared, another, cleared],
+    [schemaRow('a', 1, { id: 1, key: { magic: 0 } }), [first[0], null], another],
+  ]
+  for (const [index, rows] of cases.entries()) {
+    const topic = replay(rows)
+    const expected = [summary(topic.state), topic.state.byId('.', 1)?.schema, []]
+    write(topic, topic.state.repairs())
+    for (let endOffset = 0; endOffset <= topic.log.length; endOffset++) {
+      const state = afterCompaction(topic.log, endOffset)
+      const actual = [summary(state), state.byId('.', 1)?.schema, state.repairs()]
+      assert.deepEqual(actual, expected, `case ${index}, compacted below ${endOffset}`)
+    }
+  }
+})
+
+test('does not reuse the id in a skipped record', () => {
+  for (const fields of [{ key: { seq: 5 } }, { key: { seq: 0 } }, { references: [{}] }]) {
+    const { state } = replay([schemaRow('a', 1, { id: 1 }), schemaRow('b', 1, { id: 7, ...fields })])
+    assert.deepEqual([summary(state), state.highestId('.')], [['a v1 #1'], 7])
+  }
 })
 
 test('a permanent delete writes a tombstone for each serialized variant of the record key', () => {

@@ -6,6 +6,7 @@ import { firstIndex, getOrInsert, unreachable } from '@ottla/base'
 import { contextOf, DEFAULT_CONTEXT, isInScope, qualify } from '../subject-names.ts'
 import {
   type Config,
+  claimedIdOf,
   decodeRecord,
   type Entry,
   encodeKey,
@@ -69,12 +70,22 @@ export class RegistryState {
   readonly #diverged = new Map<string, Entry>()
   /** By canonical key. Each key is also in `#diverged`. */
   readonly #conflicts = new Map<string, Conflict>()
+  /** The ids to which another registry has given several schemas since Ottla last wrote, by context. */
+  readonly #contestedIds = new Map<string, Set<number>>()
+  /** The last schemas of the ids that another registry has removed since Ottla last wrote, by context and then by id. */
+  readonly #removedIds = new Map<string, Map<number, StoredSchema>>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
 
   /** Returns the reason if the record was skipped, wholly or in part, and this should be reported to the operator; otherwise null. */
   apply(record: StoredRecord): string | null {
+    if (record.isOwn && this.#lastWriter === 'other') {
+      this.#contestedIds.clear()
+      this.#removedIds.clear()
+    }
     this.#lastWriter = record.isOwn ? 'ottla' : 'other'
     const entry = decodeOrExplain(record)
+    // The other registry may have served a record that this one skips, so records in other topics may carry its id.
+    if (entry === null || typeof entry === 'string') this.#reserveIdIn(record)
     if (entry === null) return null
     // Most records that Ottla wrote need no bookkeeping, so their keys are not encoded again.
     const isPlain = record.isOwn && record.value !== null && this.#diverged.size === 0
@@ -88,9 +99,7 @@ export class RegistryState {
    * Other registries also read aborted records. The ids in those records are not reused, so that another registry can take over the topic.
    */
   applyAborted(record: StoredRecord): void {
-    const entry = decodeOrExplain(record)
-    if (entry === null || typeof entry === 'string' || entry.kind !== 'version' || entry.value === null) return
-    this.#raiseHighestId(contextOf(entry.subject), entry.value.schema.id)
+    this.#reserveIdIn(record)
   }
 
   /**
@@ -118,13 +127,22 @@ export class RegistryState {
    * Returns the entries that make this state independent of compaction. Another registry can leave records that are masked by other
    * records: the second of two texts with one id, a version removed by CLEAR_SUBJECT, or a value whose successor has another key
    * serialization. A masked record would take effect once compaction removes the record that masks it.
+   *
+   * Compaction can also process the other registry's records before it reaches these entries, which changes the first schema of a contested
+   * id. All versions with such an id are therefore removed, and then stored again.
    */
   repairs(): Entry[] {
-    return Array.from(this.#diverged).flatMap(([key, tombstone]) => {
+    const contested = Array.from(this.#contestedIds)
+      .flatMap(([context, ids]) => Array.from(ids).flatMap((id) => this.byId(context, id)?.versions ?? NONE))
+      .map(({ subject, version }): Entry => ({ kind: 'version', subject, version, value: null }))
+    const contestedKeys = new Set(contested.map(encodeKey))
+    const others = Array.from(this.#diverged).flatMap(([key, tombstone]) => {
+      if (contestedKeys.has(key)) return []
       const current = this.#currentEntry(tombstone)
       // Only a tombstone is written for every serialization of the key.
       return current.value !== null && this.#keySpellings.has(key) ? [tombstone, current] : [current]
     })
+    return [...others, ...contested, ...contested.map((tombstone) => this.#currentEntry(tombstone))]
   }
 
   /** The records whose content `repairs` would discard. */
@@ -226,6 +244,12 @@ export class RegistryState {
     this.#diverged.set(encodeKey(tombstone), tombstone)
   }
 
+  #noteContested(context: string, schema: StoredSchema): void {
+    const earlier = this.byId(context, schema.id)?.schema ?? this.#removedIds.get(context)?.get(schema.id)
+    if (earlier === undefined || isIdentical(earlier, schema)) return
+    getOrInsert(this.#contestedIds, context, () => new Set()).add(schema.id)
+  }
+
   #currentEntry(tombstone: Entry): Entry {
     if (tombstone.kind === 'config') return { ...tombstone, value: this.config(tombstone.scope) ?? null }
     if (tombstone.kind === 'mode') return { ...tombstone, value: this.mode(tombstone.scope) ?? null }
@@ -262,6 +286,7 @@ export class RegistryState {
   }
 
   #applyVersion({ subject, version, value }: Entry & { kind: 'version' }): string | null {
+    if (value !== null && this.#lastWriter === 'other') this.#noteContested(contextOf(subject), value.schema)
     const previous = this.version(subject, version)
     const owner = value === null ? undefined : this.byId(contextOf(subject), value.schema.id)?.schema
     let conflict: string | null = null
@@ -321,7 +346,14 @@ export class RegistryState {
     registered.versions.splice(registered.versions.indexOf(removed), 1)
     if (registered.versions.length > 0) return
     ids.delete(schema.id)
+    if (this.#lastWriter === 'other')
+      getOrInsert(this.#removedIds, contextOf(subject), () => new Map()).set(schema.id, schema)
     for (const hash of hashesOf(schema)) removeFrom(this.#hashes, hash, registered)
+  }
+
+  #reserveIdIn(record: StoredRecord): void {
+    const claimed = claimedIdOf(record)
+    if (claimed !== null) this.#raiseHighestId(contextOf(claimed.subject), claimed.id)
   }
 
   #raiseHighestId(context: string, id: number): void {

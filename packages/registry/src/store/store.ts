@@ -218,7 +218,10 @@ function recordsToWrite(state: RegistryState, entries: readonly Entry[], { takeo
   for (const { key, value } of records) {
     const bytes = Buffer.byteLength(key) + Buffer.byteLength(value ?? '')
     if (bytes <= RECORD_BYTES_MAX) continue
-    const advice = 'Move parts of the schema into references'
+    const advice =
+      takeover === undefined
+        ? 'Move parts of the schema into references'
+        : `The takeover must write ${key} again. Delete that version permanently in the other registry first`
     throw new RegistryError(
       'TOO_LARGE',
       `The record would have ${bytes} bytes; the limit is ${RECORD_BYTES_MAX}. ${advice}`,
