@@ -41,7 +41,6 @@ import {
   stageTopic,
   verifyPartition,
 } from './index.ts'
-import { chainOf } from './segment-chain.ts'
 
 const TIERED = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
 
@@ -206,31 +205,27 @@ test('a rebuild restores segments that were quarantined by a leader restored fro
   assert.deepEqual((await bucket.recover()).segments, bucket.listed)
 })
 
-test('recovers the history of the later leader epoch if the objects contain two divergent histories', () => {
-  const sizes = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
-  const segment = (startOffset: number, endOffset: number, leaderEpoch: number) => {
-    const entry = {
-      baseOffset: startOffset,
-      startOffset,
-      endOffset,
-      epochs: [],
-      maxTimestamp: -1,
-      retentionTimeMs: 0,
-      sizes,
-    }
-    return { ...entry, name: segmentName(entry, { leaderEpoch, random: 'r'.repeat(22) }) }
-  }
-  const chain = chainOf([
-    segment(0, 10, 0),
-    segment(10, 20, 0),
-    segment(15, 18, 2),
-    segment(20, 30, 0),
-    segment(15, 19, 1),
-  ])
-  assert.deepEqual(
-    chain.map(({ startOffset, endOffset }) => `${startOffset}-${endOffset}`),
-    ['0-10', '10-15', '15-18'],
-  )
+for (const manifest of ['deleted', 'intact'] as const) {
+  test(`an earlier leader supplies the records that a later one has not uploaded again (${manifest} manifest)`, async () => {
+    await using bucket = await filled()
+    const { store, listed, folder } = bucket
+    const again = { ...listed[2]!, name: segmentName(listed[2]!, { leaderEpoch: 2, random: 'r'.repeat(22) }) }
+    await store.put(folder.prefix + again.name, bytesSource(await bucket.content(bucket.keyOf(2))))
+    if (manifest === 'deleted') await store.delete([bucket.manifestKey])
+    else await bucket.writeManifest([...listed.slice(0, 2), again], 2)
+    assert.deepEqual((await bucket.recover()).segments, listed.with(2, again))
+  })
+}
+
+test('recovers the history of the later leader epoch if the objects contain two divergent histories', async () => {
+  await using bucket = await filled()
+  const { store, listed, folder } = bucket
+  const entry = { ...listed[2]!, epochs: [{ epoch: 2, startOffset: 2 }] }
+  const name = segmentName(entry, { leaderEpoch: 2, random: 'r'.repeat(22) })
+  await store.put(folder.prefix + name, bytesSource(await bucket.content(bucket.keyOf(2))))
+  await store.delete([bucket.manifestKey])
+  const names = (await bucket.recover()).segments.map((one) => one.name)
+  assert.deepEqual(names, [listed[0]!.name, listed[1]!.name, name])
 })
 
 test('the leader reports the offsets of a lost object, and consumers skip them after a rebuild', async () => {

@@ -1,10 +1,16 @@
 /** The objects of a partition that its manifest does not list (partition/remote/quarantine.ts), and the records in them. */
 import { hasFailed } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
-import { parseManifest, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
+import {
+  parseManifest,
+  parseObjectName,
+  type RemoteSegment,
+  segmentInName,
+  uploadedHistory,
+} from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, objectPart } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
-import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'
+import { describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'
 
 export interface QuarantinedObject {
   readonly key: string
@@ -78,7 +84,8 @@ export async function quarantinedRecords(
       throw new BucketError(`"${folder.prefix}${name}" is neither an intact segment nor a quarantine object`)
     candidates.push(...found)
   }
-  const chain = chainOf(candidates.filter((one) => isPresent(folder, one)))
+  const present = candidates.filter((one) => isPresent(folder, one))
+  const { added: chain } = uploadedHistory([], { segments: present, quarantines: [], startOffset: 0 })
   if (chain.length === 0) throw new BucketError('The quarantined segments have been deleted')
   const known = [...conflicts.values()].flat()
   const segments = await withEpochs(access, { folder, segments: chain, known })

@@ -1,22 +1,31 @@
-/** Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. */
-import { parseObjectName, type RemoteSegment, segmentInName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
+/**
+ * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. It selects the objects
+ * as a leader does (packages/storage/src/remote/uploaded-history.ts).
+ */
+import { parseObjectName, type RemoteSegment, segmentInName, uploadedHistory } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
-import { conflictsIn, unlistedSegments } from './quarantined-objects.ts'
-import { chainOf, describeObject, gapsIn, type RecoveredPartition, withEpochs, writerEpochOf } from './segment-chain.ts'
+import { unlistedSegments } from './quarantined-objects.ts'
+import { describeObject, gapsIn, type RecoveredPartition, withEpochs, writerEpochOf } from './segment-chain.ts'
 
 /** Rejects with ObjectStoreError or ManifestError. */
 export async function recoverPartition(access: BucketAccess, folder: PartitionFolder): Promise<RecoveredPartition> {
   const { manifest } = folder
   const listed = manifest?.segments ?? []
-  const present = listed.filter((one) => isPresent(folder, one))
+  const exists = (segment: RemoteSegment): boolean => isPresent(folder, segment)
   const { found, corrupt } = await unlistedCandidates(access, folder)
-  const added = chainOf(found)
-  const joined = isTrusted(folder)
-    ? [...segmentsBelow(present, added[0]?.startOffset ?? Number.POSITIVE_INFINITY), ...added]
-    : chainOf([...present, ...found])
   const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
-  const segments = await withEpochs(access, { folder, segments: segmentsFrom(joined, floor), known: listed })
+  const quarantines = [...folder.objects.keys()].filter((name) => parseObjectName(name)?.kind === 'quarantine')
+  // A manifest that lacks a page does not start at the partition's start offset, so its segments are only candidates.
+  const history = isTrusted(folder)
+    ? uploadedHistory(listed, { segments: found, quarantines, startOffset: floor })
+    : uploadedHistory([], { segments: [...listed.filter(exists), ...found], quarantines, startOffset: floor })
+  const { added } = history
+  const segments = await withEpochs(access, {
+    folder,
+    segments: [...history.listed, ...added].filter(exists),
+    known: listed,
+  })
   // A leader adds each upload to the manifest before it starts the next. So only multiple unlisted uploads prove that the manifest is
   // stale, in which case its oldest segments may have expired since. Otherwise a segment that is missing or has the wrong size is
   // considered lost.
@@ -62,18 +71,13 @@ async function unlistedCandidates(
   folder: PartitionFolder,
 ): Promise<{ readonly found: RemoteSegment[]; readonly corrupt: string[] }> {
   const [found, corrupt]: [RemoteSegment[], string[]] = [[], []]
-  const names = continuingNames(folder)
-  if (names.length === 0) return { found, corrupt }
-  const conflicts = [...(await conflictsIn(access, folder)).values()].flat()
-  const rejectedFrom = new Map(conflicts.map(({ name, startOffset }) => [name, startOffset]))
-  const listedEnd =
-    (isTrusted(folder) && (folder.manifest!.segments.at(-1)?.endOffset ?? folder.manifest!.startOffset)) || 0
-  for (const name of names) {
+  const continuing = new Set(continuingNames(folder))
+  for (const name of unlistedSegments(folder)) {
+    // An object whose name does not describe it must be downloaded.
+    if (!continuing.has(name) && segmentInName(name) === null) continue
     const segment = await describeObject(access, { folder, name })
-    if (segment === null) corrupt.push(name)
-    else if (segment.endOffset > listedEnd) {
-      found.push(...segmentsBelow([segment], rejectedFrom.get(name) ?? Number.POSITIVE_INFINITY))
-    }
+    if (segment !== null) found.push(segment)
+    else if (continuing.has(name)) corrupt.push(name)
   }
   return { found, corrupt }
 }

@@ -1,5 +1,5 @@
-/** Arranges segment objects into a consistent sequence when there is no manifest or log to compare them with. */
-import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName, segmentsBelow } from '@ottla/storage/remote'
+/** Describes a partition's segment objects and the gaps between them when there is no manifest or log to compare them with. */
+import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { inferSegment, scanSegment } from './segment-scan.ts'
@@ -34,27 +34,6 @@ export async function describeObject(
   const named = segmentInName(name)
   if (named === null) return await inferSegment(access, { folder, name })
   return isPresent(folder, named) ? named : null
-}
-
-/**
- * Selects the segments that form the partition's history. A leader uploads in offset order, starting at the end of the segments that it has
- * accepted. So the partition ends with the latest leader's last upload, and a later leader's segment takes precedence over earlier leaders'
- * segments at or after its start offset.
- */
-export function chainOf(candidates: readonly RemoteSegment[]): RemoteSegment[] {
-  const latestFirst = candidates
-    .map((segment) => ({ segment, epoch: writerEpochOf(segment) }))
-    .sort(
-      (left, right) =>
-        right.epoch - left.epoch ||
-        right.segment.startOffset - left.segment.startOffset ||
-        right.segment.endOffset - left.segment.endOffset,
-    )
-  const chain: RemoteSegment[] = []
-  for (const { segment } of latestFirst) {
-    chain.push(...segmentsBelow([segment], chain.at(-1)?.startOffset ?? Number.POSITIVE_INFINITY))
-  }
-  return chain.reverse()
 }
 
 /**
