@@ -35,7 +35,8 @@ interface Candidate {
 
 /** The epoch of the leader that wrote the object, or −1 if no leader wrote it. */
 export function writerOf(name: string): number {
-  return parseObjectName(name)?.leaderEpoch ?? -1
+  // A takeover calls this for each of tens of thousands of segments, so only the start of the name is parsed.
+  return Number(/^\d{20}-(\d+)-/.exec(name)?.[1] ?? -1)
 }
 
 /** The offset from which a later leader has rejected the records of this object, or Infinity. */

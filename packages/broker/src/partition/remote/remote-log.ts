@@ -34,7 +34,7 @@ import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
 import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
-import { findUploaded } from './unlisted-segments.ts'
+import { findUploaded, type Uploaded } from './unlisted-segments.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
 
@@ -231,7 +231,7 @@ export class RemoteLog implements RemoteRecords {
     const { partition } = this
     const { log } = partition
     const { stored } = found
-    const { uploaded, unlistedOffset, comparison } = await this.#compare(found, leaderEpoch)
+    const { segments: uploaded, unlistedOffset, expired, comparison } = await this.#compare(found, leaderEpoch)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(uploaded, comparison.offset) : uploaded
     const isBehind = comparison.kind === 'manifest ahead' && partition.rules.remote !== null
     if (isBehind) {
@@ -240,7 +240,7 @@ export class RemoteLog implements RemoteRecords {
       this.#repair.reportRecovered(segmentsFrom(uploaded, unlistedOffset))
     }
     // An earlier leader may be deleting an unlisted object. So the leader uploads the records again if its log has them.
-    const listed = isBehind ? shared : segmentsBelow(shared, unlistedOffset)
+    const listed = isBehind ? shared : [...expired, ...segmentsBelow(shared, unlistedOffset)]
     const isDeleted = found.isWhole && comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed))
     const isWhole = isBehind || (found.isWhole && !isDeleted)
     this.assertLeads(leaderEpoch)
@@ -270,13 +270,11 @@ export class RemoteLog implements RemoteRecords {
     return view
   }
 
-  /** Brings the manifest's segment list up to date, and compares the result with the log. See `Uploaded` for `unlistedOffset`. */
-  async #compare(
-    { stored }: Found,
-    leaderEpoch: number,
-  ): Promise<{ uploaded: readonly RemoteSegment[]; unlistedOffset: number; comparison: Comparison }> {
+  /** Brings the manifest's segment list up to date, and compares the result with the log. */
+  async #compare({ stored }: Found, leaderEpoch: number): Promise<Uploaded & { readonly comparison: Comparison }> {
     const { partition } = this
-    const { segments, unlistedOffset, writerEpoch } = await findUploaded(this, stored?.manifest ?? null)
+    const found = await findUploaded(this, stored?.manifest ?? null)
+    const { segments, writerEpoch } = found
     // If the log is older than the uploaded segments, its start offset is stale too.
     const isCurrent = partition.log.logEndOffset >= (segments.at(-1)?.endOffset ?? 0)
     const knowsStart = partition.knownStartOffset !== null && isCurrent
@@ -286,7 +284,7 @@ export class RemoteLog implements RemoteRecords {
     this.assertLeads(leaderEpoch)
     const comparison = this.comparison.compare(uploaded, differentOffset)
     this.#assertLatest(stored, { leaderEpoch, writerEpoch })
-    return { uploaded, unlistedOffset, comparison }
+    return { ...found, segments: uploaded, comparison }
   }
 
   /**

@@ -8,7 +8,15 @@ import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { systemTimers } from '@ottla/base/time'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
-import { MANIFEST_NAME, ManifestObjects, ObjectChunks, objectName, TimedStore } from '@ottla/storage/remote'
+import {
+  MANIFEST_NAME,
+  ManifestObjects,
+  ObjectChunks,
+  objectName,
+  segmentsBelow,
+  segmentsFrom,
+  TimedStore,
+} from '@ottla/storage/remote'
 import { DIRECTORY, LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { RemoteLog } from './remote-log.ts'
@@ -630,14 +638,60 @@ for (const fault of ['an object is missing', 'an earlier release has named the o
   })
 }
 
-test('a takeover lists only the newest objects of a long partition', async (t) => {
+test('a takeover lists only the newest objects of a long partition, even after an interrupted upload', async (t) => {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 520 })
   while ((await run()) !== null);
+  await remote.update((all) => all.slice(0, -1))
   const { segments } = await manifestIn(objects)
   const list = t.mock.method(objects, 'list')
   Object.assign(remote.partition, { leaderEpoch: 2 })
   await fixture.finished(remote.segments())
   const starts = list.mock.calls.map(({ arguments: [, options] }) => options?.after)
-  assert.deepEqual(starts, [PREFIX + segments[20]!.name, PREFIX + MANIFEST_NAME])
+  assert.deepEqual(starts, [PREFIX + segments[19]!.name, PREFIX + MANIFEST_NAME])
+})
+
+test('a leader whose log is behind the manifest blocks appends while it cannot list the objects', async (t) => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
+  t.mock.method(objects, 'list', () => Promise.reject(new ObjectStoreError('Slow down', 'unavailable')))
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
+  remote.comparison.markUnverified()
+  remote.comparison.elected()
+  await assert.rejects(run(), { failure: 'unavailable' })
+  await fixture.time.run(60_000)
+  assert.ok(remote.comparison.blocksAppends())
+})
+
+for (const space of ['full', 'not full'] as const) {
+  test(`a new leader deletes the listed segments if the partition starts inside an unlisted one (${space})`, async () => {
+    const { objects, room } = smallStore(10_000)
+    const { remote, run } = await leader(objects, { leaderEpoch: 1, segments: 7, segmentBytes: 200 })
+    const { partition } = remote
+    await run()
+    await remote.update((segments) => segments.slice(0, 2))
+    const { segments } = await manifestIn(objects)
+    const startOffset = segments.at(-1)!.endOffset + 1
+    if (space === 'full') room.bytesMax = 0
+    Object.assign(partition, { leaderEpoch: 2, logStartOffset: startOffset, knownStartOffset: startOffset })
+    for (let count = 0; count < 2; count++) await run().catch((error) => assert.equal(error.failure, 'full'))
+    const names = await namesIn(objects)
+    assert.ok(!segments.some(({ name }) => names.includes(name)))
+  })
+}
+
+test('retention keeps an object that is listed twice until both entries have expired', async () => {
+  const objects = new MemoryObjectStore()
+  const { remote, run } = await leader(objects, { leaderEpoch: 1, segments: 4, segmentBytes: 200 })
+  await run()
+  const { segments } = await manifestIn(objects)
+  const { name, endOffset } = segments[0]!
+  await remote.update((all) => [...segmentsBelow(all, 1), ...segmentsFrom(all, 1)])
+  const exists: boolean[] = []
+  for (const logStartOffset of [1, endOffset]) {
+    Object.assign(remote.partition, { logStartOffset })
+    await run()
+    exists.push((await namesIn(objects)).includes(name))
+  }
+  assert.deepEqual(exists, [true, false])
 })

@@ -36,12 +36,17 @@ export interface Uploaded {
   readonly unlistedOffset: number
   /** The highest leader epoch in which an unlisted object was written, or −1. */
   readonly writerEpoch: number
+  /** The manifest's segments, if `segments` omits them because the partition starts after them. The leader still has to delete them. */
+  readonly expired: readonly RemoteSegment[]
 }
 
 /** Rejects with ObjectStoreError, and with RemoteLogError if the log lacks records that only `ottla bucket rebuild` can identify. */
 export async function findUploaded(host: SearchHost, manifest: Manifest | null): Promise<Uploaded> {
   const { partition, comparison } = host
-  const names = partition.rules.remote === null ? [] : await unlistedNames(host, manifest?.segments ?? [])
+  const listedEndOffset = manifest?.segments.at(-1)?.endOffset ?? 0
+  // A slow or failed listing must not let the comparison time out if the manifest already shows that the log is behind.
+  if (partition.rules.remote !== null) comparison.expect(listedEndOffset)
+  const names = partition.rules.remote === null ? [] : await unlistedNames(host, manifest)
   const known = new Map((names.length === 0 ? [] : (host.knownSegments ?? [])).map((one) => [one.name, one]))
   const describe = (name: string): RemoteSegment | null => known.get(name) ?? segmentInName(name)
   const quarantines = names.filter((name) => parseObjectName(name)!.kind === 'quarantine')
@@ -65,10 +70,13 @@ export async function findUploaded(host: SearchHost, manifest: Manifest | null):
     if (!known.has(segment.name)) segments[at] = { ...segment, epochs: await epochsOf(host, segment, segments[at - 1]) }
   }
   const writerEpoch = latestWriter(names.map((name) => ({ name })))
-  return { segments, unlistedOffset: added[0]?.startOffset ?? Infinity, writerEpoch }
+  const areExpired = added.length > 0 && listedEndOffset < (partition.knownStartOffset ?? 0)
+  const expired = areExpired && listed.length === 0 ? (manifest?.segments ?? []) : []
+  return { segments, unlistedOffset: added[0]?.startOffset ?? Infinity, writerEpoch, expired }
 }
 
-async function unlistedNames(host: SearchHost, listed: readonly RemoteSegment[]): Promise<string[]> {
+async function unlistedNames(host: SearchHost, manifest: Manifest | null): Promise<string[]> {
+  const listed = manifest?.segments ?? []
   const search = async (segments: readonly RemoteSegment[], after?: string): Promise<string[]> => {
     const listedNames = new Set(segments.map(({ name }) => name))
     const isUnlisted = (name: string): boolean =>
@@ -78,7 +86,12 @@ async function unlistedNames(host: SearchHost, listed: readonly RemoteSegment[])
     return names
   }
   const newest = listed.slice(-LISTED_SEGMENTS_MAX)
-  if (newest.length < listed.length && (await search(newest, newest[0]!.name)).length === 0) return []
+  if (manifest !== null && newest.length < listed.length) {
+    const names = await search(newest, newest[0]!.name)
+    // Interrupted uploads are common, and stay for days. Only an object of another leader suggests that older segments were replaced.
+    const oldest = writerOf(newest[0]!.name)
+    if (names.every((name) => writerOf(name) >= oldest && writerOf(name) <= manifest.leaderEpoch)) return names
+  }
   return await search(listed)
 }
 
