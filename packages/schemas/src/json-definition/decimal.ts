@@ -9,7 +9,7 @@ export interface Decimal {
 
 export const ONE: Decimal = { digits: 1n, exponent: 0 }
 
-export function decimalOf({ text }: JsonNumber): Decimal {
+export function decimalOf({ text }: Pick<JsonNumber, 'text'>): Decimal {
   const [mantissa, exponent = '0'] = text.split(/[eE]/)
   const [whole, fraction = ''] = mantissa!.split('.')
   return { digits: BigInt(whole + fraction), exponent: Number(exponent) - fraction.length }

@@ -9,6 +9,7 @@ import { Ajv2019 } from 'ajv/dist/2019.js'
 import { Ajv2020 } from 'ajv/dist/2020.js'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { hasProperties, isInstance, tagOf } from '../exact-values.ts'
+import { decimalOf, isMultiple } from '../json-definition/decimal.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
@@ -22,6 +23,8 @@ const DIGITS_MAX = 101
 const DOUBLE_DIGITS = 17
 /** The smallest normal double. Subnormal doubles have fewer significant digits. */
 const NORMAL_MIN = 2 ** -1022
+/** The limit below which ajv accepts the result of a floating-point division for `multipleOf`. */
+const QUOTIENT_MAX = 1e21
 const BOXES = new Set(['String', 'Number', 'Boolean'])
 const SHOWN_LENGTH_MAX = 40
 
@@ -60,24 +63,38 @@ export class JsonKind implements SchemaKind {
 }
 
 function validator({ text, references }: RegisteredSchema): ValidateFunction {
-  const { $schema: draft = '', ...schema } = jsonOf(text)
+  // With `$async`, ajv would return a promise instead of a verdict.
+  const { $schema: draft = '', $async: _async, ...schema } = jsonOf(text)
   const options: Options = {
     strict: false,
     validateFormats: false,
     logger: false,
-    code: { regExp: Object.assign(linearPattern, { code: '' }) },
+    ownProperties: true,
+    code: { regExp: Object.assign(ajvPattern, { code: '' }) },
   }
   const ajv = newAjv(String(draft), options)
-  ajv.removeKeyword('uniqueItems')
+  for (const keyword of ['id', 'multipleOf', 'uniqueItems']) ajv.removeKeyword(keyword)
+  ajv.addKeyword({
+    keyword: 'multipleOf',
+    type: 'number',
+    validate: isFactor,
+    errors: false,
+    error: { message: ({ schema: factor }) => `must be multiple of ${factor}` },
+  })
   ajv.addKeyword({ keyword: 'uniqueItems', type: 'array', schemaType: 'boolean', validate: areUnique })
   for (const { name, text: other } of references) {
-    const { $schema: _draft, ...referenced } = jsonOf(other)
+    const { $schema: _draft, $async: _isAsync, ...referenced } = jsonOf(other)
     ajv.addSchema(referenced, name)
   }
   // The schema is added first, so that its `$id`s take precedence over the lookup by reference name.
   ajv.addSchema(schema)
   resolveByName(ajv, references)
   return ajv.compile(schema)
+}
+
+/** ajv treats patterns as identical if `toString` returns the same text. */
+function ajvPattern(pattern: string): { test(text: string): boolean; toString(): string } {
+  return { test: linearPattern(pattern).test, toString: () => pattern }
 }
 
 /** Like the registry, falls back to the reference that is named after the literal value of a `$ref`, regardless of the base URI. */
@@ -112,6 +129,16 @@ function jsonOf(text: string): Json {
   if (typeof schema === 'boolean') return schema ? {} : { not: {} }
   if (typeof schema === 'object' && schema !== null && !Array.isArray(schema)) return schema as Json
   throw new FormatError('the schema is not an object')
+}
+
+/**
+ * Validators divide either doubles or decimals, and only as a decimal is 19.99 a multiple of 0.01. Both results are accepted, so that the
+ * records of any producer can be read.
+ */
+function isFactor(factor: number, value: number): boolean {
+  const quotient = value / factor
+  if (Number.isInteger(quotient) && Math.abs(quotient) < QUOTIENT_MAX) return true
+  return isMultiple(decimalOf({ text: String(value) }), decimalOf({ text: String(factor) }))
 }
 
 function areUnique(isWanted: boolean, items: readonly unknown[]): boolean {

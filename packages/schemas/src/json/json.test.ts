@@ -116,3 +116,36 @@ test('finds a reference that is named after the literal value of a $ref, regardl
     }
   }
 })
+
+test('applies each pattern of a schema to its own field', () => {
+  // The meta-schemas of the newer drafts have patterns of their own.
+  for (const draft of ['draft-07', 'draft/2019-09', 'draft/2020-12']) {
+    const properties = { currency: { pattern: '^[A-Z]{3}$' }, zip: { pattern: '^\\d+$' } }
+    const schema = { $schema: `https://json-schema.org/${draft}/schema`, properties }
+    assert.deepEqual(moved(schema, { currency: 'EUR', zip: '10115' }), { currency: 'EUR', zip: '10115' })
+    assert.throws(() => moved(schema, { zip: 'EUR' }), /zip: must match/)
+    assert.throws(() => read(schema, '{"currency":"euro"}'), /currency: must match/)
+  }
+})
+
+test('accepts a multiple in decimal or in floating-point arithmetic', () => {
+  for (const price of [19.99, 0.07, -4.35, 0, 1e21, 35 * 0.01]) assert.equal(moved({ multipleOf: 0.01 }, price), price)
+  assert.throws(() => moved({ items: { multipleOf: 0.01 } }, [1.005]), { message: '0: must be multiple of 0.01' })
+  assert.throws(() => moved({ multipleOf: 3 }, 1e22), /must be multiple of 3/)
+})
+
+test('does not mistake an inherited property for a field', () => {
+  assert.deepEqual(moved({ properties: { constructor: { type: 'string' } } }, {}), {})
+  assert.throws(() => moved({ required: ['constructor'] }, {}), /must have required property/)
+})
+
+test('ignores the keywords id and $async, which have no meaning in the supported drafts', () => {
+  for (const extra of [{ id: 'order' }, { $async: true }]) {
+    assert.throws(() => moved({ ...extra, type: 'string' }, 5), /must be string/)
+  }
+})
+
+test('rejects a named backreference', () => {
+  assert.throws(() => moved({ pattern: '^(?<x>a)\\k<x>$' }, 'ak<x>'), /linear time/)
+  assert.equal(moved({ pattern: '^\\\\k<x>$' }, '\\k<x>'), '\\k<x>')
+})

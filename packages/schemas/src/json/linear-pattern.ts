@@ -14,6 +14,8 @@ const re2js = new LazyModule<typeof import('re2js')>('re2js')
 export function linearPattern(pattern: string): LinearPattern {
   const { RE2JS } = re2js.load()
   try {
+    // The translation would turn a named backreference into literal text.
+    if (pattern.replaceAll('\\\\', '_').includes('\\k<')) throw new Error('it has a backreference')
     const compiled = RE2JS.compile(RE2JS.translateRegExp(pattern))
     return { size: compiled.programSize(), test: (text) => compiled.matcher(text).find() }
   } catch (cause) {
