@@ -44,6 +44,8 @@ export async function fetchSchema(
   const path = `/schemas/${schema}`
   const response = registry.requestObject({ path: `${path}?subject=${encodeURIComponent(subject)}` }).catch((error) => {
     if (!(error instanceof SchemaRegistryError) || error.isTemporary) throw error
+    // Authentication does not depend on the subject, and with a renewed token the retry could return the schema of another context.
+    if (error.status === 401) throw error
     if (contextPrefixOf(subject) !== '' || error.errorCode === SCHEMA_FORBIDDEN) throw error
     return registry.requestObject({ path })
   })

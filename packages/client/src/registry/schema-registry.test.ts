@@ -578,3 +578,11 @@ test('treats null in an optional field of a response as absent', async () => {
   }
   assert.deepEqual(await decoded(orders(registry.avro<Order>()), record), EMMA)
 })
+
+test('does not repeat a lookup in the default context because a token has expired', async () => {
+  const { registry, fake } = open()
+  fake.register('numbers', { schema: '"int"' })
+  fake.intercept = () => (fake.requests.length === 1 ? { status: 401, body: { error_code: 401 } } : null)
+  const record = received({ value: Buffer.from('000000000102', 'hex') })
+  await assert.rejects(orders(registry.avro()).decode(record), { code: 'refused', status: 401 })
+})
