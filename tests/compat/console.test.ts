@@ -122,10 +122,10 @@ describe('the console', available, () => {
     const requestedUrls: string[] = []
     await page.route(/\/api\/v1\//, async (route) => {
       requestedUrls.push(route.request().url())
-      await route.fulfill({ status: 401, json: { message: 'Log in as a user of the cluster' } })
+      await route.fulfill({ status: 401, json: { message: 'Log in with your cluster username and password' } })
     })
     for (let i = 0; i < 12; i++) await page.clock.runFor(10_000)
-    await page.getByText('Log in as a user of the cluster').first().waitFor()
+    await page.getByText('Log in with your cluster username and password').first().waitFor()
     assert.ok(requestedUrls.length > 0)
     assert.deepEqual(requestedUrls, [...new Set(requestedUrls)])
     await page.context().close()

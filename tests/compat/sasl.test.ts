@@ -67,7 +67,7 @@ test('Ottla and third-party clients authenticate with SASL, and report an error 
     const before = broker.logLines.length
     const wrong = { ...sasl, password: 'open;barley' }
     await assert.rejects(openClient({ bootstrap, ssl, sasl: wrong }), AuthenticationError)
-    await assert.rejects(openClient({ bootstrap, ssl }), /does it require SASL authentication/)
+    await assert.rejects(openClient({ bootstrap, ssl }), /whether the broker requires SASL authentication/)
     const other = new Kafka({ brokers: [bootstrap], ssl, sasl: wrong, logLevel: logLevel.NOTHING }).admin()
     await assert.rejects(
       other.connect().then(() => other.listTopics()),

@@ -95,7 +95,7 @@ test('Ottla and third-party clients produce and consume over mutual TLS, and fai
     const plain = await run(OTTLA, ['topic', 'list', '-b', bootstrap])
     assert.match(plain.errors, /Check that the TLS settings/)
     const logged = (await broker.logLinesFrom(before, 3)).join('\n')
-    for (const pattern of [/127\.0\.0\.1.*has no certificate/, /127\.0\.0\.1.*not trusted/, /does not use TLS/]) {
+    for (const pattern of [/127\.0\.0\.1.*sent no certificate/, /127\.0\.0\.1.*not trusted/, /does not use TLS/]) {
       assert.match(logged, pattern)
     }
   })

@@ -82,6 +82,6 @@ test('over HTTP/1.0, the gateway serves only bounded reads, with a Content-Lengt
     return (await succeed('curl', ['-si', '--http1.0', '--noproxy', '*', url, ...args])).output.toString()
   }
   assert.match(await curl('', '-d', 'a'), /^HTTP\S+ 200/)
-  assert.match(await curl(''), /^HTTP\S+ 400.*needs HTTP\/1\.1/s)
+  assert.match(await curl(''), /^HTTP\S+ 400.*requires HTTP\/1\.1/s)
   assert.match(await curl('?limit=5'), /^HTTP\S+ 200.*content-length.*"value":"a"/s)
 })

@@ -184,7 +184,7 @@ test('add reports the ACLs needed to create the queue, and succeeds once they ar
   const group = { resourceType: 'group', resourceName: 'mails', patternType: 'literal' } as const
   const acl = { ...group, principal: 'User:ANONYMOUS', host: '*', permission: 'deny', operation: 'all' } as const
   await admin.createAcls([acl])
-  await assert.rejects(it.queue.add('a'), { error: 'GROUP_AUTHORIZATION_FAILED', message: /needs the ACLs Create/ })
+  await assert.rejects(it.queue.add('a'), { error: 'GROUP_AUTHORIZATION_FAILED', message: /required ACLs: Create/ })
   await admin.deleteAcls([acl])
   await it.queue.add('b')
 })

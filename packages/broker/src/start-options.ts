@@ -162,7 +162,7 @@ export function configFor(options: StartOptions): LoadedConfig {
 
 const REPLACED_LISTENERS: IgnoredKey = {
   key: 'listeners',
-  reason: 'the specified address replaces it, so clients need neither TLS nor authentication',
+  reason: 'the specified address overrides this setting, so clients connect without TLS or authentication',
   isWarning: true,
 }
 

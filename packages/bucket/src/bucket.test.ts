@@ -281,7 +281,7 @@ test('an interrupted copy resumes without modifying the source, and does not car
   assert.deepEqual(await readAll(client, { topic: 'copy' }), [0, 1, 2, 3, 4, 5])
   const reused = batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 5 })
   assert.equal((await produceOne(client, reused, { topic: 'copy' })).baseOffset, 6)
-  await assert.rejects(attach(bucket, await bucket.recover()), /a broker already uses it/)
+  await assert.rejects(attach(bucket, await bucket.recover()), /already in use by a broker/)
 })
 
 test('finds a partition by its manifest if the object listing omits it', async (t) => {
@@ -326,8 +326,8 @@ test('a topic id can be claimed only once, and not after the unknown-topic sweep
     deleted.sweep(() => false),
     /Down/,
   )
-  await assert.rejects(claimTopic(access, topic), /deleted the copy/)
-  await assert.rejects(assertNotSwept(access, topic), /deleted the copy/)
+  await assert.rejects(claimTopic(access, topic), /staged copy expired/)
+  await assert.rejects(assertNotSwept(access, topic), /staged copy expired/)
 })
 
 test('the unknown-topic sweep retains the objects of a topic that is created while its id claim is being deleted', async () => {

@@ -65,7 +65,7 @@ export async function readPartition(
       folder.corruption === null && folder.manifest?.segments.every(({ name }) => folder.objects.has(name))
     if (!hasChanged || isWhole === true) return { ...folder, hasChanged }
   }
-  throw new BucketError(`Cannot read "${prefix}": its manifest keeps changing. Retry`)
+  throw new BucketError(`Cannot read "${prefix}": its manifest was modified repeatedly during the read. Retry`)
 }
 
 async function readManifest(

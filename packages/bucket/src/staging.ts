@@ -78,7 +78,8 @@ export async function stageTopic(
  */
 export async function claimTopic(target: BucketAccess, topic: StagedTopic): Promise<void> {
   const found = await readOrigin(target, topic)
-  if (found === null) throw new BucketError('the controller has deleted the copy, which was three days old. Retry')
+  if (found === null)
+    throw new BucketError('the staged copy expired after three days and was deleted by the controller. Retry')
   if (found.isClaimed) throw new BucketError('another "ottla bucket attach" is creating it')
   await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
 }
@@ -89,7 +90,9 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
  */
 export async function assertNotSwept(target: BucketAccess, topic: StagedTopic): Promise<void> {
   if ((await readOrigin(target, topic)) !== null) return
-  throw new BucketError('the controller has deleted the copy, which was three days old. Delete the topic, and retry')
+  throw new BucketError(
+    'the staged copy expired after three days and was deleted by the controller. Delete the topic, and retry',
+  )
 }
 
 export interface StageOptions {
@@ -113,7 +116,7 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   const { prefix, version } = folder
   if (folder.manifest?.write.startsWith(WRITER) === false) {
     throw new BucketError(
-      `Cannot copy to "${prefix}": a broker already uses it. Check whether another "ottla bucket attach" is running`,
+      `Cannot copy to "${prefix}": the prefix is already in use by a broker. Check whether another "ottla bucket attach" is running`,
     )
   }
   const others = await copySegments(target, { ...options, folder })

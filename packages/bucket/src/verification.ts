@@ -54,7 +54,7 @@ export async function verifyPartition(access: BucketAccess, options: VerifyOptio
       ? await quarantinedIn(access, folder)
       : []) {
       const problem =
-        kind === 'conflict' ? 'the leader has other records at these offsets' : 'the manifest does not list it'
+        kind === 'conflict' ? 'the leader has different records at these offsets' : 'the manifest does not list it'
       findings.push({ kind: 'quarantined', key, startOffset, endOffset, problem })
     }
     return { findings, segments: listed.length, bytes: listed.reduce((sum, { sizes }) => sum + objectBytes(sizes), 0) }

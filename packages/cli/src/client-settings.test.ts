@@ -26,7 +26,7 @@ test('resolves @NAME to the brokers of a named cluster, regardless of the fileâ€
       resolveBootstrap('@prod', () => Buffer.from(file)),
       'kafka1:9092,kafka2:9092',
     )
-    assert.throws(() => resolveBootstrap('@test', () => Buffer.from(file)), /"test" is unknown.*has prod/)
+    assert.throws(() => resolveBootstrap('@test', () => Buffer.from(file)), /"test" is unknown.*defines prod/)
   }
   assert.equal(
     resolveBootstrap('prod:1', () => null),

@@ -51,7 +51,7 @@ test('reports the position of corrupt data, prints the remaining batches, and ex
   const files = { [SEGMENT]: Buffer.concat([flipped, batch(), batch().subarray(0, 100)]) }
   const { code, out, err } = await run(['log', 'dump', SEGMENT], files)
   assert.equal(code, 1)
-  assert.match(out, /crc: \d+ isvalid: false\nDAMAGED at 0: the checksum of the batch is wrong\nbaseOffset: 0 .*true\n/)
+  assert.match(out, /crc: \d+ isvalid: false\nDAMAGED at 0: the batch checksum is invalid\nbaseOffset: 0 .*true\n/)
   assert.match(out, new RegExp(`DAMAGED at ${2 * BATCH_BYTES}: 100 bytes are not a valid batch\\n$`))
   assert.match(err, /2 corrupt regions were found/)
 })

@@ -57,10 +57,7 @@ test('reports corruption with its file and position, and exits with code 1', asy
   for (const path of ['/data', '/data/t-0', SEGMENT]) {
     const { code, out, err } = await run(['log', 'verify', path], damagedDirectory())
     assert.equal(code, 1, path)
-    assert.match(
-      out,
-      new RegExp(`^damage ${SEGMENT} at ${BATCH_BYTES}: the checksum of the batch of offset 3 is wrong`),
-    )
+    assert.match(out, new RegExp(`^damage ${SEGMENT} at ${BATCH_BYTES}: the batch at offset 3 has an invalid checksum`))
     assert.match(err, /1 corrupt region was found/)
   }
 })

@@ -31,7 +31,9 @@ export function resolveBootstrap(bootstrap: string, file: () => Buffer | null): 
   const found = clusters[name]
   if (typeof found === 'string') return found
   const known = Object.keys(clusters).join(', ')
-  throw new UsageError(`Cluster "${name}" is unknown: the clusters file has ${known === '' ? 'no clusters' : known}`)
+  throw new UsageError(
+    `Cluster "${name}" is unknown: the clusters file defines ${known === '' ? 'no clusters' : known}`,
+  )
 }
 
 function parsed(bytes: Buffer): Readonly<Record<string, unknown>> {

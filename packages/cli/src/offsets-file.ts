@@ -80,7 +80,7 @@ function wholeAt(line: number, text: string): number {
   try {
     return parseWhole(text.replace(/^(\d+)\.0$/, '$1'), { min: 0 })
   } catch (error) {
-    const advice = 'save the number with all digits and without separators'
+    const advice = 'write the number in full, without an exponent or separators'
     throw new UsageError(`Line ${line}: ${(error as Error).message}: ${advice}`)
   }
 }
@@ -122,7 +122,7 @@ function parseRows(text: string): Row[] {
   )
   for (let match = pattern.exec(text); match !== null; match = pattern.exec(text)) {
     const [whole, quoted, afterQuote = '', plain = '', end] = match
-    if (plain.startsWith('"')) throw new UsageError(`Line ${line}: a quotation mark is not closed`)
+    if (plain.startsWith('"')) throw new UsageError(`Line ${line}: unterminated quoted field`)
     cells.push(quoted === undefined ? plain.trim() : quoted.replaceAll('""', '"') + afterQuote.trim())
     line += whole.match(/\r\n|\r|\n/g)?.length ?? 0
     if (end === separator) continue

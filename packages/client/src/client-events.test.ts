@@ -95,7 +95,7 @@ test('emits events for rebalances, and for a consumer that leaves after an error
     ['assigned', 'consumer-failed', 'lost', 'assigned', 'revoked'],
   )
   assert.match(ofGroup[0]!.message, /^Group "\w+": this member was assigned "t-0", "t-1"$/)
-  assert.match(ofGroup[1]!.message, /the consumer has left: .*processingTimeoutMs/)
+  assert.match(ofGroup[1]!.message, /the consumer has left the group: .*processingTimeoutMs/)
 })
 
 test('the ottla:client diagnostics channel receives the events of all clients', async () => {

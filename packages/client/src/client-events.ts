@@ -203,7 +203,7 @@ function messageOf(data: ClientEventData): string {
     case 'connection-lost':
       return data.error.message
     case 'throttled':
-      return `${data.broker} throttles this client for ${data.throttleMs} ms: it has exceeded its quota`
+      return `${data.broker} throttled this client for ${data.throttleMs} ms: quota exceeded`
     case 'send-retried':
     case 'send-repeated': {
       const { recordCount, topic, partition, error } = data
@@ -231,12 +231,12 @@ function messageOf(data: ClientEventData): string {
     }
     case 'job-dead': {
       const { queue, partition, offset, error } = data
-      return `Queue "${queue}": the job at offset ${offset} of partition ${partition} is dead: ${error.message}`
+      return `Queue "${queue}": the job at offset ${offset} of partition ${partition} has failed permanently: ${error.message}`
     }
     case 'topic-denied':
       return `Group "${data.group}": this member needs the Read ACL on topic "${data.topic}"`
     case 'consumer-failed':
-      return `Group "${data.group}": the consumer has left: ${data.error.message}`
+      return `Group "${data.group}": the consumer has left the group: ${data.error.message}`
   }
 }
 

@@ -88,7 +88,7 @@ export class BrokerConnection {
       if (!(error instanceof ConnectionClosedError) || connection.receivedBytes > 0) throw error
       if (error.cause instanceof HandshakeError) rethrowTlsError(error.cause)
       const hint = 'Check that the TLS settings of the client and the broker match'
-      throw new ConnectionClosedError(`${error.message}, before its first response. ${hint}`, { cause: error })
+      throw new ConnectionClosedError(`${error.message} before any response was received. ${hint}`, { cause: error })
     }
   }
 
@@ -331,11 +331,11 @@ export class BrokerConnection {
   #onFrame(frame: Buffer): void {
     if (this.#closeReason !== null) return
     const pending = this.#pending.takeResponded()
-    if (pending === undefined) throw new BrokenProtocolError('it sent a response without a request')
+    if (pending === undefined) throw new BrokenProtocolError('the response does not match any pending request')
     let response: unknown
     try {
       const correlationId = correlationIdOf(frame)
-      if (correlationId !== pending.correlationId) throw new BrokenProtocolError('it sent responses out of order')
+      if (correlationId !== pending.correlationId) throw new BrokenProtocolError('responses arrived out of order')
       response = decodeResponse(pending.api, responseVersion(pending, frame), frame)
     } catch (error) {
       pending.response.reject(error)
@@ -357,8 +357,8 @@ export class BrokerConnection {
   #onStreamClosed(error: Error | null): void {
     // A broker that requires authentication closes the connection on the first unauthenticated request other than ApiVersions.
     const isFirst = this.#pending.next?.correlationId === this.#firstRequestId
-    const hint = isFirst ? ' at the first request: does it require SASL authentication?' : ''
-    const reason = error === null ? `the broker closed it${hint}` : error.message
+    const hint = isFirst ? ' on the first request; check whether the broker requires SASL authentication' : ''
+    const reason = error === null ? `the broker closed the connection${hint}` : error.message
     const options = error === null ? {} : { cause: error }
     this.#close(new ConnectionClosedError(`Connection to ${this.address} was lost: ${reason}`, options))
   }

@@ -109,7 +109,7 @@ export class Connections {
       if (listed.has(address) || (bootstrapAddresses.has(address) && (isChangeLane || !endpoint.isUnresponsive(nowMs))))
         continue
       if (!bootstrapAddresses.has(address)) this.#endpoints.delete(key)
-      endpoint.giveUp('it does not respond, and the cluster no longer lists it')
+      endpoint.giveUp('the broker is unresponsive and is no longer in the cluster metadata')
     }
   }
 
@@ -321,7 +321,7 @@ export function isUnknownHost(error: unknown): boolean {
 /** Adds a hint to a DNS error that the host name comes from the broker's advertised.listeners, not from the client's configuration. */
 function withOrigin(error: unknown): unknown {
   if (!(error instanceof NetworkError) || !(isUnknownHost(error) || error.code === 'EAI_AGAIN')) return error
-  const problem = isUnknownHost(error) ? 'cannot resolve it' : 'cannot look it up'
+  const problem = isUnknownHost(error) ? 'cannot resolve it' : 'failed to complete the DNS lookup'
   const text = `${error.message}. The broker advertises this host name (advertised.listeners), and this machine ${problem}`
   return new NetworkError(text, error.code, { cause: error })
 }

@@ -331,7 +331,7 @@ export class Metadata {
   #learnTopic(name: string, next: TopicMetadata): void {
     const known = this.#topics.get(name)
     if (known === undefined && this.#topics.size >= TOPICS_MAX) {
-      throw new OverloadError(`Cannot use topic "${name}": this client already uses ${TOPICS_MAX} topics`)
+      throw new OverloadError(`Cannot use topic "${name}": this client has reached its limit of ${TOPICS_MAX} topics`)
     }
     this.#unconfirmedIds.delete(name)
     if (next.error !== GONE) this.#goneMs.delete(name)

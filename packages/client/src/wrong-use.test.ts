@@ -57,7 +57,7 @@ test('rejects an unknown option and suggests the closest name', async () => {
   for (const [options, expected] of rows) assert.throws(() => new Producer(client, options), expected)
   assert.throws(
     () => new Producer(client, { partitioner: 'murmur2' as 'kafkajs-legacy' }),
-    /partitioner takes a function/,
+    /partitioner option must be a function/,
   )
   const joining = (options: object) => GroupConsumer.join(client, options as GroupConsumerOptions)
   await assert.rejects(
@@ -111,7 +111,7 @@ test('malformed headers are rejected with an error that shows the expected forma
     const sending = producer.send('t', { value: 'x', headers: headers as never })
     await assert.rejects(
       settled(time, sending),
-      /Invalid headers in a record for "t": headers are a list of \{ key: 'NAME'/,
+      /Invalid headers in a record for "t": headers must be an array of \{ key: 'NAME'/,
     )
   }
 })
@@ -172,7 +172,7 @@ test('an admin function fails with a usage message if it is passed a kafkajs-sty
   const rows: [call: Promise<unknown>, signed: RegExp][] = [
     [
       createTopics(client, { topics: [{ topic: 't' }] } as never),
-      /createTopics takes a list: createTopics\(\[\{ name: 'TOPIC'/,
+      /createTopics expects an array: createTopics\(\[\{ name: 'TOPIC'/,
     ],
     [deleteTopics(client, 't' as never), /deleteTopics\(\['TOPIC'\]\)/],
     [alterGroupOffsets(client, 'g', [] as never), /alterGroupOffsets\('GROUP', \{ offsets: \[/],

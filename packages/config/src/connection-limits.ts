@@ -14,7 +14,7 @@ export function lockoutReason(config: BrokerConfig): string | null {
     return `Cannot use listener.name.${closed.name.toLowerCase()}.max.connections=0: no client could connect to this listener`
   }
   if (config.connectionsPerIpMax > 0 || (hasAddress(config) && !mayLackOverridesOnPeers(config))) return null
-  return `Cannot use ${PER_ADDRESS}=0 without an address in "${OVERRIDES}", like 10.0.0.1:100: no client could connect`
+  return `Cannot use ${PER_ADDRESS}=0 unless "${OVERRIDES}" lists an address (such as 10.0.0.1:100): no client could connect`
 }
 
 /**

@@ -43,7 +43,7 @@ function* roles(config: BrokerConfig): Generator<string> {
     yield 'Cannot start with process.roles=broker: every broker must be able to act as the controller. Set process.roles=broker,controller and, in a cluster, metadata.store=etcd://… on each broker'
   }
   if (config.isSet('zookeeper.connect') && !config.isSet('metadata.store')) {
-    yield 'Cannot start with zookeeper.connect alone: set the same metadata.store=etcd://… on all brokers of a cluster, or metadata.store=embedded for a single broker'
+    yield 'Cannot start with zookeeper.connect but no metadata.store: set the same metadata.store=etcd://… on all brokers of a cluster, or metadata.store=embedded for a single broker'
   }
   const voters = config.list('controller.quorum.voters').length
   const bootstrap = config.list('controller.quorum.bootstrap.servers').length
@@ -69,7 +69,7 @@ function* directories(config: BrokerConfig): Generator<string> {
 function* retention(config: BrokerConfig): Generator<string> {
   for (const name of ['log.retention.ms', 'log.retention.minutes', 'log.retention.hours']) {
     if (config.intOrNull(name) === 0)
-      yield `Cannot use ${name}=0: expected a positive number, or a negative one for no limit`
+      yield `Cannot use ${name}=0: expected a positive number, or a negative number for no limit`
   }
 }
 
@@ -103,7 +103,7 @@ function* replicaSelector(config: BrokerConfig): Generator<string> {
 function* connections(config: BrokerConfig): Generator<string> {
   const queued = config.int('queued.max.request.bytes')
   if (queued > 0 && queued < config.int('socket.request.max.bytes')) {
-    yield 'Cannot use "queued.max.request.bytes" below "socket.request.max.bytes": a request could never be read'
+    yield 'Cannot use "queued.max.request.bytes": it must be at least "socket.request.max.bytes", or the largest requests could never be read'
   }
   // Address ranges, such as 10.0.0.0/8, are rejected because a limit for them would have no effect.
   const limits = config
@@ -141,7 +141,7 @@ function* authorizer(config: BrokerConfig): Generator<string> {
   }
   for (const principal of config.superUsers) {
     if (!principal.includes(':')) {
-      yield `Cannot use "${principal}" of "super.users": expected type:name, such as User:alice, separated by semicolons`
+      yield `Cannot use "${principal}" in "super.users": expected type:name, such as User:alice, separated by semicolons`
     }
   }
 }
@@ -150,7 +150,7 @@ function* groups(config: BrokerConfig): Generator<string> {
   yield* timing(config, 'consumer')
   for (const item of config.list('group.consumer.assignors')) {
     if (assignorName(item) === null)
-      yield `Cannot use "${item}" of "group.consumer.assignors": expected uniform or range`
+      yield `Cannot use "${item}" in "group.consumer.assignors": expected uniform or range`
   }
 }
 
@@ -162,7 +162,7 @@ function* shareGroups(config: BrokerConfig): Generator<string> {
   ])
   yield* atMost(config, 'group.share.max.size', 'group.share.max.share.sessions')
   if (items(config.text('group.share.assignors') ?? '').length !== 1)
-    yield 'Cannot use "group.share.assignors": expected exactly one'
+    yield 'Cannot use "group.share.assignors": expected exactly one assignor'
 }
 
 function* streamsGroups(config: BrokerConfig): Generator<string> {

@@ -53,12 +53,14 @@ export function dynamicBrokerProblem(
   // are authenticated.
   const ignored = isDynamic(key) ? null : reasonIgnored(name, value ?? '')
   if (ignored !== null) return `Cannot update ${name}: ${ignored}`
-  if (key.updateMode === 'per-broker' && cluster) return `Cannot update per-broker configs for the cluster: ${name}`
+  if (key.updateMode === 'per-broker' && cluster)
+    return `Cannot set per-broker configs as cluster-wide defaults: ${name}`
   if (!isDynamic(key)) {
     return `Cannot update ${name} dynamically: set it in the broker's properties file and restart`
   }
   if (value === null) return null
-  if (value.length > VALUE_LENGTH_MAX) return `Invalid value for configuration ${name}: longer than ${VALUE_LENGTH_MAX}`
+  if (value.length > VALUE_LENGTH_MAX)
+    return `Invalid value for configuration ${name}: longer than ${VALUE_LENGTH_MAX} characters`
   const wrong = violation(key, value)
   if (wrong !== null) return `Invalid value ${value} for configuration ${name}: ${wrong}`
   if (name === 'max.connection.creation.rate' && Number(value) === 0) return `Invalid ${name} 0: expected at least 1`
@@ -77,6 +79,9 @@ function unknownProblem(name: string): string {
 }
 
 function threadProblem(name: string, wanted: number, current: number): string | null {
-  if (wanted < Math.floor(current / 2)) return `Cannot set ${name}=${wanted}: less than half of the current ${current}`
-  return wanted > current * 2 ? `Cannot set ${name}=${wanted}: more than double the current ${current}` : null
+  if (wanted < Math.floor(current / 2))
+    return `Cannot set ${name}=${wanted}: the new value must be at least half the current value of ${current}`
+  return wanted > current * 2
+    ? `Cannot set ${name}=${wanted}: the new value must be at most double the current value of ${current}`
+    : null
 }

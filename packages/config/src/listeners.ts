@@ -128,7 +128,7 @@ function resolve(
     const where = known.advertised === null ? 'listeners' : 'advertised.listeners'
     problems.push(
       `Cannot advertise ${advertisedHost} for listener "${name}" ("${where}"): no client can connect to it. ` +
-        `Set advertised.listeners=${name}://<a host name or address that clients reach>:${port}`,
+        `Set advertised.listeners=${name}://<a host name or address that clients can reach>:${port}`,
     )
     return null
   }
@@ -141,7 +141,7 @@ function resolve(
   if (reached === null) {
     problems.push(
       `Cannot advertise listener "${name}" without a host in a multi-machine cluster: ` +
-        `set advertised.listeners=${name}://<a host name or address that clients and brokers reach>:${port}`,
+        `set advertised.listeners=${name}://<a host name or address that clients and brokers can reach>:${port}`,
     )
     return null
   }

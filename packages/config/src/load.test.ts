@@ -93,7 +93,7 @@ group.initial.rebalance.delay.ms=0
 `
   assert.match(
     problems(file(old)),
-    /^Cannot start with zookeeper\.connect alone.*for a single broker \(server\.properties, line 4\)$/,
+    /^Cannot start with zookeeper\.connect but no metadata\.store.*for a single broker \(server\.properties, line 4\)$/,
   )
   const { config, ignored } = loadConfig({ ...file(old), ...set({ 'metadata.store': 'embedded' }) })
   assert.equal(config.nodeId, 0)
@@ -151,7 +151,7 @@ test('errors do not leak a multi-line private key that lacks line continuations'
     '-----END PRIVATE KEY-----',
   ]
   const messages = problems(file(lines.join('\n'))).split('\n')
-  const advice = 'expected NAME=VALUE; if it belongs to the line before, end that line with a backslash'
+  const advice = 'expected NAME=VALUE; if it belongs to the previous line, end that line with a backslash'
   assert.deepEqual(
     messages,
     [2, 3, 4].map((line) => `Cannot read a setting (server.properties, line ${line}): ${advice}`),
@@ -229,7 +229,7 @@ const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: R
     },
     /principal\.builder\.class=com\.acme\.Names with ACLs/,
   ],
-  [{ 'super.users': 'User:a;bob' }, /"bob" of "super.users": expected type:name/],
+  [{ 'super.users': 'User:a;bob' }, /"bob" in "super.users": expected type:name/],
   [{ 'create.topic.policy.class.name': 'My' }, /Java plugins are not supported/],
   [
     { 'replica.selector.class': 'com.acme.Nearest' },
@@ -239,7 +239,7 @@ const REJECTED: readonly (readonly [settings: { [key: string]: string }, told: R
   [{ 'queued.max.request.bytes': '1000' }, /could never be read/],
   [{ 'max.connections': '0' }, /no client could connect/],
   [{ 'max.connections.per.ip': '0' }, /no client could connect/],
-  [{ 'max.connections.per.ip': '0', 'max.connections.per.ip.overrides': 'a.host:5' }, /without an address/],
+  [{ 'max.connections.per.ip': '0', 'max.connections.per.ip.overrides': 'a.host:5' }, /lists an address/],
   [{ 'max.connections.per.ip.overrides': 'no-count' }, /items like 10\.0\.0\.1:100/],
   [{ 'max.connections.per.ip.overrides': '10.0.0.0/8:5' }, /items like 10\.0\.0\.1:100/],
   [{ 'max.connections.per.ip.overrides': '10.0.0.1:2147483648' }, /items like 10\.0\.0\.1:100/],

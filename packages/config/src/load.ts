@@ -194,7 +194,7 @@ function unknownKey(name: string, where: string, foreign: readonly string[]): st
   const meant = nearest(name, [...BROKER_KEYS.keys(), ...foreign])
   // Omit the name: the lines of a private key without line continuations are parsed as setting names, and must not be logged.
   if (where !== '' && meant === null && !LIKE_SETTING.test(name)) {
-    return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the line before, end that line with a backslash`
+    return `Cannot read a setting${where}: expected NAME=VALUE; if it belongs to the previous line, end that line with a backslash`
   }
   return `Unknown configuration key "${name}"${where}${meant === null ? '' : `: did you mean "${meant}"?`}`
 }
@@ -226,7 +226,7 @@ function nodeIdOf(written: ReadonlyMap<string, string>, problems: string[]): num
 function missingObjectStore(config: BrokerConfig): IgnoredKey[] {
   const key = 'remote.log.storage.system.enable'
   if (!config.boolean(key) || config.hasTieredStorage) return []
-  return [{ key, reason: 'there is no object store; set object.store', isWarning: true }]
+  return [{ key, reason: 'no object store is configured; set object.store', isWarning: true }]
 }
 
 function ignoredOf(written: ReadonlyMap<string, string>): IgnoredKey[] {

@@ -77,7 +77,7 @@ function prefixOf(path: string): string {
   const prefix = path.replace(/^\/+|\/+$/g, '')
   if (prefix === '') return ''
   if (PREFIX.test(prefix) && prefix.length <= PREFIX_LENGTH_MAX) return `${prefix}/`
-  throw new ObjectStoreProblem('a prefix consists of letters, digits, ".", "_", "=", "-" and "/"')
+  throw new ObjectStoreProblem('the prefix may contain only letters, digits, ".", "_", "=", "-" and "/"')
 }
 
 function optionsOf(query: string): ReadonlyMap<string, string> {

@@ -32,7 +32,7 @@ function caCertificatesIn(path: string): string {
       versionMax: 'TLSv1.3',
     })
     if (problem === null) return text
-    throw new ConfigError([`Cannot use the certificates in "${path}" of "object.store": ${problem}`])
+    throw new ConfigError([`Cannot use the certificates in "${path}" in "object.store": ${problem}`])
   } catch (error) {
     if (error instanceof DiskError) throw new ConfigError([`Cannot use "object.store": ${error.message}`])
     throw error

@@ -126,7 +126,8 @@ function topicValueProblem(name: string, value: string): string | null {
     const meant = nearest(name, TOPIC_KEYS.keys())
     return `Unknown topic config name: ${name}${meant === null ? '' : ` (did you mean ${meant}?)`}`
   }
-  if (value.length > VALUE_LENGTH_MAX) return `Invalid value for configuration ${name}: longer than ${VALUE_LENGTH_MAX}`
+  if (value.length > VALUE_LENGTH_MAX)
+    return `Invalid value for configuration ${name}: longer than ${VALUE_LENGTH_MAX} characters`
   const wrong = violation(key, value)
   return wrong === null ? null : `Invalid value ${value} for configuration ${name}: ${wrong}`
 }

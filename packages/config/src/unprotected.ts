@@ -131,8 +131,8 @@ function ofHttpEndpoint(config: BrokerConfig, written: ReadonlyMap<string, strin
  */
 const PROTECTS_NOTHING: ReadonlyMap<string, string> = new Map([
   ['authorizer.class.name', 'it is empty, so authorization is disabled'],
-  ['console.masked.fields', 'it is empty, so it masks no fields'],
-  ['console.shown.fields', 'it is empty, so it masks no fields'],
+  ['console.masked.fields', 'it is empty, so no fields are masked'],
+  ['console.shown.fields', 'it is empty, so no fields are masked'],
 ])
 
 function leftEmpty(written: ReadonlyMap<string, string>): Found[] {
@@ -257,7 +257,7 @@ const CLAIMS = [
   [
     'sasl.oauthbearer.expected.issuer',
     'sasl.oauthbearer.allow.unverified.issuer',
-    'it is empty, so tokens of every issuer that has a key in the JWKS are accepted: set it to the "iss" of the tokens, or set sasl.oauthbearer.allow.unverified.issuer=true if this is intended',
+    'it is empty, so tokens from any issuer with a key in the JWKS are accepted: set it to the "iss" of the tokens, or set sasl.oauthbearer.allow.unverified.issuer=true if this is intended',
   ],
 ] as const
 

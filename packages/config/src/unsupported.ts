@@ -12,7 +12,7 @@ export interface IgnoredKey {
 }
 
 const THREADS = 'a broker runs on a single event loop; to use more cores, run more brokers on the machine'
-const METADATA_LOG = 'cluster metadata is kept in the store that metadata.store names, not in a Raft log'
+const METADATA_LOG = 'cluster metadata is stored in the configured metadata.store, not in a Raft log'
 const SASL = 'it configures a SASL feature that is not supported yet'
 const OPENSSL = 'TLS is implemented by OpenSSL, not by Java'
 const REMOTE_METADATA = 'segment metadata is stored in the object store'
@@ -33,7 +33,7 @@ const IGNORED: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/\.purgatory\.purge\.interval\.requests$/, PURGATORY],
   [/^metadata\.(log|max)\.|^internal\.metadata\.|^controller\.quorum\.|^controller\.performance\./, METADATA_LOG],
   [/^early\.start\.listeners$|^controller\.socket\.timeout\.ms$|^sasl\.mechanism\.controller\./, METADATA_LOG],
-  [/^ssl\.allow\./, 'a reloaded certificate may always have different names'],
+  [/^ssl\.allow\./, 'a reloaded certificate is always allowed to change its DN and SANs'],
   [/^ssl\.protocol$/, 'ssl.enabled.protocols selects the TLS versions'],
   [/^ssl\.|^security\.providers$/, OPENSSL],
   [/^sasl\./, SASL],
@@ -80,7 +80,7 @@ const IGNORED_UNLESS_DEFAULT: readonly (readonly [pattern: RegExp, reason: strin
   [/^log\.dir\.failure\.timeout\.ms$/, 'a broker with a failed log continues to serve its other logs'],
   [/^initial\.broker\.registration\.timeout\.ms$|^server\.max\.startup\.time\.ms$/, NO_LIMIT],
   [/^producer\.id\.expiration\.check\.interval\.ms$/, 'log.retention.check.interval.ms is the interval of this check'],
-  [/^unclean\.leader\.election\.interval\.ms$/, 'the controller elects a leader as soon as one is missing'],
+  [/^unclean\.leader\.election\.interval\.ms$/, 'the controller elects a leader as soon as a partition is leaderless'],
   [/^unstable\.feature\.versions\.enable$/, 'there are no unstable features'],
 ]
 

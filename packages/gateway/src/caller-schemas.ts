@@ -88,7 +88,7 @@ export class CallerSchemas {
 
   async #latestFormat(subject: string): Promise<JsonEncoder> {
     if (this.#registry === null)
-      throw new HttpError(400, 'There is no schema registry: set gateway.schema.registry.url')
+      throw new HttpError(400, 'No schema registry is configured: set gateway.schema.registry.url')
     const { connection, formats } = this.#registry
     const latest = await connection.requestObject({ path: `/subjects/${encodeURIComponent(subject)}/versions/latest` })
     const [id, type] = [Number(latest['id']), latest['schemaType']]

@@ -179,7 +179,7 @@ function headersOf(value: unknown, lineNumber: number): { key: string; value: st
 
 function pairOf(item: unknown, lineNumber: number): [string, unknown] {
   const { key, value } = isObject(item)
-    ? knownFields(item, { known: HEADER_FIELDS, advice: 'a header has no other fields', lineNumber })
+    ? knownFields(item, { known: HEADER_FIELDS, advice: 'a header must not have other fields', lineNumber })
     : {}
   if (typeof key === 'string') return [key, value]
   throw new InputError(lineNumber, 'a header is not {"key": "…", "value": …}')

@@ -46,7 +46,7 @@ export function readRequestHeader(reader: Reader, flexibleOf: (apiKey: number) =
   const apiVersion = reader.int16()
   const correlationId = reader.int32()
   const flexible = flexibleOf(apiKey)
-  if (flexible === undefined) throw new DecodeError(`Cannot read request: API key ${apiKey} is not served`)
+  if (flexible === undefined) throw new DecodeError(`Cannot read request: API key ${apiKey} is not supported`)
   const clientId = reader.classicNullableString() ?? ''
   if (apiVersion >= flexible) reader.skipTags()
   return { apiKey, apiVersion, correlationId, clientId }

@@ -143,5 +143,5 @@ function allows(operations: number, operation: Operation): boolean {
 }
 
 function forbidden(target: string, acl: string, kind: RegistryErrorKind = 'FORBIDDEN'): RegistryError {
-  return new RegistryError(kind, `Not authorized for this operation on ${target}: it needs the permission ${acl}`)
+  return new RegistryError(kind, `Not authorized for this operation on ${target}: the required permission is ${acl}`)
 }

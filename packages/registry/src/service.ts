@@ -43,7 +43,9 @@ export function serveRegistry(context: ServiceContext, ports: RegistryPorts): vo
   for (const [path, methods] of methodsByPath) {
     const allow = methods.join(', ')
     context.routes.all(path, () =>
-      errorResponse(new RegistryError('METHOD_NOT_ALLOWED', `Use the method ${allow}`), { allow }),
+      errorResponse(new RegistryError('METHOD_NOT_ALLOWED', `Method not allowed. Allowed methods: ${allow}`), {
+        allow,
+      }),
     )
   }
   context.routes.all('*', () => errorResponse(new RegistryError('ROUTE_NOT_FOUND', 'HTTP 404 Not Found')))
@@ -73,7 +75,7 @@ class Registry {
     )
     this.#onRetry = (error) => {
       retries.add()
-      logger.debug('Retrying a write of the registry', { event: 'registry.write-retried', error })
+      logger.debug('Retrying a registry write', { event: 'registry.write-retried', error })
     }
     metrics.gauge('schemas', 'Schema ids in all contexts.', () => this.#connected?.store.cached?.schemaCount ?? 0)
     metrics.gauge(
@@ -87,7 +89,7 @@ class Registry {
     const deadline = new AbortController()
     const timedOut = deferred<never>()
     const timeout = this.#ports.timers.after(REQUEST_MS_MAX, () => {
-      const outcome = route.method === 'GET' ? '' : '. A requested change may still be stored'
+      const outcome = route.method === 'GET' ? '' : '. The requested change may still be applied'
       deadline.abort(new RegistryError('TIMEOUT', `The request timed out after ${REQUEST_MS_MAX} ms${outcome}`))
       timedOut.reject(deadline.signal.reason)
     })
@@ -126,13 +128,10 @@ class Registry {
     const { status, message } = httpErrorOf(error)
     // Broker outages are not logged here, because they are temporary and the brokers log them.
     if (status !== 503 && status !== 504) {
-      this.#logger.error(
-        'A request to the registry failed. Check the error, and the permissions of a standalone registry',
-        {
-          event: 'registry.request-failed',
-          error,
-        },
-      )
+      this.#logger.error('Registry request failed. If the registry runs standalone, check its ACLs', {
+        event: 'registry.request-failed',
+        error,
+      })
     }
     return new RegistryError(status === 504 ? 'TIMEOUT' : 'STORE_ERROR', `Error in the backend data store: ${message}`)
   }

@@ -36,7 +36,9 @@ export class WorkBudget {
   nested<Result>(run: () => Result): Result {
     this.spend()
     if (++this.#depth > DEPTH_MAX)
-      throw new TooComplexError(`${this.#task} descends more than ${DEPTH_MAX} levels. Reduce the nesting of types`)
+      throw new TooComplexError(
+        `${this.#task} exceeds the maximum depth of ${DEPTH_MAX} levels. Reduce the nesting of types`,
+      )
     const result = run()
     this.#depth--
     return result

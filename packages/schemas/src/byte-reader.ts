@@ -95,7 +95,7 @@ export class ByteReader {
   /** Throws if a list declares more items than the bytes can hold. Call it before reading the items. */
   expect(items: number): number {
     this.#itemsLeft -= items
-    if (!(this.#itemsLeft >= 0)) throw new FormatError('a list has more items than the bytes can hold')
+    if (!(this.#itemsLeft >= 0)) throw new FormatError("a list's item count exceeds the remaining data")
     return items
   }
 
@@ -109,7 +109,7 @@ export class ByteReader {
   }
 
   end(): void {
-    if (this.left > 0) throw new FormatError(`${this.left} bytes are left over`)
+    if (this.left > 0) throw new FormatError(`the data has ${this.left} trailing bytes`)
   }
 }
 

@@ -34,7 +34,9 @@ function timeOf(value: number | bigint, time: StoredTime): unknown {
   const isDate = time.of === 'instant' && time.digits === 3
   if ((isDate || time.of === 'date' || time.of === 'clock') && !isInRange(value, time)) {
     const type = isDate ? 'a Date' : time.of === 'date' ? 'a date' : 'a time of day'
-    throw new FormatError(`${value} is out of range for ${type}: read it with a schema that has no logical type there`)
+    throw new FormatError(
+      `${value} is out of range for ${type}: use a reader schema without a logical type for this value`,
+    )
   }
   return isDate ? dateOf(Number(value)) : timeText(value, time)
 }

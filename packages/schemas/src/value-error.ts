@@ -23,7 +23,7 @@ export function errorWithin(part: string | number, error: unknown): unknown {
 
 /** `needed` describes the type that the schema requires. */
 export function wrongType(needed: string, value: unknown): ValueError {
-  return new ValueError(value === undefined ? `${needed} is missing` : `${needed} is needed, not ${shown(value)}`)
+  return new ValueError(value === undefined ? `${needed} is missing` : `expected ${needed}, got ${shown(value)}`)
 }
 
 function shown(value: unknown): string {

@@ -54,7 +54,7 @@ async function listenLocally(host: HttpServices, port: number): Promise<Disposab
 
 function localOnlyMessage(port: number | null): string {
   const place = port === null ? 'serves' : `is at http://${LOOPBACK}:${port}, for`
-  return `The web console ${place} this machine only: set console.token to allow remote access`
+  return `The web console ${place} local clients only: set console.token to allow remote access`
 }
 
 /**

@@ -106,7 +106,7 @@ test('warns about a secret in --set, because other users can see the command lin
     output += bytes
   })
   assert.deepEqual(await once(broker, 'close'), [2, null])
-  assert.match(output, /can see console\.token in the command line/)
+  assert.match(output, /can see console\.token in the process command line/)
   assert.doesNotMatch(output, /hush|num\.partitions/)
 })
 
@@ -183,7 +183,7 @@ test('a startup error includes a suggested fix and the absolute path of the data
     const second = await ended('--data', relative('.', data), '--listen', '127.0.0.1:0', ...brokers)
     assert.equal(second.code, 1)
     assert.ok(
-      second.err.startsWith(`ottla: Cannot use the data directory "${data}": another broker is running on it.`),
+      second.err.startsWith(`ottla: Cannot use the data directory "${data}": it is in use by another broker.`),
       second.err,
     )
   }
@@ -209,6 +209,6 @@ test('warns if the data directory contains data for more brokers than are starte
   const args = [main, '--brokers', '1', '--data', data, '--listen', '127.0.0.1:0', '--no-console', '--end-with-stdin']
   const broker = spawn(process.execPath, [...args, '--log-level', 'warn'], { stdio: ['pipe', 'ignore', 'pipe'] })
   broker.stdin.end()
-  assert.match(await text(broker.stderr), /"warn".*data of 3 brokers, but only 1 will start: .*--brokers 3/)
+  assert.match(await text(broker.stderr), /"warn".*data for 3 brokers, but only 1 will start: .*--brokers 3/)
   rmSync(data, { recursive: true })
 })

@@ -167,7 +167,7 @@ function argumentSettings(tokens: StartArguments['tokens'], logger: NodeLogger):
   for (const [name, value] of settings) {
     if (!isSecret(name, value)) continue
     const instead = 'put it in a configuration file or in the environment (--env)'
-    logger.warn(`Other users of this machine can see ${name} in the command line of this process: ${instead}`, {
+    logger.warn(`Other users of this machine can see ${name} in the process command line: ${instead}`, {
       event: 'config.secret-in-arguments',
     })
   }

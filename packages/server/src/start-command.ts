@@ -135,7 +135,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
   const brokers = requestedBrokers(values.brokers, options)
   const held = brokersFor(brokers, options, new NodeDisk())
   if (held > brokers) {
-    const message = `The directory contains data of ${held} brokers, but only ${brokers} will start: partitions stored only on the others are offline`
+    const message = `The directory contains data for ${held} brokers, but only ${brokers} will start: partitions hosted only by the remaining brokers will be offline`
     options.ports!.logger!.warn(`${message}. To start all: --brokers ${held}`, { event: 'server.brokers-omitted' })
   }
   if (values['in-process'] === true || brokers === 1) {

@@ -70,7 +70,7 @@ export function guard(request: ServiceRequest, rules: AccessRules): Credentials 
   }
   const credentials = basicCredentials(request.headers['authorization'])
   if (cluster.mechanisms.length > 0) {
-    if (credentials === null) throw new HttpError(401, 'Log in as a user of the cluster')
+    if (credentials === null) throw new HttpError(401, 'Log in with your cluster username and password')
     return credentials
   }
   if (token !== null) {
@@ -139,7 +139,10 @@ function rejectReboundPage({ headers }: ServiceRequest, service: string): void {
 function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
   const place = `https://${bootstrap.split(',')[0]}`
-  throw new HttpError(403, `The brokers require a client certificate: open ${place} in a browser that has one`)
+  throw new HttpError(
+    403,
+    `The brokers require a client certificate: open ${place} in a browser that has a client certificate installed`,
+  )
 }
 
 /** Rejects requests with a forwarding header, because a local proxy makes remote callers appear local. */

@@ -37,7 +37,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   await fixture.put(2, 'third')
   await cluster.time.run(30_000)
   assert.deepEqual(await fixture.read(), ['0', '1', '2', '3', 'third13', 'third14'])
-  const logged = cluster.logger(1).lines.filter(({ message }) => message.startsWith('Records of a partition are lost'))
+  const logged = cluster.logger(1).lines.filter(({ message }) => message.startsWith('A partition has lost records'))
   assert.deepEqual(
     logged.map(({ fields }) => fields),
     [{ event: 'diskless.records-lost', topic: 't', partition: 0, firstOffset: 4, lastOffset: 9 }],

@@ -77,7 +77,7 @@ test('a consumer can be configured to fail when its topic is recreated', async (
   assert.equal(await next(), 'a')
   await w.recreate()
   for (const value of ['u', 'v', 'w']) await w.send(value)
-  await assert.rejects(next(), /"t-0" at offset 1: the topic was deleted and created again under the same name/)
+  await assert.rejects(next(), /"t-0" at offset 1: the topic was deleted and recreated with the same name/)
 })
 
 test('a broker that was down while a topic was recreated keeps only the new topic’s records', async () => {

@@ -110,7 +110,7 @@ test('uploaded records that an unclean leader overwrote during an object store o
   await cluster.stopBroker(2)
   await cluster.time.run(15_000)
   assert.deepEqual(await w.read(), expected)
-  const error = cluster.logger(2).lines.find(({ message }) => message.includes('They are quarantined'))!
+  const error = cluster.logger(2).lines.find(({ message }) => message.includes('The remote records are quarantined'))!
   assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
   // The quarantine object is a manifest of the segments that it names.
   await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))

@@ -122,7 +122,7 @@ test('the controller logs one warning while it waits for a live candidate that c
   for (const id of cluster.ids) await cluster.startBroker(id)
   await cluster.time.run(30_000)
   const lines = cluster.ids.flatMap((id) => cluster.logger(id).lines)
-  const warnings = lines.filter(({ message }) => message.includes('have not reported their logs'))
+  const warnings = lines.filter(({ message }) => message.includes('have not reported their log end offsets'))
   assert.equal(warnings.length, 1)
   assert.match(JSON.stringify(warnings), /broker 2 has an offline log/)
 })

@@ -96,7 +96,7 @@ export class TopicSnapshot implements Disposable {
     const name = identifier(this.#topic)
     const losses = this.#deleted.map(
       ({ partition, from, until }) =>
-        `Offsets ${from} to ${until - 1} of partition ${partition} of ${name} were deleted during the scan, and are missing`,
+        `Offsets ${from} to ${until - 1} of partition ${partition} of ${name} were deleted during the scan and are missing from the result`,
     )
     const isDecoded = view === 'topics' || view === 'latest'
     const { rejectedCount, keylessCount, undecodedKeys } = this.#writer
@@ -111,7 +111,8 @@ export class TopicSnapshot implements Disposable {
         ? [`The column "${column.name}" of ${name} has values of mixed types, so its type is ${column.type}`]
         : []),
     ])
-    if (undecodedKeys !== null) remarks.push(`_key of ${name} is not decoded in ${rejectionText(undecodedKeys)}`)
+    if (undecodedKeys !== null)
+      remarks.push(`The _key column of ${name} could not be decoded in ${rejectionText(undecodedKeys)}`)
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]
   }
 

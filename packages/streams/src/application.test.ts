@@ -165,7 +165,7 @@ test('rejects an invalid application definition with an error that explains the 
     [() => grouped.count('Rows'), /"Rows" is used twice/],
     [() => grouped.count('a/b'), /must have 1 to 100 letters/],
     [() => tumbling('1 minute' as never, { grace: 0 }), /size of tumbling\(\) must be/],
-    [() => tumbling('1m', {} as never), /grace of tumbling\(\) must be/],
+    [() => tumbling('1m', {} as never), /grace period of tumbling\(\) must be/],
     [() => hopping('1d', { advance: 1, grace: 0 }), /1 to 10000 times its advance/],
     [() => stream.map(String, { concurency: 2 } as never), /did you mean "concurrency"/],
     [

@@ -67,7 +67,7 @@ export class StreamsApp {
     options: InputOptions<Awaited<KOut>, Awaited<VOut>> & TableOptions = {},
   ): SourceTable<Awaited<KOut>, Awaited<VOut>> {
     checkOptions('table()', options, ['time', 'history'])
-    if (typeof name !== 'string') throw new TypeError('The arguments of table() are its name and its topic')
+    if (typeof name !== 'string') throw new TypeError('table() requires a name and a topic as arguments')
     return new SourceTable(this.#source(topic, { time: options.time, keepsTombstones: true }), name, options)
   }
 

@@ -364,7 +364,7 @@ test('invalid use of the test cluster is rejected with an actionable message', a
   assert.throws(() => cluster.delayResponses('Produce', {} as never), /delayMs must be/)
   assert.throws(() => cluster.dropResponses('Produce', 3 as never), /takes an object/)
   await assert.rejects(cluster.records('orders', { isolation: 'committed' as never }), /isolation must be/)
-  await assert.rejects(cluster.stopBroker(2), /There is no broker 2/)
+  await assert.rejects(cluster.stopBroker(2), /Broker 2 does not exist/)
   await assert.rejects(cluster.advanceClock(-1), RangeError)
   await assert.rejects(cluster.rebalance('typo'), /does not exist/)
 })

@@ -215,7 +215,8 @@ export class TestCluster implements AsyncDisposable {
   #broker(id: number): TestBroker {
     if (this.#stack.disposed) throw new Error('The test cluster is closed')
     const broker = this.#brokers.find((one) => one.id === id)
-    if (broker === undefined) throw new RangeError(`There is no broker ${id}: the ids are 1 to ${this.#brokers.length}`)
+    if (broker === undefined)
+      throw new RangeError(`Broker ${id} does not exist: the broker ids are 1 to ${this.#brokers.length}`)
     return broker
   }
 

@@ -65,10 +65,7 @@ test(
     await load.more(25)
     await cluster.add(3)
     assert.match(await ottla('plan'), /moves, .* to copy/)
-    assert.match(
-      await interruptedBalance(client, bootstrap),
-      /continue in the cluster, and their throttle is still set/,
-    )
+    assert.match(await interruptedBalance(client, bootstrap), /are still in progress, and their throttle is still set/)
     await assertThrottled(client, [1, 2], true)
     assert.match(await ottla('balance', '--execute', '--throttle', '1MB'), /moves are done/)
     for (const [, replicas, leaders] of await loadsOf(client)) assert.deepEqual([replicas, leaders], [4, 2])

@@ -59,7 +59,7 @@ test('rejects an ACL that can never match and suggests the correct form, but all
   assert.match(await add(2, '--allow', 'read', '-t', 't', '--host', 'app1.example.com'), /expected an IP address/)
   assert.match(await ottla(['acl', 'add', 'user:test', '--allow', 'read', '-t', 't'], { code: 2 }), /use User:test/)
   // The asterisk is accepted here, because a group id may contain any character.
-  assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Use this syntax.*--group bill --prefix/)
+  assert.match(await add(0, '--allow', 'read', '-g', 'bill*'), /bill\*[\s\S]*Correct syntax.*--group bill --prefix/)
   assert.match(await ottla(['acl', 'remove', 'User:a', '-g', 'bill*']), /bill\*/)
   assert.match(await ottla(['acl', 'remove', 'user:test', '-t', 'pay*']), /No ACL matches: nothing was removed/)
 })
@@ -73,5 +73,8 @@ test('reset-offsets reports which offsets it set when the user is authorized for
   await command(['acl', 'add', 'User:ANONYMOUS', '--allow', 'describe', '--topic', 'closed'])
   const reset = ['group', 'reset-offsets', 'g', '--topic', 'free', '--topic', 'closed', '--to', 'earliest', '--execute']
   const printed = await command(reset, { code: 6 })
-  assert.match(printed, /\nTOPIC.*\nfree .*\nOnly these offsets are set\.\nottla: Cannot set the offset of "closed-0"/)
+  assert.match(
+    printed,
+    /\nTOPIC.*\nfree .*\nOnly these offsets were reset\.\nottla: Cannot set the offset of "closed-0"/,
+  )
 })

@@ -102,7 +102,7 @@ test('delete-records deletes nothing for a future timestamp, an out-of-range off
     await ottla(['topic', 'delete-records', 'ledger', '--before', ...args], { code })
   assert.match(
     await rejected(2, '2262-01-01'),
-    /2262-01-01T.* is in the future, so no record would be left.*--before end/,
+    /2262-01-01T.* is in the future, so all records would be deleted.*--before end/,
   )
   assert.match(await rejected(1, '4'), /Nothing was deleted, .*: partition 1 ends at 0/)
   assert.match(await rejected(4, '4', '--partitions', '0,7'), /no partition 7: it has 2/)
@@ -152,7 +152,10 @@ test('a throttled reassignment can change the replication factor, and its thrott
   const file = JSON.stringify({ partitions: [{ topic: 'gentle', partition: 0, replicas: [2, 1] }] })
   const args = ['cluster', 'reassign', 'plan.json', '--throttle', '1MB']
   assert.match(await ottla(args, { file, code: 2 }), /--throttle needs --execute/)
-  assert.match(await ottla([...args, '--execute'], { file, isHasty: true }), /1 move done, and the throttle is removed/)
+  assert.match(
+    await ottla([...args, '--execute'], { file, isHasty: true }),
+    /1 move done, and the throttle was removed/,
+  )
   assert.match(await ottla(['topic', 'describe', 'gentle']), /configs: -\n[\s\S]*0 +\d +2,1 /)
   assert.doesNotMatch(await ottla(['broker', 'describe', '1']), /throttled/)
 })
@@ -195,7 +198,7 @@ test('features are shown with their supported levels, and a higher level is reje
 
 test('commands warn about likely mistakes, such as a nonexistent topic or a future timestamp', async () => {
   await topicWithRecords('typed')
-  assert.match(await ottla(['produce', 'tpyed'], { file: 'x\n' }), /^Topic "tpyed" does not exist\. The first record/)
+  assert.match(await ottla(['produce', 'tpyed'], { file: 'x\n' }), /^Topic "tpyed" does not exist\. It will be created/)
   assert.equal(await ottla(['produce', 'tpyed'], { file: 'x\n' }), '')
   assert.match(await ottla(['produce', 'typed', '-p', '7'], { file: 'x\n', code: 4 }), /no partition 7: it has 2/)
   assert.match(await ottla(['consume', 'typed', '--from', '2262-01-01']), /^2262-01-01T.* is in the future/)
@@ -212,7 +215,7 @@ test('commands warn about likely mistakes, such as a nonexistent topic or a futu
   assert.match(await ottla(resetTo.with(2, 'fra').concat('5')), /^Group "fra" does not exist\. .*\nTOPIC/)
   assert.match(
     await ottla([...resetTo, '1797890000']),
-    /^The group skips all .*: typed:0 at 10\nFor a timestamp, .*\nTOPIC/,
+    /^These partitions end before .*: typed:0 at 10\nFor a timestamp, .*\nTOPIC/,
   )
   assert.match(await ottla([...resetTo, '10']), /^TOPIC/)
   await ottla(['topic', 'alter', 'typed', '--set', 'min.insync.replicas=2'])
@@ -241,7 +244,7 @@ test('an admin request whose response was lost is applied once, and reported as 
   // This topic is created early enough to propagate to every broker.
   await ottla(['topic', 'create', 'earlier'])
   assert.match(await ottla(['topic', 'create', 'earlier'], { code: 5, dropsResponse: true }), /TOPIC_ALREADY_EXISTS/)
-  assert.equal(await lost('topic', 'add-partitions', 'unheard', '-t', '3'), 'Topic unheard has 3 partitions now\n')
+  assert.equal(await lost('topic', 'add-partitions', 'unheard', '-t', '3'), 'Topic unheard now has 3 partitions\n')
   assert.match(await lost('topic', 'alter', 'unheard', '--set', 'retention.ms=5'), /^Altered topic unheard/)
   await ottla(['produce', 'unheard', '-p', '0'], { file: 'a\nb\n' })
   assert.match(await lost('topic', 'delete-records', 'unheard', '--before', 'end'), / 0 +2 +0 +2\n/)

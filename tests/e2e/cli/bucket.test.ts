@@ -57,7 +57,7 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
   await offline(['bucket', 'verify', old, '--topic', 'other'], { code: 4 })
 
   await ottla(['topic', 'create', 'orders'])
-  assert.match(await ottla(attach, { code: 5 }), /already has another topic "orders"/)
+  assert.match(await ottla(attach, { code: 5 }), /already has a different topic named "orders"/)
   assert.match(await ottla([...attach, '--topic', 'orders', '--as', 'copy', '--dry-run']), /^copy: would be attached/)
   assert.deepEqual(globSync(directory.of('new/*/*/attach.json')), [])
 
@@ -74,7 +74,7 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
     /^missing: .*offsets 1 to 1: .*\n.*\n.*--skip-lost/,
   )
   await offline(['bucket', 'rebuild', old], { code: 1 })
-  assert.match(await ottla(attach, { code: 1 }), /no names for these topics/)
+  assert.match(await ottla(attach, { code: 1 }), /no names for these topic ids/)
   await ottla([...attach, '--topic', topicId, '--as', 'copy'], { code: 2 })
   const named = [...attach, '--cluster', clusterId, '--topic', topicId, '--as', 'copy', '--partitions', '1']
   assert.match(await ottla(named, { code: 1 }), /offsets 1 to 1 are missing from the object store/)

@@ -176,7 +176,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
     const [rejected] = await deleteGroupOffsets(it.client, 'g', { partitions })
     assert.equal(rejected?.error?.error, 'GROUP_SUBSCRIBED_TO_TOPIC')
     const [altered] = await alterGroupOffsets(it.client, 'g', { offsets: [{ ...partitions[0]!, offset: 1 }] })
-    assert.match(altered?.error?.message ?? '', /has members/)
+    assert.match(altered?.error?.message ?? '', /has active members/)
     const [removed] = await removeMembers(it.client, 'g', { members: [{ memberId: consumer.memberId }] })
     assert.equal(removed?.error, null)
     await consumer.leave()
@@ -249,7 +249,10 @@ test('consume --group commits the printed records, leaves the group when interru
     assert.match(during, /members: +1\n/)
     const rejected = command(it.bootstrap, ['group', 'reset-offsets', 'g', '--all-topics', '--to', 'earliest'])
     assert.equal(await rejected.code, 1)
-    assert.match(rejected.error(), /has 1 member, which would overwrite the offsets: stop all members first/)
+    assert.match(
+      rejected.error(),
+      /has 1 member, whose commits would overwrite the new offsets: stop all members first/,
+    )
     run.interrupt()
     assert.equal(await run.code, 0, run.error())
     assert.equal(run.text().split('\n').length, 31)
@@ -344,7 +347,7 @@ test('reset-offsets prints its plan, and changes offsets only with --execute', {
   ]
   for (const [args, expected] of cases) {
     const text = await output(it.bootstrap, [...reset, ...args, '--execute'], { 'plan.csv': 't,0,3\nt,2,5\n' })
-    assert.match(text, /The offsets are set/)
+    assert.match(text, /The offsets were reset/)
     assert.deepEqual(await offsets(), expected, args.join(' '))
   }
   const again = await output(it.bootstrap, ['consume', 't', '--group', 'g', '--count', '12'])

@@ -37,7 +37,7 @@ test('a link mirrors topics until they are promoted, and promoted topics accept 
   assert.match(await here(['produce', 'orders'], { file: 'd\n', code: 1 }), /read-only until it is promoted/)
   assert.match(
     await here(['link', 'delete', 'old'], { code: 1 }),
-    /"orders" is a mirror of the link: promote or delete/,
+    /"orders" is still mirrored by this link: promote or delete/,
   )
   assert.match(await here(['link', 'verify', 'old', '--records']), /^Compared 1 topic and 0 groups .*: no differences/)
   assert.equal(await here(['link', 'promote', 'old']), 'Promoted orders: it is now writable.\n')
@@ -59,7 +59,7 @@ test('promoting a failed mirror topic without --now fails with an error that sug
   await there(['topic', 'create', 'bills'])
   await waitUntil('the failure', shows(/^bills +1 +failed /m))
   const rejection = await here(['link', 'promote', 'broken'], { code: 2 })
-  assert.match(rejection, /Cannot mirror bills-0 up to its end offset: The topic was deleted and created again/)
+  assert.match(rejection, /Cannot mirror bills-0 up to its end offset: The topic was deleted and recreated/)
   assert.match(await here(['link', 'promote', 'broken', '--now']), /^Promoted bills/m)
   await here(['link', 'delete', 'broken'])
 })
@@ -68,8 +68,8 @@ test('link promote fails if a topic could not be mirrored, unless --accept names
   await there(['topic', 'create', 'pl-a', 'pl-x.y'])
   await here(['topic', 'create', 'pl-x_y'])
   const created = await here(['link', 'create', 'partial', '--from', source!.bootstrap, '--topics', 'pl-*,pl.*'])
-  assert.match(created, /^No topic of the source matches pl\.\*/m)
-  const difference = /^topic:pl-x\.y \(different\): The topic is not copied/m
+  assert.match(created, /^No source topic matches pl\.\*/m)
+  const difference = /^topic:pl-x\.y \(different\): The topic is not mirrored/m
   await waitUntil('the failure', async () => {
     const text = await here(['top', '--once'])
     return /task link is failing .*"pl-x\.y"/.test(text) ? { found: text } : { missing: text }
@@ -108,5 +108,5 @@ test('a link with an unreachable source, without a name, or with a duplicate nam
   assert.match(await here(['link', 'create', 'twice', ...from], { code: 2 }), /The link "twice" already exists/)
   const nowhere = ['link', 'create', 'other', '--from', '127.0.0.1:1', '--topics', '*']
   assert.match(await here(nowhere, { code: 3 }), /Cannot reach any broker/)
-  assert.match(await here(['link', 'describe', 'none'], { code: 2 }), /There is no link "none"/)
+  assert.match(await here(['link', 'describe', 'none'], { code: 2 }), /Link "none" does not exist/)
 })

@@ -100,7 +100,7 @@ test('produce preserves decimal precision, rounds doubles, and rejects fractiona
     file: '{"count":9007199254740990.6}',
     code: 1,
   })
-  assert.match(failure, /count: a 64-bit integer is needed, not 9007199254740990.6/)
+  assert.match(failure, /count: expected a 64-bit integer, got 9007199254740990.6/)
 })
 
 test('schema ids, references and imports are resolved in the schema context of the subject', async () => {
@@ -132,7 +132,7 @@ test('produce rejects fractional values close to an integer for Protobuf integer
   const produce = ['produce', 'counts', '--schema', 'latest']
   for (const count of ['9007199254740990.6', '1.00000000000000000001', '1e-400']) {
     const failure = await ottla(produce, { file: `{"count":${count}}`, code: 1 })
-    assert.ok(failure.includes(`count: a 64-bit integer is needed, not ${count}`), failure)
+    assert.ok(failure.includes(`count: expected a 64-bit integer, got ${count}`), failure)
   }
   await ottla(produce, {
     file: '{"count":1.000000000000000000e2,"rate":0.10000000000000000001,"share":0.50000000000000000001}',

@@ -323,7 +323,10 @@ test('a schema with a missing reference is reported for values and keys, and doe
   assert.ok(typeof result !== 'string')
   assert.deepEqual((await Array.fromAsync(result.rows('text', { signal }))).flat(2), ['a', '0x00000000020261'])
   assert.match(notices[0]!, /omits 1 record.*offset 0: the schema ids\/2 is unusable: Not found/s)
-  assert.match(notices[1]!, /^_key of "dangling" is not decoded in 1 record.*offset 2: the schema ids\/2 is unusable/)
+  assert.match(
+    notices[1]!,
+    /^The _key column of "dangling" could not be decoded in 1 record.*offset 2: the schema ids\/2 is unusable/,
+  )
 })
 
 test('the last value wins for a duplicate key in a Protobuf map declared as a repeated map_entry message', async () => {

@@ -29,5 +29,5 @@ test('an invalid subscription is rejected', async () => {
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--match', 'client_id=(']), /not a valid regular expression/)
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--match', 'nobody=x']), /the key is one of client_instance_id/)
   await assert.rejects(ottla(['telemetry', 'set', 'a', '--interval', 'PT2H']), /interval\.ms/)
-  await assert.rejects(ottla(['telemetry', 'delete', 'a']), /There is no subscription "a"/)
+  await assert.rejects(ottla(['telemetry', 'delete', 'a']), /Subscription "a" does not exist/)
 })

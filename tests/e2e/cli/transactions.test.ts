@@ -195,7 +195,7 @@ test('a hanging transaction is found and aborted, and read_committed consumers r
   const abort = ['transaction', 'abort', 'hanging:0', '--start-offset', String(startOffset)]
   assert.match(await ottla(abort), /hanging +0 +0 [\s\S]*Nothing was changed: add --execute/)
   assert.equal(await stableEnd('hanging'), startOffset)
-  assert.match(await ottla([...abort, '--execute']), /hanging +0 +0 [\s\S]*The transaction is aborted\.\n$/)
+  assert.match(await ottla([...abort, '--execute']), /hanging +0 +0 [\s\S]*The transaction was aborted\.\n$/)
   assert.equal(await stableEnd('hanging'), startOffset + 2, 'The last stable offset is after the abort marker')
   assert.deepEqual(await find('--topic', 'hanging'), [])
   assert.match(await ottla(abort, { code: 4 }), /No open transaction/)
@@ -279,7 +279,7 @@ test('transaction abort reports success only after the partition confirms the ab
   const args = ['transaction', 'abort', 't:0', '--start-offset', '5', '--execute']
   const { said, exitCode } = run(args, { time, open })
   assert.equal(await settled(time, exitCode, 60_000), 0, said())
-  assert.match(said(), /The transaction is aborted/)
+  assert.match(said(), /The transaction was aborted/)
   assert.equal(markers, 2)
 })
 

@@ -63,7 +63,7 @@ export class SyncQueue {
   /** `concurrency` is divided among the directories, and each directory gets at least 1. By default all files share one queue. */
   constructor(disk: Disk, options: { concurrency?: number; directories?: readonly string[] } = {}) {
     const { concurrency = SYNC_CONCURRENCY_DEFAULT, directories = [''] } = options
-    assert(concurrency >= 1 && directories.length >= 1, `Cannot run ${concurrency} syncs at once`)
+    assert(concurrency >= 1 && directories.length >= 1, `Invalid fsync concurrency ${concurrency}`)
     this.#disk = disk
     this.#concurrency = Math.max(1, Math.floor(concurrency / directories.length))
     this.#lanes = directories.map((directory) => {

@@ -34,7 +34,7 @@ test('a task failure expires if the task stops reporting it', async () => {
   assert.deepEqual(health.failures(), [])
 })
 
-test('a failure beyond the per-task limit is listed once the earlier failures are resolved', () => {
+test('lists a failure that was omitted due to the per-task limit once earlier failures are resolved', () => {
   const { health, logger } = observed()
   for (let i = 0; i <= FAILURES_MAX; i++) logger.warn('Cannot copy', taskFields('link', `t-${i}`))
   for (let i = 0; i < FAILURES_MAX; i++) logger.info('Recovered', taskFields('link', `t-${i}`))

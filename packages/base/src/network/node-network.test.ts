@@ -187,7 +187,10 @@ describe('NodeNetwork', () => {
     const listening = await network.listen({ host: '127.0.0.1', port: 0, accept, failed: reported.resolve })
     const rejectedClient = net.connect(listening.port, '127.0.0.1').resume()
     const { code, message } = await reported.promise
-    assert.deepEqual([code, /too many open files: the limit of this process is 20/.test(message)], ['EMFILE', true])
+    assert.deepEqual(
+      [code, /too many open files: the process file descriptor limit is 20/.test(message)],
+      ['EMFILE', true],
+    )
     await once(rejectedClient, 'close')
     filesMax = 1_000_000
     const client = net.connect(listening.port, '127.0.0.1')

@@ -78,8 +78,10 @@ export class NodeNetwork implements Network {
     const descriptors = new FreeDescriptors(this.#filesMax)
     const server = net.createServer(wanted, (socket) => {
       if (descriptors.usesReservedDescriptor(socket)) {
-        const why = `too many open files: the limit of this process is ${descriptors.filesMax}`
-        failed?.(new NetworkError(`Cannot accept on ${host}:${socket.localPort ?? port}: ${why}`, 'EMFILE'))
+        const why = `too many open files: the process file descriptor limit is ${descriptors.filesMax}`
+        failed?.(
+          new NetworkError(`Cannot accept a connection on ${host}:${socket.localPort ?? port}: ${why}`, 'EMFILE'),
+        )
         socket.destroy()
         return
       }
@@ -89,7 +91,7 @@ export class NodeNetwork implements Network {
       connection.start()
     })
     await started(server, { host, port })
-    server.on('error', (error) => failed?.(networkError(`Cannot accept on ${host}:${port}`, error)))
+    server.on('error', (error) => failed?.(networkError(`Cannot accept a connection on ${host}:${port}`, error)))
     return { port: (server.address() as net.AddressInfo).port, stop: async () => void server.close() }
   }
 

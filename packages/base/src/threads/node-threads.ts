@@ -77,7 +77,7 @@ export class NodeThreads implements Threads {
     input: Input,
     { onReport, signal, costPerSecondMax }: RunOptions<Report>,
   ): Promise<unknown> {
-    if (signal.aborted) throw new JobStoppedError('The job was stopped before it began')
+    if (signal.aborted) throw new JobStoppedError('The job was stopped before it started')
     this.#idleTimer?.cancel()
     const worker = this.#workerNow()
     const stop = new Int32Array(new SharedArrayBuffer(4))

@@ -12,7 +12,7 @@ type Request = RequestOf<typeof DescribeRemoteLogs>
 type Response = ResponseInputOf<typeof DescribeRemoteLogs>
 
 const STORELESS =
-  'This broker has no object store: start it with remote.log.storage.system.enable=true, and with object.store as on the other brokers'
+  'This broker has no object store configured: start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): ServedApi<typeof DescribeRemoteLogs> {
   const handle: Handler<Request, Response> = (context, { topic }) => {

@@ -148,7 +148,7 @@ class InternalTopics {
     if (this.#failures.size >= FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.#failures.set(name, { message: outcome.message, untilMs: this.#parts.clock.monotonicMs() + retryMs })
     this.#parts.logger.warn(
-      `Failed to create internal topic "${name}", which a Kafka Streams application needs to run: ${outcome.error}: ${outcome.message}`,
+      `Failed to create internal topic "${name}" for a Kafka Streams application: ${outcome.error}: ${outcome.message}`,
       { event: 'streams-group.topic-creation-failed' },
     )
   }

@@ -102,9 +102,10 @@ test('brokers with different authorization settings each log one warning', async
     )
   assert.deepEqual(logged(), [[], [], []])
   const third = await startIn(store, 3, {}, loggers[2])
-  const here = `authorizer.class.name: here ${GUARDED['authorizer.class.name']}, there nothing; super.users: here User:root, there nothing`
-  const there = `authorizer.class.name: here nothing, there ${GUARDED['authorizer.class.name']}; super.users: here nothing, there User:root`
-  const allowed = (one: string, other: string) => `; allow.everyone.if.no.acl.found: here ${one}, there ${other}`
+  const here = `authorizer.class.name: ${GUARDED['authorizer.class.name']} on this broker, nothing on the other broker; super.users: User:root on this broker, nothing on the other broker`
+  const there = `authorizer.class.name: nothing on this broker, ${GUARDED['authorizer.class.name']} on the other broker; super.users: nothing on this broker, User:root on the other broker`
+  const allowed = (one: string, other: string) =>
+    `; allow.everyone.if.no.acl.found: ${one} on this broker, ${other} on the other broker`
   const event = 'security.settings-differ'
   const expected = { event, brokers: '3', settings: here + allowed('false', 'nothing') }
   assert.deepEqual(logged(), [

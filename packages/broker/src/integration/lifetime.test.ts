@@ -107,7 +107,7 @@ test('startup fails with an actionable error if the log directory is locked', as
   const machine = new Machine()
   const first = await machine.start()
   const second = machine.start({ listeners: 'PLAINTEXT://127.0.0.1:9094' })
-  await assert.rejects(second, { name: 'LogDirectoryError', message: /another broker is running on it/ })
+  await assert.rejects(second, { name: 'LogDirectoryError', message: /it is in use by another broker/ })
   using client = await machine.connect()
   assert.equal((await client.request(Metadata, 12, { topics: [] })).brokers.length, 1, 'the first broker keeps running')
   await machine.stop(first)

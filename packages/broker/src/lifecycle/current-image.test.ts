@@ -42,7 +42,7 @@ function loggedAfter(...images: readonly MetadataImage[]): unknown[] {
 
 test('a security settings mismatch with another broker is logged when it appears or changes, but not when that broker restarts', () => {
   const [a, b] = [users('User:a'), users('User:b')]
-  const settings = 'super.users: here User:a, there User:b'
+  const settings = 'super.users: User:a on this broker, User:b on the other broker'
   const unequal = imageOf([a, b])
   assert.deepEqual(loggedAfter(unequal, imageOf([a, b], { fenced: [2] }), unequal), [{ brokers: '2', settings }])
   assert.deepEqual(loggedAfter(imageOf([a, a])), [])

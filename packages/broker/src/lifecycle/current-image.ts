@@ -115,7 +115,7 @@ export function logBrokerChanges(
       })
     else if (fenced)
       logger.warn(
-        'A broker was fenced; its replicated partitions are served by other brokers. Unless it was stopped on purpose, check its log and restart it',
+        'A broker was fenced; its replicated partitions are served by other brokers. Unless the broker was stopped intentionally, check its log and restart it',
         { event: 'broker.fenced', brokerId },
       )
     else logger.info('A broker was unfenced and is serving again', { event: 'broker.unfenced', brokerId })
@@ -164,7 +164,9 @@ function difference(image: MetadataImage, here: number, there: number): string {
     return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'on this broker' : 'on the other broker'}`
   }
   const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
-  return names.map((name) => `${name}: here ${shown(own.get(name))}, there ${shown(other.get(name))}`).join('; ')
+  return names
+    .map((name) => `${name}: ${shown(own.get(name))} on this broker, ${shown(other.get(name))} on the other broker`)
+    .join('; ')
 }
 
 function shown(value = ''): string {

@@ -56,7 +56,7 @@ export async function register(parts: Assembly): Promise<Registration> {
   logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs }, logger)
   if (broker.stoppedEpoch === null && directories.some(({ nodeId }) => nodeId !== null) && image().brokers.size > 1) {
     logger.info(
-      'The last shutdown was unclean. The replicas on this broker can lead again once they have caught up, or once the controller has compared the logs',
+      'The last shutdown was unclean. The replicas on this broker become eligible for leadership once they have caught up, or once the controller has compared the replica logs',
       {
         event: 'broker.unclean-shutdown-detected',
         mayHaveRebooted: stoppedEpochOf(directories, ports.bootId()) === null,
@@ -171,12 +171,12 @@ interface ReturnedData {
 function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
-      'Log directories of this broker are missing or were replaced. Their replicas are fetched again from other brokers, and partitions without other replicas stay offline until the directories return',
+      'Log directories of this broker are missing or were replaced. Their replicas are re-replicated from other brokers, and partitions without other replicas stay offline until the directories return',
       { event: 'log-directory.missing', missing, intactLogs },
     )
   if (outdated.length > 0)
     logger.warn(
-      'This broker\'s data is stale, possibly because it was restored from a backup. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. A partition without a leader waits for a broker that has all its records: start that broker, or see "ottla cluster elect-leaders --unclean"',
+      'This broker\'s data is stale, possibly because it was restored from a backup. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, start a broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
       { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)

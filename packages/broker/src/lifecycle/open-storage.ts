@@ -72,7 +72,7 @@ export function endUse(directories: readonly LogDirectory[], brokerEpoch: number
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
     // The shutdown does not fail, because the only consequence is that the next startup has to recover the logs.
-    logger.warn('Cannot write the clean shutdown marker. The next start takes longer, but no data is lost', {
+    logger.warn('Cannot write the clean shutdown marker. The next startup will take longer, but no data is lost', {
       event: 'log-directory.shutdown-marker-failed',
       error,
     })

@@ -79,7 +79,7 @@ async function listen(parts: Assembly, { services }: StartOptions): Promise<void
   await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
-    ports.logger.info('Reduced the memory pools (in bytes) because this process has a low memory limit', {
+    ports.logger.info('Reduced the memory pool sizes (shown in bytes) because this process has a low memory limit', {
       event: 'memory.pools-reduced',
       ...memoryPools(current.config, bytesMax),
     })
@@ -152,7 +152,7 @@ export async function addFirstUsers(users: readonly ScramUser[], options: FirstU
     const messages = {
       added: `Added user ${name}`,
       exists: `User ${name} already exists and was not changed`,
-      removed: `User ${name} was removed earlier and is not recreated at startup. To recreate it, run "ottla user set"`,
+      removed: `User ${name} was previously deleted and will not be recreated at startup. To recreate it, run "ottla user set"`,
     }
     const outcome = await addUser(user, options)
     options.logger.info(messages[outcome], { event: outcome === 'added' ? 'user.added' : 'user.not-added', mechanism })

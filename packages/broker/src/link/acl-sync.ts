@@ -53,7 +53,7 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
   for (const acl of without(theirs, ours ?? [])) {
     differences.add('acls', {
       status,
-      reason: `An ACL of the source is missing in this cluster: ${aclText(acl)}`,
+      reason: `A source cluster ACL is missing from this cluster: ${aclText(acl)}`,
       remedy,
     })
   }

@@ -50,7 +50,7 @@ export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic
   })
   // A promotion appends a batch to each log, so a topic whose logs are all empty was never promoted.
   if (!topic.isMirror && ours.every(({ end }) => end === 0)) {
-    const reason = 'A topic with this name was created in this cluster, so the link does not copy it'
+    const reason = 'A local topic with this name already exists, so the link does not mirror the source topic'
     differences.add(`topic:${topic.name}`, { status: 'different', reason, remedy: COPY_AGAIN })
     return []
   }
@@ -109,7 +109,7 @@ async function ofMirror(
     return { status: 'pending', reason, remedy: "Stop the topic's producers, and wait for the link to catch up", lag }
   }
   if (ours.end > theirs.end) {
-    const reason = `${place} ends at offset ${ours.end} in this cluster, but ended at ${theirs.end} in the source a moment earlier`
+    const reason = `${place} ends at offset ${ours.end} in this cluster, but the source end offset, read just before, was ${theirs.end}`
     return { status: 'pending', reason, remedy: "Stop the topic's producers" }
   }
   if (ours.start === theirs.start) return null
@@ -202,7 +202,7 @@ async function compareFetch(clusters: ComparedClusters, position: BatchPosition,
     return one === undefined || other === undefined ? !isCompacted : batchesConflict(one, other)
   })
   if (wrong === undefined) return end > position.offset ? end : null
-  const reason = `The batch at offset ${wrong} of ${position.topic}-${position.partition} differs from that of the source`
+  const reason = `The batch at offset ${wrong} of ${position.topic}-${position.partition} differs from the source batch`
   differences.add(`records:${position.topic}`, { status: 'different', reason, remedy: COPY_AGAIN })
   return null
 }

@@ -136,7 +136,7 @@ export class Comparison {
       return
     }
     if (idle.length === 0) return
-    const reason = `No topic of the source matches ${idle.join(',')}`
+    const reason = `No source topic matches ${idle.join(',')}`
     this.#differences.add('topics', {
       status: 'note',
       reason,
@@ -153,7 +153,7 @@ export class Comparison {
       if (topic.error !== null) throw topic.error
       if (!this.#isMirror(name) && !matchesAny(this.#settings.topics, name)) {
         const [reason, remedy] = [
-          'The link does not cover this topic',
+          'The link does not include this topic',
           'Add the topic to the link: ottla link alter --topics',
         ]
         return this.#differences.add(`topic:${name}`, { status: 'different', reason, remedy })
@@ -187,7 +187,7 @@ export class Comparison {
     const isMirror = this.#isMirror(topic.name)
     const [there, here] = [topic.partitions.length, ours.partitions.length]
     if (isMirror && !isSameTopic(ours, topic)) {
-      const reason = 'The topic was deleted and created again in the source'
+      const reason = 'The topic was deleted and recreated in the source'
       this.#differences.add(name, { status: 'different', reason, remedy: COPY_AGAIN })
       return false
     }
@@ -212,9 +212,9 @@ export class Comparison {
     const { error } = (await createTopics(own, [mirror], { ...bounds, validateOnly: true }))[0]!
     const name = `topic:${topic.name}`
     if (error === null || error.error === 'TOPIC_ALREADY_EXISTS') {
-      return this.#differences.add(name, { status: 'pending', reason: 'The topic is not copied yet', remedy: WAIT })
+      return this.#differences.add(name, { status: 'pending', reason: 'The topic is not mirrored yet', remedy: WAIT })
     }
-    const reason = `The topic is not copied. ${error.message}`
+    const reason = `The topic is not mirrored. ${error.message}`
     this.#differences.add(name, {
       status: 'different',
       reason,
@@ -266,7 +266,7 @@ async function compareGroups(clusters: ComparedClusters, compared: ComparedGroup
     if (type === 'share') {
       const offsets = await listShareOffsets(new Coordinator(source, groupId), bounds)
       if (offsets?.every((row) => !logs.has(partitionKey(row)))) return
-      const reason = 'A link does not copy the offsets of share groups'
+      const reason = 'Cluster links do not sync share group offsets'
       const remedy = `Let the group consume its remaining records in the source, and ${SET_OFFSETS} after the promotion`
       return differences.add(name, { status: 'different', reason, remedy })
     }

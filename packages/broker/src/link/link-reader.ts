@@ -128,7 +128,7 @@ export class LinkReader implements AsyncDisposable {
       if (hasEnded) mirror.state = 'ending'
       else this.#copy(mirror)
     } catch (error) {
-      mirror.fail(`Cannot read the log of this mirror: ${textOf(error)}`, RETRY_MS)
+      mirror.fail(`Cannot read the mirror partition's log: ${textOf(error)}`, RETRY_MS)
     }
   }
 
@@ -255,7 +255,7 @@ export class LinkReader implements AsyncDisposable {
       mirror.fail(`The source sent a batch that overlaps the mirror's log: ${COPY_AGAIN}`, null)
     // Retry after the next metadata update or when the log is reopened, which resolves these errors.
     else if (rejection.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
-    else mirror.fail('The log of this mirror has failed', RETRY_MS)
+    else mirror.fail("The mirror partition's log has failed", RETRY_MS)
   }
 
   #applyBackpressure({ log }: Partition, bytes: number): Promise<void> | null {
@@ -294,8 +294,8 @@ export class LinkReader implements AsyncDisposable {
       )
       if (isSameTopic && beginning > logEndOffset) return this.#skipTo(mirror, { beginning, end })
       const reason = isSameTopic
-        ? `The source has lost records that this mirror has (it ends at ${end}, the mirror at ${logEndOffset})`
-        : 'The topic was deleted and created again in the source'
+        ? `The source has lost records that were already mirrored (source end offset ${end}, mirror end offset ${logEndOffset})`
+        : 'The topic was deleted and recreated in the source'
       mirror.fail(`${reason}: ${COPY_AGAIN}`, null)
     } catch (unreachable) {
       if (isCurrent()) mirror.fail(textOf(unreachable), RETRY_MS)

@@ -51,7 +51,7 @@ test('a topic or group that cannot be copied is logged once, and does not block 
   const warnings = own.logger.lines
     .filter(({ level, fields }) => level === 'warn' && fields.link === LINK.name)
     .map(({ message }) => message)
-  const expected = ['Cannot copy topic "a.b"', 'Cannot copy the offsets of group "a group before the other"']
+  const expected = ['Cannot copy topic "a.b"', 'Cannot sync the offsets of group "a group before the other"']
   assert.deepEqual(warnings, expected)
   await clusters.set({ type: 'topic', name: 'orders' }, { 'mirror.promote': 'caught-up' })
   await clusters.reach((mirrors) => mirrors.length === 0)

@@ -86,7 +86,7 @@ export class LinkReconciler implements AsyncDisposable {
     const { own, settings } = this.#options
     while (!signal.aborted) {
       this.#isWoken = false
-      await this.#attempt('source', 'Cannot list the topics of the source', async () => await this.#follow())
+      await this.#attempt('source', "Cannot list the source cluster's topics", async () => await this.#follow())
       if (this.#isWoken) continue
       const timer = own.ports.timers.after(settings.intervalMs, () => this.#wakeUps.notifyAll())
       await this.#wakeUps.wait({ signal }).catch(() => undefined)
@@ -137,10 +137,10 @@ export class LinkReconciler implements AsyncDisposable {
     const follow = (topic: TopicDescription) =>
       this.#attempt(`topic:${topic.name}`, `Cannot copy topic "${topic.name}"`, () => this.#followTopic(topic))
     await forEachAtOnce(wanted, follow, { signal })
-    await this.#attempt('groups', 'Cannot copy the offsets of groups', async () => await this.#followGroups())
+    await this.#attempt('groups', 'Cannot sync consumer group offsets', async () => await this.#followGroups())
     const clusters = { source, own, bounds: { timeoutMs: TIMEOUT_MS, signal } }
-    if (settings.acls) await this.#attempt('acls', 'Cannot copy the ACLs', async () => await copyAcls(clusters))
-    if (settings.quotas) await this.#attempt('quotas', 'Cannot copy the quotas', async () => await copyQuotas(clusters))
+    if (settings.acls) await this.#attempt('acls', 'Cannot sync ACLs', async () => await copyAcls(clusters))
+    if (settings.quotas) await this.#attempt('quotas', 'Cannot sync quotas', async () => await copyQuotas(clusters))
   }
 
   async #followGroups(): Promise<void> {
@@ -148,7 +148,7 @@ export class LinkReconciler implements AsyncDisposable {
     const rejected = await this.#offsets.syncOffsets(await describeMirrors(own, { link, signal: this.#stop.signal }))
     this.#failures.retain((subject) => !subject.startsWith('group:') || rejected.has(subject.slice('group:'.length)))
     for (const [groupId, error] of rejected) {
-      this.#failures.failed(`group:${groupId}`, `Cannot copy the offsets of group "${groupId}"`, error)
+      this.#failures.failed(`group:${groupId}`, `Cannot sync the offsets of group "${groupId}"`, error)
     }
   }
 
@@ -177,7 +177,7 @@ export class LinkReconciler implements AsyncDisposable {
     const [end] = await listOffsets(this.#options.own, [query], { signal: this.#stop.signal })
     if (end!.offset === 0)
       throw new Error(
-        'A topic with this name was created in this cluster. Delete it so that the link can copy the source topic',
+        'A local topic with this name already exists. Delete it so that the link can mirror the source topic',
       )
   }
 
@@ -190,7 +190,7 @@ export class LinkReconciler implements AsyncDisposable {
       only(await createTopics(own, [newMirror(topic, { link, values })], { signal }))
       const fields = { link, topic: topic.name, adjustments }
       if (adjustments.length > 0)
-        logger.info('Created a mirror with adjusted settings', { event: 'mirror.settings-adjusted', ...fields })
+        logger.info('Created a mirror topic with adjusted settings', { event: 'mirror.settings-adjusted', ...fields })
       return
     }
     if (mirror.configs.has('mirror.promote') || !isSameTopic(mirror, topic)) return
@@ -239,7 +239,7 @@ export class LinkReconciler implements AsyncDisposable {
       const resource = { type: 'topic', name } as const
       const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
       if (altered!.error === null)
-        logger.info('Promoted a mirror: the topic accepts writes', { event: 'mirror.promoted', link, topic: name })
+        logger.info('Promoted a mirror topic; it now accepts writes', { event: 'mirror.promoted', link, topic: name })
       failure ??= altered!.error
     }
     if (failure !== null) throw failure

@@ -89,5 +89,5 @@ function saslOf(values: Values): SaslOptions {
   const options = parseJaas(values.get('sasl.jaas.config') ?? '')?.options
   const [username, password] = [options?.get('username'), options?.get('password')]
   if (username !== undefined && password !== undefined) return { mechanism, username, password }
-  throw new Error('sasl.jaas.config must name a username and a password')
+  throw new Error('sasl.jaas.config must specify a username and a password')
 }

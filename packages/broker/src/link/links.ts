@@ -158,7 +158,7 @@ export class Links implements AsyncDisposable {
         await this.#followController(name, open)
         failures.recovered('connection')
       } catch (error) {
-        failures.failed('connection', 'Cannot open a link to another cluster', error)
+        failures.failed('connection', 'Cannot open a cluster link', error)
       }
     }
   }

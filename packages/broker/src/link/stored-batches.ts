@@ -36,7 +36,7 @@ async function fetchOnce(client: Client, { topic, partition, offset, bytesMax = 
   const { responses } = await connection.request(Fetch, request, { versionMax: FETCH_BY_NAME_MAX, ...bounds })
   const row = responses[0]?.partitions[0]
   const failure = (error: ErrorName) =>
-    new ProtocolError(error, `Cannot read "${topic}-${partition}" at ${offset}: ${error}`)
+    new ProtocolError(error, `Cannot read "${topic}-${partition}" at offset ${offset}: ${error}`)
   // A broker that throttles a client responds without partitions.
   if (row === undefined) throw failure('REQUEST_TIMED_OUT')
   const error = errorName(row.errorCode)
@@ -61,7 +61,8 @@ export async function endOfEpoch(
   const request = { topics: [{ topic, partitions: [{ partition, leaderEpoch }] }] }
   const row = (await connection.request(OffsetForLeaderEpoch, request, bounds)).topics[0]!.partitions[0]!
   const error = errorName(row.errorCode)
-  if (error !== 'NONE') throw new ProtocolError(error, `Cannot read the epochs of "${topic}-${partition}": ${error}`)
+  if (error !== 'NONE')
+    throw new ProtocolError(error, `Cannot read the leader epochs of "${topic}-${partition}": ${error}`)
   return row.endOffset
 }
 

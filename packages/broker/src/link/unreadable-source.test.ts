@@ -25,7 +25,7 @@ test('retries a fetch if the source throttles it or returns no records below the
   const read = (offset: number) => time.until(fetchBatches(client, { topic: 't', partition: 0, offset }, BOUNDS))
   assert.deepEqual(await read(0), [batchOf()])
   assert.deepEqual(await read(1), [])
-  await assert.rejects(read(0), /Cannot read "t-0" at 0/)
+  await assert.rejects(read(0), /Cannot read "t-0" at offset 0/)
 })
 
 test('link verification reports groups as unknown while a partition of __consumer_offsets has no leader', async () => {

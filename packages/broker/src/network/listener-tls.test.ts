@@ -51,7 +51,7 @@ test('a certificate rejected by OpenSSL is ignored on reload, and fails the list
   disk.replaceFile(PATH, Buffer.from(weak.key + weak.chain))
   await time.run(CERTIFICATE_CHECK_MS * 3)
   assert.equal(tls.settings.identity!.chain, chain, 'Otherwise every new connection would fail')
-  assert.match(logger.lines[0]!.message, /keeps the old ones: .*key too small/)
+  assert.match(logger.lines[0]!.message, /use the previous ones: .*key too small/)
   assert.throws(open, ConfigError)
 })
 
@@ -93,7 +93,7 @@ test('keeps the current certificates while their files are temporarily inaccessi
   }
   await time.run(CERTIFICATE_CHECK_MS * 3)
   assert.equal(tls.settings.identity!.chain, chain)
-  assert.match(logger.lines[0]!.message, /keeps the old ones: .*Cannot reach/)
+  assert.match(logger.lines[0]!.message, /use the previous ones: .*Cannot reach/)
   files.stat = (path) => disk.stat(path)
   files.readFile = (path) => disk.readFile(path)
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
@@ -116,7 +116,7 @@ test('an expired certificate is logged once, and does not replace a valid certif
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, long.chain)
-  assert.match(logger.lines.at(-1)!.message, /keeps the old ones: the new certificate has expired/)
+  assert.match(logger.lines.at(-1)!.message, /use the previous ones: the new certificate has expired/)
 })
 
 test('rejects inter-broker certificates that the other brokers would not trust', async () => {
@@ -126,7 +126,7 @@ test('rejects inter-broker certificates that the other brokers would not trust',
   disk.replaceFile(PATH, Buffer.from(second.key + second.chain))
   await time.run(CERTIFICATE_CHECK_MS * 2)
   assert.equal(tls.settings.identity!.chain, chain)
-  assert.match(logger.lines[0]!.message, /keeps the old ones: .*ssl.truststore lacks the CA/)
+  assert.match(logger.lines[0]!.message, /use the previous ones: .*ssl.truststore lacks the CA/)
   assert.throws(open, /lacks the CA/)
   assert.throws(fixture({ 'ssl.keystore.location': PATH }, true).open, /lacks the CA/)
 })
@@ -146,7 +146,7 @@ test('warns if a reload switches to a new CA that other brokers do not trust, bu
   using tls = open()
   assert.deepEqual(await change(second, second.chain), ['info', 'warn'])
   assert.equal(tls.settings.identity!.chain, second.chain)
-  assert.match(logger.lines.at(-1)!.message, /no longer trust each other/)
+  assert.match(logger.lines.at(-1)!.message, /still use the old certificates will fail/)
   assert.deepEqual(await change(second, second.chain + chain), ['info'])
   assert.deepEqual(await change({ key, chain }, second.chain + chain), ['info'])
   assert.deepEqual(await change({ key, chain }, chain), ['info'])

@@ -169,10 +169,13 @@ export class ListenerTls implements Disposable {
       if (isApart) logger.warn(TRUST_BROKEN_MESSAGE, { event: 'tls.peers-untrusted' })
     } catch (error) {
       if (!(error instanceof TlsSettingsError)) throw error
-      logger.error(`Listener ${name} failed to reload its certificates and keeps the old ones: ${error.message}`, {
-        event: 'tls.reload-failed',
-        ...taskFields('certificate-reload', name),
-      })
+      logger.error(
+        `Listener ${name} failed to reload its certificates and continues to use the previous ones: ${error.message}`,
+        {
+          event: 'tls.reload-failed',
+          ...taskFields('certificate-reload', name),
+        },
+      )
     }
   }
 
@@ -192,7 +195,7 @@ export class ListenerTls implements Disposable {
 }
 
 const TRUST_BROKEN_MESSAGE =
-  'This broker and brokers with the old certificates no longer trust each other. Replace the old certificates now. In future rotations, make all brokers trust both CAs first'
+  'TLS connections between this broker and brokers that still use the old certificates will fail. Replace the old certificates now. In future rotations, make all brokers trust both CAs first'
 
 /** Whether a broker with the old settings and a broker with the new settings trust each other. */
 function isAccepted(before: ServerTls, after: ServerTls): boolean {

@@ -235,7 +235,7 @@ export class LogOpener implements AsyncDisposable {
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
     this.#options.logger.error(
-      'Cannot open the log of a partition, so it is offline on this broker; retrying. Check the disk',
+      "Cannot open a partition's log, so the partition is offline on this broker; retrying. Check the disk",
       { event: 'log.open-failed', name: nameOf(replica), error },
     )
   }
@@ -397,7 +397,8 @@ export class LogOpener implements AsyncDisposable {
     if (isWhole || this.#mayStartEmpty(replica)) return
     if (!this.#hasOtherCandidates(replica) && logEndOffset > logStartOffset) return
     this.#withLostRecords.add(key)
-    const known = durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'beyond its end, according to the journal'
+    const known =
+      durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'past its current end offset according to the journal'
     throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
   }
 

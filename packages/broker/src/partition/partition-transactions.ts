@@ -18,7 +18,7 @@ import { nullOnStorageFailure } from './storage/storage-failures.ts'
 export const MARKER_TIMEOUT_MS = 30_000
 
 export const LOST_MARKER =
-  'Aborted a transaction whose marker is missing in this partition, possibly due to an unclean election. If the transaction was committed, its records in this partition are lost: check the data of this producer'
+  'Aborted a transaction whose marker is missing from this partition, possibly due to an unclean election. If the transaction was committed, its records in this partition are lost: check the data of this producer'
 
 interface TransactionalPartition {
   readonly topicName: string

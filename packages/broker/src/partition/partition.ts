@@ -76,7 +76,7 @@ export interface PartitionCluster extends LeaderCluster {
 }
 
 const NO_OBJECT_STORE_MESSAGE =
-  'Cannot accept records of a diskless topic because this broker has no object store. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
+  'Cannot accept writes to a diskless topic because this broker has no object store configured. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export class Partition implements FollowedPartition, TieredPartition {
   /** The counters of produced and consumed bytes, for the metrics. */

@@ -165,7 +165,7 @@ export class Partitions implements AsyncDisposable {
       this.#directories.scan()
       for (const error of this.directories.flatMap(({ checkpoints }) => checkpoints.damages)) {
         this.#options.logger.error(
-          'A checkpoint file is corrupt. Its offsets are recovered from the logs, so the start takes longer',
+          'A checkpoint file is corrupt. Its offsets are recovered from the logs, so startup will take longer',
           { event: 'checkpoint.corrupt', error },
         )
       }
@@ -456,7 +456,7 @@ function rememberLogs({ disk, directories, logger, removals }: RememberOptions, 
   } catch (error) {
     if (!(error instanceof DiskError)) throw error
     // A failure here only slows down the next startup.
-    logger.warn('Cannot write the log summaries. The next start takes longer, but no data is lost', {
+    logger.warn('Cannot write the log summaries. The next startup will take longer, but no data is lost', {
       event: 'log.summaries-write-failed',
       error,
     })

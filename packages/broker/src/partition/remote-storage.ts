@@ -214,7 +214,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const timedOut = deferred<void>()
     const timer = timers.after(RELEASE_TIMEOUT_MS, timedOut.resolve)
     const releasing = this.#store.lease.release().catch((error: unknown) => {
-      logger.info('Cannot release the lease on the object store: the next start waits until it expires', {
+      logger.info('Cannot release the object store lease; the next startup will wait for the lease to expire', {
         event: 'object-store-lease.release-failed',
         error,
       })

@@ -39,7 +39,7 @@ export class BoundReports {
     if (wasFull || !isFull) return
     this.#options.counters.stalls++
     this.#options.logger.warn(
-      'Share group stopped reading new records from a partition because it has too many delayed records at non-consecutive offsets. Reading resumes when some are acknowledged. Add partitions, or move delayed records to a separate topic',
+      'Share group stopped reading new records from a partition because it has too many delayed records at non-consecutive offsets. Reading resumes when some of these records are acknowledged. Add partitions, or move delayed records to a separate topic',
       { event: 'share-partition.stalled' },
     )
   }
@@ -53,7 +53,7 @@ export class BoundReports {
     if (clock.monotonicMs() < this.#nextLockLimitLogMs) return
     this.#nextLockLimitLogMs = clock.monotonicMs() + LOCK_LIMIT_LOG_INTERVAL_MS
     logger.info(
-      'Share group reached share.partition.max.record.locks and receives no new records from the partition until some are acknowledged. If members are idle, raise the limit or add partitions',
+      'Share group reached share.partition.max.record.locks and receives no new records from the partition until in-flight records are acknowledged. If members are idle, raise the limit or add partitions',
       { event: 'share-partition.lock-limit-reached', locked, waiting, limit: recordsInFlightMax },
     )
   }
@@ -63,7 +63,7 @@ export class BoundReports {
     this.#options.counters.indexCoarsenings += coarsenings - this.#coarsenings
     this.#coarsenings = coarsenings
     this.#options.logger.info(
-      'The delayed-record index of a share partition is full and has merged its ranges, so more of the log is read for each due record. If records are delivered late, add partitions',
+      'The delayed-record index of a share partition is full and has merged its ranges, which increases read amplification for due records. If records are delivered late, add partitions',
       { event: 'share-partition.index-coarsened', offsetsPerRange: rangeSize },
     )
   }

@@ -68,7 +68,7 @@ export class DeadLetterWrites {
     const { source, timers, logger } = this.#options
     if (this.#failures % FAILURES_PER_WARNING === 0) {
       logger.warn(
-        'Cannot write to the dead-letter topic. The records stay in flight and count against share.partition.max.record.locks until a retry succeeds. Check errors.deadletterqueue.topic.name of the group, that this topic has errors.deadletterqueue.group.enable=true, and that the records can be read',
+        "Cannot write to the dead-letter topic. The records stay in flight and count against share.partition.max.record.locks until a retry succeeds. Check that the group's errors.deadletterqueue.topic.name is correct, that the dead-letter topic has errors.deadletterqueue.group.enable=true, and that the records can be read",
         {
           event: 'dead-letters.write-failed',
           ...taskFields('dead-letters'),

@@ -190,7 +190,7 @@ export class SharePartition implements PartitionListener {
     if (records > 0) {
       probes?.reach('share.deletion-reported')
       logger.warn(
-        'Records were deleted before a share group finished processing them. Unless they were deleted on purpose with DeleteRecords, increase retention.ms and retention.bytes so that the topic retains records for the longest delivery delay and can hold the largest backlog',
+        'Records were deleted before a share group finished processing them. Unless they were deleted intentionally with DeleteRecords, increase retention.ms and retention.bytes so that the topic retains records for the longest delivery delay and can hold the largest backlog',
         { event: 'share-partition.unfinished-records-deleted', ...this.#logFields, records, logStartOffset },
       )
     }

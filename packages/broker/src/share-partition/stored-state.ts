@@ -38,7 +38,7 @@ export async function readStoredState(
     if (rules.offsetReset === 'earliest' && found > 0) {
       probes?.reach('share.deletion-reported')
       logger.warn(
-        'Records were deleted before a share group first read the partition. If the group should have received them, raise retention.ms and retention.bytes of the topic; otherwise no action is needed',
+        "Records were deleted before a share group first read the partition. If the group should have received them, increase the topic's retention.ms and retention.bytes; otherwise no action is needed",
         {
           event: 'share-partition.unread-records-deleted',
           group: id.groupId,

@@ -29,7 +29,7 @@ export async function runMoves(
     bytesPerSecond,
     isOfUser,
     onProgress: (moved) => progress.update(moved),
-    onLeftoverThrottle: () => streams.writeError('Removed the throttle of an earlier run.\n'),
+    onLeftoverThrottle: () => streams.writeError('Removed the throttle left by a previous run.\n'),
     onRetry: (error) => progress.reportRetry(error),
     onThrottleLeft: (brokers) => streams.writeError(leftText(brokers)),
   })
@@ -55,7 +55,7 @@ function leftText(brokers: readonly number[]): string {
   const settings = ['leader', 'follower'].map((role) => `--unset ${role}.replication.throttled.rate`).join(' ')
   const removals = brokers.map((id) => `  ottla broker alter ${id} ${settings}\n`).join('')
   return (
-    `These brokers are not running, so their throttle rate is still configured: ${brokers.join(', ')}. It applies to no replica.\n` +
+    `These brokers are not running, so their throttle rate is still configured: ${brokers.join(', ')}. The rate does not affect any replica.\n` +
     `The next ottla cluster balance --execute removes it. To remove it manually once they are running:\n${removals}`
   )
 }
@@ -68,7 +68,7 @@ function restText(
   if (movesDone === moves) {
     return isThrottled ? `All moves are done, but their throttle is still set. To remove it: ${again}\n` : null
   }
-  const done = `${movesDone} of ${moves} moves are done; ${runningMoves} continue in the cluster`
+  const done = `${movesDone} of ${moves} moves are done; ${runningMoves} are still in progress`
   if (!isThrottled) return `${done}, without a throttle. To finish: ${again}\n`
   const throttled = `${again} --throttle ${bytesPerSecond}`
   return `${done}, and their throttle is still set. To finish and remove the throttle at the end: ${throttled}\nTo finish without a throttle: ${again}\n`

@@ -100,7 +100,7 @@ async function assertSameStore({ target, clusterId }: AttachmentOptions): Promis
   for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
     if (attempt === LEASE_POLLS_MAX) {
       throw new CommandError(
-        `Cluster ${clusterId} has never written to this object store. Pass the object.store value of this cluster, and specify the store of the lost cluster with --from. Nothing was changed`,
+        `Cluster ${clusterId} has never written to this object store. Pass this cluster's object.store value, and specify the store of the lost cluster with --from. Nothing was changed`,
       )
     }
     await target.timers.sleep(POLL_MS, { signal: target.signal })
@@ -122,7 +122,9 @@ async function plan(
   const error = checked?.error ?? null
   if (error?.error === 'TOPIC_ALREADY_EXISTS') {
     const advice = 'Delete it, or choose another name with --as. Nothing was changed'
-    return new CommandError(`This cluster already has another topic "${topic.name}". ${advice}`, { cause: error })
+    return new CommandError(`This cluster already has a different topic named "${topic.name}". ${advice}`, {
+      cause: error,
+    })
   }
   if (error?.message.includes(ATTACHMENT))
     return new CommandError('The controller cannot attach topics: upgrade all brokers first')
@@ -226,7 +228,7 @@ async function awaitLeaders(
   })
   if (filled.every(({ endOffset }, at) => (ends[at]?.offset ?? -1) >= endOffset)) return
   throw new CommandError(
-    'the topic was created, but not all partitions serve their records yet. Check the logs of their leaders',
+    'the topic was created, but some partitions are not serving records yet. Check the broker logs of their leaders',
   )
 }
 

@@ -140,7 +140,7 @@ function permissionsOf({ allow, deny }: PermissionOptions): Right[] {
 
 function checked(acl: Acl): Acl {
   const known = OPERATIONS[acl.resourceType] ?? []
-  parseKnown(acl.operation, known, `possible operation on a ${labelOf(acl.resourceType)}`)
+  parseKnown(acl.operation, known, `valid operation for a ${labelOf(acl.resourceType)}`)
   return acl
 }
 
@@ -185,7 +185,7 @@ function wildcardWarning(principal: string): string | null {
 
 function checkPrincipal(principal: string): void {
   const name = principal.slice(principal.indexOf(':') + 1)
-  if (!principal.startsWith('User:')) throw new UsageError(`"${principal}" matches no client: use User:${name}`)
+  if (!principal.startsWith('User:')) throw new UsageError(`"${principal}" cannot match any client: use User:${name}`)
   if (name === '') throw new UsageError(`"${principal}" has no name: expected User:NAME, for example User:alice`)
   if (/,\s*User:/i.test(name))
     throw new UsageError(`"${principal}" contains several principals: specify one per command`)
@@ -214,7 +214,7 @@ function checkName({ resourceType, resourceName: name, patternType }: Omit<Acl, 
       ? `for all names: ${option} '*'`
       : `for names that begin with ${start}: ${option} ${start} --prefix`
   if (resourceType !== 'topic')
-    return name === start ? null : `${explanation}, although it contains an asterisk. Use this syntax ${meant}\n`
+    return name === start ? null : `${explanation}, although it contains an asterisk. Correct syntax ${meant}\n`
   if (TOPIC_NAME.test(name)) return null
   if (name !== start && (start === '' || TOPIC_NAME.test(start))) {
     throw new UsageError(`${explanation}, and topic names cannot contain an asterisk; ${meant}`)

@@ -63,7 +63,7 @@ export async function attach(context: CommandContext, store: string, options: At
   const unnamed = left.filter((topic) => !isGone(topic)).map(({ topicId }) => topicId)
   if (unnamed.length === 0) return
   throw new CommandError(
-    `The object store has no names for these topics, so they were skipped: ${unnamed.join(', ')}. Attach each with --topic ID --as NAME --partitions N`,
+    `The object store contains no names for these topic ids, so they were skipped: ${unnamed.join(', ')}. Attach each with --topic ID --as NAME --partitions N`,
   )
 }
 
@@ -71,9 +71,11 @@ async function onlyOtherCluster(source: BucketAccess, own: string | null): Promi
   const others = (await listClusters(source)).filter((id) => id !== own)
   if (others.length === 1) return others[0]!
   if (others.length > 1)
-    throw new UsageError(`The object store has several clusters. Choose one with --cluster: ${others.join(', ')}`)
+    throw new UsageError(
+      `The object store contains data from multiple clusters. Choose one with --cluster: ${others.join(', ')}`,
+    )
   throw new NotFoundError(
-    'The object store has no topics of another cluster. Check the bucket and its prefix, or specify --from or --cluster',
+    'The object store contains no topics from other clusters. Check the bucket and its prefix, or specify --from or --cluster',
   )
 }
 
@@ -92,7 +94,8 @@ async function attachmentOf(
     )
   }
   const { partitions = least, replicationFactor = descriptor?.replicationFactor } = options
-  if (partitions < least) throw new UsageError(`Topic ${topicId} had at least ${least} partitions`)
+  if (partitions < least)
+    throw new UsageError(`--partitions is too low: topic ${topicId} had at least ${least} partitions`)
   const retained = Object.entries(descriptor?.configs ?? UNLIMITED).filter(([key]) => !NOT_ATTACHED.test(key))
   const configs = { ...Object.fromEntries(retained), ...TIERED, ...givenConfigs(options) }
   return {
@@ -115,7 +118,7 @@ export async function restore(
 ): Promise<void> {
   const parsed = keys.map((key) => PARTITION_KEY.exec(key)?.slice(1) ?? [])
   if (parsed.some(({ length }) => length === 0) || new Set(parsed.map((parts) => `${parts.slice(0, 3)}`)).size > 1) {
-    throw new UsageError('Specify keys of one partition, as "ottla bucket quarantine" shows them')
+    throw new UsageError('Specify object keys from a single partition, as listed by "ottla bucket quarantine"')
   }
   const [oldClusterId, topicId, index] = parsed[0] as [string, string, string]
   await using access = await openBucket(context, store)

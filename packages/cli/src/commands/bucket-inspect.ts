@@ -92,7 +92,7 @@ export async function verify(
 
 function descriptorFinding({ clusterId, topicId }: StoredTopic): Finding {
   const place = { clusterId, topicId, topic: null, partition: null, startOffset: null, endOffset: null }
-  const problem = 'the name and the settings of the topic cannot be parsed'
+  const problem = 'the topic descriptor (name and settings) cannot be parsed'
   return { ...place, kind: 'corrupt', key: `${clusterId}/${topicId}/topic.json`, problem, remedy: DESCRIPTOR_REMEDY }
 }
 

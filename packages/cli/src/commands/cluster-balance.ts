@@ -113,10 +113,10 @@ async function moveAll(
     const left = work.plan.moves.length
     const isDone = left === 0 && work.snapshot.running.length === 0
     const ended = done === 1 ? 'The move is done. ' : `All ${done} moves are done. `
-    if (isDone) await report(`${done === 0 ? '' : ended}The preferred leaders are elected.\n`)
+    if (isDone) await report(`${done === 0 ? '' : ended}Preferred leader election is complete.\n`)
     else if (rounds === ROUNDS_MAX) {
       await report(
-        `${done} moves are done. After ${rounds} rounds ${left} more moves are needed: run the command again.\n`,
+        `${done} moves are done. ${left} more moves are still needed after ${rounds} rounds: run the command again.\n`,
       )
     }
     if (isDone || rounds === ROUNDS_MAX) return { rounds, moves, last: work }
@@ -131,7 +131,7 @@ function planOf({ state }: Snapshot, drained: number | null): BalancePlan {
   const isKnown =
     state.brokers.some(({ id }) => id === drained) ||
     state.partitions.some(({ replicas }) => replicas.includes(drained))
-  if (!isKnown) throw new NotFoundError(`There is no broker ${drained}: run "ottla cluster" to list the brokers`)
+  if (!isKnown) throw new NotFoundError(`Broker ${drained} does not exist: run "ottla cluster" to list the brokers`)
   try {
     return planBalance(state, { drain: drained })
   } catch (error) {
@@ -164,7 +164,7 @@ async function show(
   if (offline.length > 0)
     await print(
       context,
-      `Brokers that are not running: ${offline.join(', ')}. Their partitions stay unchanged. To move them: ottla cluster drain ${offline[0]} --execute\n`,
+      `Brokers that are not running: ${offline.join(', ')}. Their partitions will not be moved. To move them: ottla cluster drain ${offline[0]} --execute\n`,
     )
   if (plan.kept > 0)
     await print(
@@ -180,7 +180,7 @@ async function show(
   if (moves.length > 0 && unreported.length > 0)
     await print(
       context,
-      `These brokers do not report their free disk space, so the plan ignores it: ${unreported.join(', ')}.\n`,
+      `These brokers do not report their free disk space, so the plan does not check their capacity: ${unreported.join(', ')}.\n`,
     )
   if (snapshot.running.length > 0)
     await print(context, `${countOf(snapshot.running.length, 'move')} already running.\n`)

@@ -142,7 +142,7 @@ async function readAsMember(
     const known = await describeTopics(client, topics, { signal })
     const unknown = known.filter(({ error }) => error?.error === 'UNKNOWN_TOPIC_OR_PARTITION')
     for (const { name } of unknown)
-      context.streams.writeError(`Topic "${name}" does not exist. The group waits until it is created.\n`)
+      context.streams.writeError(`Topic "${name}" does not exist. Waiting for it to be created.\n`)
     // With --group, JSON output defaults to read_committed, so records of aborted transactions are skipped.
     const isolation = options.isolation ?? (options.json === true ? 'read_committed' : 'read_uncommitted')
     const reading = { group, topics, from, protocol, isolation, ...rackOf(options) } as const

@@ -92,7 +92,7 @@ function rejectFuture(deletions: readonly Deletion[], timeMs: number, nowMs: num
   if (timeMs <= nowMs + CLOCK_DIFFERENCE_MS_MAX) return
   if (!deletions.some(({ began, begins, ends }) => begins === ends && began < ends)) return
   throw new UsageError(
-    `${formatIsoTime(timeMs)} is in the future, so no record would be left: to delete all records, use --before end`,
+    `${formatIsoTime(timeMs)} is in the future, so all records would be deleted: to delete all records, use --before end`,
   )
 }
 
@@ -100,7 +100,7 @@ function rejectBeyondEnd(deletions: readonly Deletion[]): void {
   const beyond = deletions.filter(({ begins, ends }) => begins > ends)
   if (beyond.length === 0) return
   const places = beyond.map(({ partition, ends }) => `partition ${partition} ends at ${ends}`).join(', ')
-  throw new CommandError(`Nothing was deleted, because the offset is beyond the end: ${places}`)
+  throw new CommandError(`Nothing was deleted, because the offset is beyond the log end offset: ${places}`)
 }
 
 /** Deletes the records and returns what was deleted. After a failure, it derives the result from the partitions' current offsets. */

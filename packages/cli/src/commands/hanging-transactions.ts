@@ -92,7 +92,7 @@ export async function abort(
       { signal },
     )
   if (isJson) await print(context, json({ executed: isExecuted, transaction }))
-  else if (isExecuted) await print(context, 'The transaction is aborted.\n')
+  else if (isExecuted) await print(context, 'The transaction was aborted.\n')
 }
 
 /** Whether the transaction is still open. Throws if the partition cannot be described. */

@@ -75,7 +75,8 @@ async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference
 }
 
 async function promotionError(promotion: Promotion, open: readonly LinkDifference[]): Promise<Error> {
-  const advice = 'To ignore a difference, use --accept NAME. If the source is gone, use --now'
+  const advice =
+    'To ignore a difference, use --accept NAME. If the source cluster is permanently unavailable, use --now'
   const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${advice}`
   const failed = (await statesOf(promotion)).find(({ state }) => state === 'failed')
   if (failed === undefined) return new CommandError(text)
@@ -97,9 +98,9 @@ async function promoteNow(promotion: Promotion): Promise<void> {
 }
 
 function lastKnownLag({ topic, partition, sourceOffset, endOffset }: MirrorDescription): string {
-  if (sourceOffset < 0) return `${topic}-${partition} lacks an unknown number of records\n`
+  if (sourceOffset < 0) return `${topic}-${partition} is missing an unknown number of records\n`
   if (sourceOffset <= endOffset) return ''
-  return `${topic}-${partition} lacks ${sourceOffset - endOffset} records that the source had when it last responded\n`
+  return `${topic}-${partition} is missing ${sourceOffset - endOffset} records that the source had when it last responded\n`
 }
 
 async function stopMirrors(promotion: Promotion, modes: ReadonlyMap<string, string>): Promise<void> {
@@ -116,7 +117,8 @@ async function stopMirrors(promotion: Promotion, modes: ReadonlyMap<string, stri
     const lag = states.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
     if (progress.isStalled(left.length + lag)) {
       const reason = states.find(({ error }) => error !== null)?.error ?? 'a cluster or a partition is unavailable'
-      const advice = 'The promotion continues in the background. If the source is gone, use --now'
+      const advice =
+        'The promotion continues in the background. If the source cluster is permanently unavailable, use --now'
       throw new CommandError(`Not promoted yet: ${left.join(', ')}: ${reason}\n${advice}`)
     }
     await client.ports.timers.sleep(POLL_MS, { signal: context.signal })

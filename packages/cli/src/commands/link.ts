@@ -86,7 +86,7 @@ export async function create(context: CommandContext, name: string, options: Cre
   )
   for (const pattern of patterns.topics) {
     if (found.some((topic) => matchesWildcards(pattern, topic.name))) continue
-    await print(context, `No topic of the source matches ${pattern}. The only supported wildcard is *.\n`)
+    await print(context, `No source topic matches ${pattern}. The only supported wildcard is *.\n`)
   }
   await print(context, differencesText(uncertain))
 }
@@ -204,13 +204,13 @@ export async function list(context: CommandContext, options: JsonOptions): Promi
 
 export async function mustExist(client: Client, name: string, context: CommandContext): Promise<void> {
   if ((await settingsOf(client, name, context)).length > 0) return
-  throw new UsageError(`There is no link "${name}": see "ottla link list"`)
+  throw new UsageError(`Link "${name}" does not exist: see "ottla link list"`)
 }
 
 export async function remove(context: CommandContext, name: string, options: BrokerOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const entries = await settingsOf(client, name, context)
-  if (entries.length === 0) throw new UsageError(`There is no link "${name}": see "ottla link list"`)
+  if (entries.length === 0) throw new UsageError(`Link "${name}" does not exist: see "ottla link list"`)
   // Compare the clusters before the link is deleted, because this is the last chance to notice topics that were never mirrored.
   const { differences } = await compare(client, name, { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal })
   const changes = entries.map((entry): ConfigChange => ({ name: entry.name, operation: 'delete', value: null }))

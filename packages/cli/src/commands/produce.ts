@@ -85,7 +85,9 @@ async function checkTopic(
 ): Promise<void> {
   const [known] = await describeTopics(client, [topic], { signal })
   if (known?.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION' && !quiet)
-    streams.writeError(`Topic "${topic}" does not exist. The first record creates it, if the brokers allow that.\n`)
+    streams.writeError(
+      `Topic "${topic}" does not exist. It will be created on the first write if topic auto-creation is enabled.\n`,
+    )
   if (known?.error === null && partition !== undefined)
     await resolvePartitions(client, [{ topic, partitions: [partition] }], signal)
 }

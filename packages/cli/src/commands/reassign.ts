@@ -147,7 +147,7 @@ async function moveThrottled(
   const running = { client, bytesPerSecond, isOfUser: true, progress: new BalanceProgress(streams, clock) }
   const done = await runMoves(context, { snapshot, plan: { moves } }, { ...running, again })
   if (options.json === true) await show(context, steps, { ...options, summary: '' })
-  else await print(context, `${countOf(done, 'move')} done, and the throttle is removed.\n`)
+  else await print(context, `${countOf(done, 'move')} done, and the throttle was removed.\n`)
 }
 
 export async function moves(

@@ -61,7 +61,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
     throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
   const { plan, beyond } = await planOf(client, places, { current, signal })
   // Warn the user, because the name may be a typo, in which case the intended group would keep its old offsets.
-  if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting its offsets creates it.\n`)
+  if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting offsets will create the group.\n`)
   if (target?.kind === 'look-up' && typeof target.at === 'object' && target.at.timestampMs > nowMs)
     context.streams.writeError(`${options.to} is in the future, so the group will skip all earlier records.\n`)
   if (beyond.length > 0) context.streams.writeError(beyondText(beyond, target))
@@ -73,7 +73,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   const outcomes = await alterGroupOffsets(client, groupId, { offsets, share: options.share === true, signal })
   const failed = new Set(outcomes.filter(({ error }) => error !== null).map(partitionKey))
   const done = plan.filter((row) => !failed.has(partitionKey(row)))
-  const outcomeText = failed.size === 0 ? 'The offsets are set.' : 'Only these offsets are set.'
+  const outcomeText = failed.size === 0 ? 'The offsets were reset.' : 'Only these offsets were reset.'
   if (done.length > 0) await printPlan(context, done, { ...options, summary: outcomeText })
   throwFirst(outcomes.map(({ error }) => error))
 }
@@ -116,7 +116,7 @@ async function rejectMembers(client: Client, groupId: string, signal: AbortSigna
   const count = group?.members.length ?? 0
   if (count > 0)
     throw new CommandError(
-      `Group "${groupId}" has ${count} ${count === 1 ? 'member' : 'members'}, which would overwrite the offsets: stop all members first`,
+      `Group "${groupId}" has ${count} ${count === 1 ? 'member' : 'members'}, whose commits would overwrite the new offsets: stop all members first`,
     )
   return error !== null
 }
@@ -153,7 +153,7 @@ interface PlannedOffset extends GroupPartition {
 function beyondText(beyond: readonly PlannedOffset[], target: Target | null): string {
   const ends = beyond.map(({ topic, partition, end }) => `${topic}:${partition} at ${end}`).join(', ')
   const advice = target?.kind === 'offset' ? 'For a timestamp, use an ISO time or @milliseconds.\n' : ''
-  return `The group skips all records of partitions that end before the requested offset: ${ends}\n${advice}`
+  return `These partitions end before the requested offset, so the group will skip all their records: ${ends}\n${advice}`
 }
 
 /** Computes the new offsets. `beyond` lists the partitions whose requested offset exceeds the log end offset. */

@@ -81,7 +81,7 @@ async function statementsOf(
   const input = () => untilAborted(file === undefined || file === '-' ? streams.input() : streams.file(file), signal)
   const { statements, rest } = splitStatements(query ?? (await scriptOf(input())))
   if (rest !== '') statements.push(rest)
-  if (statements.length === 0) throw new UsageError('There is no SQL statement: try ottla sql "show tables"')
+  if (statements.length === 0) throw new UsageError('No SQL statement was given: try ottla sql "show tables"')
   return statements
 }
 

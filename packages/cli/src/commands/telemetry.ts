@@ -48,7 +48,7 @@ export async function remove(context: CommandContext, names: readonly string[], 
   await using client = await context.openClient(options.bootstrap)
   const known = await listConfigResources(client, 'client-metrics', { signal })
   const unknown = names.find((name) => !known.includes(name))
-  if (unknown !== undefined) throw new Error(`There is no subscription "${unknown}". See ottla telemetry list`)
+  if (unknown !== undefined) throw new Error(`Subscription "${unknown}" does not exist. See ottla telemetry list`)
   const changes = SETTINGS.map((name): ConfigChange => ({ name, operation: 'delete', value: null }))
   for (const name of names) {
     await alterConfigs(context, client, { resource: { type: 'client-metrics', name }, changes })

@@ -41,7 +41,7 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   )
   const directoryOf = ({ topic, partition }: Place) => join(options.to, `${topic}-${partition}`)
   const taken = places.map(directoryOf).find((directory) => disk.exists(directory))
-  if (taken !== undefined) throw new UsageError(`${taken} exists: export to an empty directory`)
+  if (taken !== undefined) throw new UsageError(`${taken} already exists: export to an empty directory`)
   const offsetsAt = async (at: 'beginning' | 'end', isolation: 'read_committed' | 'read_uncommitted') => {
     const queries = places.map((place) => ({ ...place, at }))
     return (await listOffsets(client, queries, { isolation, signal })).map(({ offset }) => offset)

@@ -276,7 +276,7 @@ export async function addPartitions(
     },
     { signal },
   )
-  await print(context, `Topic ${name} has ${total} partitions now\n`)
+  await print(context, `Topic ${name} now has ${total} partitions\n`)
 }
 
 async function detailsOf(client: Client, topic: TopicDescription, signal: AbortSignal) {

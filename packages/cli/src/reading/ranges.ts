@@ -43,7 +43,7 @@ export async function rangesOf(
       `Offset ${from.offset} comes after offset ${until.offset}: --from must not be greater than --until`,
     )
   if (from.kind === 'time' && until?.kind === 'time' && from.timeMs > until.timeMs)
-    throw new UsageError('The time of --from is later than that of --until')
+    throw new UsageError('The --from time must not be later than the --until time')
   const places = await resolvePartitions(client, selected, options.signal)
   const resolveOffsets = async (position: Position): Promise<number[]> =>
     await offsetsAt(client, { places, position }, options)
@@ -82,6 +82,6 @@ function rejectBeyondEnd(offset: number, ends: readonly number[]): void {
   const last = Math.max(...ends)
   if (ends.length === 0 || offset <= last) return
   throw new CommandError(
-    `There is no offset ${offset}: the last partition ends at ${last}. For a timestamp, use an ISO time or @milliseconds`,
+    `Offset ${offset} is out of range: the last partition ends at ${last}. For a timestamp, use an ISO time or @milliseconds`,
   )
 }

@@ -80,7 +80,7 @@ export class CompatibilityCheck {
     for (const version of earlier) {
       const path = `${subjectPath(file.subject)}/versions/${version}`
       const { type, text, references } = await schemaOf(this.#registry, await this.#registry.requestObject({ path }))
-      if (type !== file.type) return { isCompatible: false, messages: [`Version ${version} has the type ${type}`] }
+      if (type !== file.type) return { isCompatible: false, messages: [`Version ${version} has schema type ${type}`] }
       const old = parseDefinition(file.type, text, references, { isStored: true })
       const backward = level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, { policy: 'STRICT' })
       const forward = level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, { policy: 'STRICT' })

@@ -64,9 +64,9 @@ export class RecordDecoder {
 
   #undecoded({ topic, partition, offset }: PrintableRecord, part: string, reason: string): null {
     this.#warnings++
-    const text = `The ${part} at offset ${offset} of ${topic}:${partition} is written undecoded: ${reason}`
+    const text = `The ${part} at offset ${offset} of ${topic}:${partition} could not be decoded and is printed as is: ${reason}`
     if (this.#warnings <= WARNINGS_MAX) this.#warn(`${printable(text)}\n`)
-    if (this.#warnings === WARNINGS_MAX) this.#warn('Further undecoded keys and values are not reported.\n')
+    if (this.#warnings === WARNINGS_MAX) this.#warn('Further decoding failures will not be reported.\n')
     return null
   }
 }

@@ -65,7 +65,7 @@ export function layoutOf(page: Page, { area, choice }: { area: Area; choice: Cho
 function sentencesIn({ sentences }: Page, { columns, rows }: Area): Span[] {
   const lines = sentences.flatMap(({ text, style }) => wrapped(text, columns).map((line) => ({ text: line, style })))
   if (lines.length <= rows) return lines
-  const more: Span = { text: `… and ${lines.length - rows + 1} more lines: make the window larger`, style: 'dim' }
+  const more: Span = { text: `… and ${lines.length - rows + 1} more lines: enlarge the window`, style: 'dim' }
   return [...lines.slice(0, rows - 1), more]
 }
 

@@ -201,7 +201,7 @@ function brokerSection({ brokers, controllerId }: ClusterStats): Section {
       },
       opens: null,
     })),
-    empty: 'No broker is known.',
+    empty: 'No brokers found.',
   }
 }
 

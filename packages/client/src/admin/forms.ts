@@ -27,5 +27,5 @@ const FORMS = {
 
 /** Throws TypeError with a usage example if the argument is not a list. */
 export function checkList(of: keyof typeof FORMS, given: unknown): void {
-  if (!Array.isArray(given)) throw new TypeError(`${of} takes a list: ${FORMS[of]}`)
+  if (!Array.isArray(given)) throw new TypeError(`${of} expects an array: ${FORMS[of]}`)
 }

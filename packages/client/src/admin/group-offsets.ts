@@ -131,7 +131,11 @@ export async function alterGroupOffsets(
     const what = `set the offset of "${topic}-${partition}" in group "${groupId}"`
     if (error === 'NONE') return { topic, partition, error: null }
     const hasMembers = error === 'UNKNOWN_MEMBER_ID'
-    return { topic, partition, error: groupError(what, error, hasMembers ? 'the group has members: stop them' : null) }
+    return {
+      topic,
+      partition,
+      error: groupError(what, error, hasMembers ? 'the group has active members: stop them first' : null),
+    }
   })
 }
 

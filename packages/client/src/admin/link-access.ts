@@ -49,7 +49,7 @@ export function hasError(error: unknown, ending: string): boolean {
 }
 
 export function missingPermission(name: string, permission: string): LinkDifference {
-  const reason = `The user of the link lacks ${permission} in the source`
+  const reason = `The link principal lacks ${permission} in the source cluster`
   return { name, status: 'unknown', reason, remedy: 'Grant it there', lag: 0 }
 }
 
@@ -139,7 +139,7 @@ function probes(patterns: readonly string[], names: readonly string[], isComplet
 function possiblyHidden(name: 'topics' | 'groups', patterns: readonly string[]): LinkDifference[] {
   const open = patterns.filter((pattern) => pattern.includes('*'))
   if (open.length === 0) return []
-  const reason = `The source may have ${name} matching ${open.join(',')} that the user of the link cannot see`
+  const reason = `The source may have ${name} matching ${open.join(',')} that the link principal is not authorized to describe`
   const remedy = `Grant Describe on the source cluster, or specify --${name} without wildcards`
   return [{ name, status: 'unknown', reason, remedy, lag: 0 }]
 }

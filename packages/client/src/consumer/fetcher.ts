@@ -299,7 +299,7 @@ export class Fetcher {
     try {
       const offset = await this.#unread.offsetByPolicy(
         position,
-        'the topic was deleted and created again under the same name',
+        'the topic was deleted and recreated with the same name',
         rewindsRecreated && onOutOfRange === 'end' ? 'beginning' : onOutOfRange,
       )
       if (offset === null || position.isRemoved) return

@@ -186,7 +186,7 @@ test('forEach: a failed record of a lost partition is redelivered when the parti
 test('forEach: the member leaves the group without committing the record if the processing timeout expires', async () => {
   const it = await member({ processingTimeoutMs: 8000 })
   const reading = it.consumer.forEach(async ({ offset }) => await it.time.sleep(offset === 1 ? 20_000 : 10))
-  const ended = assert.rejects(reading, /the application requested no records in 8000 ms/)
+  const ended = assert.rejects(reading, /the application did not poll for records within 8000 ms/)
   await it.time.run(15_000)
   assert.deepEqual(it.happened().slice(-2), ['lost 0', 'leave m'])
   await settled(it.time, ended, 20_000)

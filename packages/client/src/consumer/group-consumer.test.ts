@@ -184,7 +184,7 @@ test('a commit waits for a rebalance to end, and is rejected if the member was r
   assert.equal(errors.length, 0)
   await assert.rejects(consumer.commit([{ topic: 't', partition: 0, offset: -1 }]), RangeError)
   it.script.commit = () => 'UNKNOWN_MEMBER_ID'
-  const rejected = assert.rejects(consumer.commit(offsets), /group has removed the member.*UNKNOWN_MEMBER_ID/)
+  const rejected = assert.rejects(consumer.commit(offsets), /member was removed from the group.*UNKNOWN_MEMBER_ID/)
   await it.time.run(1000)
   await rejected
   await settled(it.time, consumer.leave(), 1000)
@@ -235,7 +235,7 @@ test('a commit for lost partitions is not retried, even if they are reassigned t
   it.script.commit = () => 'COORDINATOR_LOAD_IN_PROGRESS'
   const rejected = assert.rejects(
     consumer.commit([{ topic: 't', partition: 0, offset: 3 }]),
-    /group has removed the member/,
+    /member was removed from the group/,
   )
   it.script.next = () => {
     it.script.next = () => ({})
@@ -276,7 +276,7 @@ test('exceeding the processing timeout makes the member leave the group and repo
   assert.ok(it.happened().includes('leave m'))
   await assert.rejects(async () => {
     for (;;) await records.next()
-  }, /the application requested no records in 8000 ms.*processingTimeoutMs/)
+  }, /the application did not poll for records within 8000 ms.*processingTimeoutMs/)
 })
 
 test('a reader that stops mid-batch skips no records when it resumes', async () => {

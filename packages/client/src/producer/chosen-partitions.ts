@@ -23,7 +23,9 @@ export function partitionChooser(option: PartitionerOption | undefined): ChooseP
   if (option === undefined) return null
   if (option === 'kafkajs-legacy') return byLegacyHash
   if (typeof option === 'function') return option
-  throw new TypeError("The option partitioner takes a function (record, { name, partitionCount }) or 'kafkajs-legacy'")
+  throw new TypeError(
+    "The partitioner option must be a function (record, { name, partitionCount }) or 'kafkajs-legacy'",
+  )
 }
 
 const byLegacyHash: ChoosePartition = ({ key = null }, { partitionCount }) =>

@@ -43,7 +43,7 @@ async function fixture() {
     const sends = [producer.send('t', { value: 'a' })]
     await time.run(1)
     leaderId = 2
-    // The first broker responds in order, so the next broker is queried only after this request times out.
+    // This metadata request queues behind the pending produce on the old leader, and must time out before another broker is tried.
     await settled(time, client.metadata.refresh(), NOTICED_MS)
     for (const value of ['b', 'c']) {
       sends.push(producer.send('t', { value }))

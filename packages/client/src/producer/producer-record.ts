@@ -47,7 +47,7 @@ export function checkTypes(topic: string, { key = null, value, headers }: Produc
   if (headers !== undefined) checkHeaders(topic, headers)
   if (isTextOrBytes(key) && isTextOrBytes(value)) return
   const what = value === undefined ? 'a record without a value' : `${typeof (isTextOrBytes(key) ? value : key)}s`
-  const advice = 'keys and values are text, bytes or null; use JSON.stringify to convert an object to text'
+  const advice = 'keys and values must be strings, bytes or null; use JSON.stringify to serialize an object'
   throw new TypeError(`Cannot send ${what} to "${topic}": ${advice}`)
 }
 
@@ -58,7 +58,7 @@ export function notAnArray(topic: string): TypeError {
 
 function checkHeaders(topic: string, headers: readonly NewRecordHeader[]): void {
   if (Array.isArray(headers) && headers.every(isHeader)) return
-  const advice = "headers are a list of { key: 'NAME', value }, where the value is text, bytes or null"
+  const advice = "headers must be an array of { key: 'NAME', value }, where the value is a string, bytes or null"
   throw new TypeError(`Invalid headers in a record for "${topic}": ${advice}`)
 }
 

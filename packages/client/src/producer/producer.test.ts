@@ -172,7 +172,7 @@ test("a record fails with an error that names the leader's host if that host nam
     const brokers = [{ nodeId: 1, host: 'inside.the.container', port: 9092 }]
     return { ...metadataResponse({ names: ['t'], partitions: 1 }), brokers }
   })
-  const reason = /Cannot deliver to "t-0" in 5000 ms: .*inside\.the\.container/
+  const reason = /Cannot deliver to "t-0" within 5000 ms: .*inside\.the\.container/
   await settled(time, assert.rejects(producer.send('t', { value: 'x' }), reason), 7000)
 })
 

@@ -210,7 +210,7 @@ export class Producer {
     const { transactionalId, transactionTimeoutMs, deliveryTimeoutMs: timeoutMs, acks } = this.#options
     if (transactionalId === undefined) return null
     if (transactionalId === '') throw new RangeError('transactionalId must not be empty')
-    if (acks !== 'all') throw new RangeError(`Transactions need acks "all", not ${acks}`)
+    if (acks !== 'all') throw new RangeError(`Transactions require acks "all", not ${acks}`)
     return new TransactionProtocol({
       client: this.#client,
       lane: this.#lane,

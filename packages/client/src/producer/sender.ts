@@ -30,7 +30,7 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
   RECORD_LIST_TOO_LARGE: "raise the topic's segment.bytes, or send smaller records",
   TOPIC_AUTHORIZATION_FAILED: 'grant the Write ACL on the topic',
   INVALID_REQUIRED_ACKS: 'use acks all, 1 or 0',
-  INVALID_TIMESTAMP: "send timestamps inside the topic's message.timestamp.before.max.ms and after.max.ms",
+  INVALID_TIMESTAMP: "use timestamps within the topic's message.timestamp.before.max.ms and after.max.ms",
   UNSUPPORTED_COMPRESSION_TYPE: 'choose another compression',
 }
 
@@ -373,9 +373,9 @@ export class Sender {
     const error = this.#client.metadata.topic(queue.topic)?.error ?? 'NONE'
     const reason =
       cause?.message ??
-      (error === 'NONE' ? 'its leader could not be reached' : `the topic's metadata has the error ${error}`)
+      (error === 'NONE' ? 'its leader could not be reached' : `the metadata request for the topic returned ${error}`)
     const where = `"${queue.topic}-${queue.partition}"`
-    const text = `Cannot deliver to ${where} in ${this.#options.deliveryTimeoutMs} ms: ${reason}`
+    const text = `Cannot deliver to ${where} within ${this.#options.deliveryTimeoutMs} ms: ${reason}`
     return new DeliveryTimeoutError(text, cause === null ? {} : { cause })
   }
 
@@ -419,7 +419,7 @@ function produceError(
   const because = reason === null || reason === '' ? '' : ` (${reason})`
   return new ProtocolError(
     error,
-    `Cannot store ${size} in "${queue.topic}-${queue.partition}": ${error}${because}${advice}`,
+    `Cannot produce ${size} to "${queue.topic}-${queue.partition}": ${error}${because}${advice}`,
   )
 }
 

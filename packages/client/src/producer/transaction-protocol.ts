@@ -86,7 +86,7 @@ const WITHOUT_REASON: readonly ErrorName[] = ['NONE', 'OPERATION_NOT_ATTEMPTED']
 const ADVICE: Partial<Record<ErrorName, string>> = {
   INVALID_TRANSACTION_TIMEOUT: "transactionTimeoutMs is above the broker's transaction.max.timeout.ms",
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 'grant the Write ACL on this transactional id',
-  INVALID_TXN_STATE: 'the coordinator has aborted the transaction, probably after transactionTimeoutMs',
+  INVALID_TXN_STATE: 'the coordinator has aborted the transaction, probably because transactionTimeoutMs expired',
 }
 
 export class TransactionProtocol {

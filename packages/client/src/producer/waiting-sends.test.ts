@@ -104,12 +104,12 @@ test('a send to a topic without cached metadata fails if no broker recovers with
 test("a delivery timeout while waiting for metadata reports the topic's last known state", async () => {
   const { time, producer, state, broker } = await fixture({ deliveryTimeoutMs: 3000 })
   state.partitions = 0
-  const failure = { name: 'DeliveryTimeoutError', message: /"t" in 3000 ms: Topic "t" does not exist: create it/ }
+  const failure = { name: 'DeliveryTimeoutError', message: /"t" within 3000 ms: Topic "t" does not exist: create it/ }
   await assert.rejects(settled(time, producer.send('t', { value: 'a' }), 4000), failure)
   broker.on(Metadata, () => null)
   const silence = {
     name: 'DeliveryTimeoutError',
-    message: /"other" in 3000 ms: no broker has returned metadata for the topic/,
+    message: /"other" within 3000 ms: no broker has returned metadata for the topic/,
   }
   await assert.rejects(settled(time, producer.send('other', { value: 'a' }), 4000), silence)
 })

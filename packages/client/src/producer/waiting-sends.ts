@@ -137,7 +137,7 @@ export class WaitingSends {
     const isUsable = known === undefined || known.error === 'NONE'
     const cause = this.#lastError ?? (isUsable ? null : topicError(topic, known.error))
     const reason = cause?.message ?? (known === undefined ? NO_METADATA : BUFFER_FULL)
-    const text = `Cannot deliver to "${topic}" in ${deliveryTimeoutMs} ms: ${reason}`
+    const text = `Cannot deliver to "${topic}" within ${deliveryTimeoutMs} ms: ${reason}`
     while ((this.#calls.peek()?.sinceMs ?? Number.POSITIVE_INFINITY) <= cutoffMs) {
       const call = this.#shift()!
       this.#fail(call, new DeliveryTimeoutError(text, cause === null ? {} : { cause }))

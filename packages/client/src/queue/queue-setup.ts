@@ -76,7 +76,7 @@ export async function requireTopic(client: Client, name: string, denial: Protoco
       'Create and DescribeConfigs on its topic and its dead-letter topic, and DescribeConfigs and AlterConfigs on its group'
     throw new ProtocolError(
       denial.error,
-      `Cannot create the queue "${name}", which needs the ACLs ${acls}: ${denial.message}`,
+      `Not authorized to create the queue "${name}" (required ACLs: ${acls}): ${denial.message}`,
     )
   }
 }
@@ -98,7 +98,7 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
     for (const nodeId of new Set(partitions.map(({ leaderId }) => leaderId).filter((id) => id >= 0))) {
       const entries = await entriesOf(client, group, { nodeId, timeoutMs: LEADER_MS_MAX })
       if (Object.keys(DELIVERY).every((setting) => isSet(entries, { resource: group, name: setting }))) continue
-      const reason = `broker ${nodeId} has not applied the settings of its group`
+      const reason = `broker ${nodeId} has not yet applied the queue's group settings`
       throw new ProtocolError('REQUEST_TIMED_OUT', `Cannot start the queue "${name}": ${reason}`)
     }
   }

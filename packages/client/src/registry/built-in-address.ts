@@ -11,7 +11,7 @@ export interface BrokerAccess {
 
 const LOOPBACK = /^(localhost|127\.\d+\.\d+\.\d+|::1)$/
 const WITHHELD =
-  'A SCRAM password is sent to the registry only over TLS or to the local machine: enable TLS, or set the credentials for the registry'
+  'A SCRAM password is sent to the registry only over TLS or to the local machine: enable TLS, or configure separate registry credentials'
 
 /**
  * Returns the address of the built-in registry. Each broker serves it at `/registry` on its listeners, with the same TLS settings and

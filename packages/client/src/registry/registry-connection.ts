@@ -61,7 +61,7 @@ export class RegistryConnection {
   async requestObject(query: RegistryRequest): Promise<JsonObject> {
     const json = await this.requestJson(query)
     if (isObject(json)) return json
-    throw new SchemaRegistryError('The registry responded with 200, but not with a JSON object', 'refused')
+    throw new SchemaRegistryError('The registry returned HTTP 200, but the body is not a JSON object', 'refused')
   }
 
   /** Like `requestObject`, but for routes that respond with an array or a number. */

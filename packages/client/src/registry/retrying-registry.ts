@@ -57,5 +57,5 @@ const ADVICE: Readonly<Partial<Record<SchemaRegistryError['code'], string>>> = {
   incompatible:
     'The schema is incompatible with an earlier schema of this subject: make the change compatible, or ' +
     'change the compatibility of the subject',
-  refused: 'Check the address of the registry and the credentials',
+  refused: 'Check the registry URL and credentials',
 }

@@ -126,13 +126,13 @@ test('each schema type round-trips values, and rejects mismatches', async () => 
   }
   const proto = 'syntax = "proto3"; package shop; message Other {} message Order { string book = 1; int32 count = 2; }'
   const formats = [
-    [registry.avro<Order>(ORDER), 'AVRO', /count: a 32-bit integer is needed, not "x"/],
+    [registry.avro<Order>(ORDER), 'AVRO', /count: expected a 32-bit integer, got "x"/],
     [
       registry.json<Order>({ ...json, properties: { ...json.properties, book: { type: 'string' } } }),
       'JSON',
       /count: must be integer/,
     ],
-    [registry.protobuf<Order>(proto, { message: 'Order' }), 'PROTOBUF', /count: a 32-bit integer/],
+    [registry.protobuf<Order>(proto, { message: 'Order' }), 'PROTOBUF', /count: expected a 32-bit integer/],
   ] as const
   for (const [format, , reason] of formats) {
     const topic = orders(format)
@@ -353,7 +353,7 @@ test('an application error does not cause records to be reported as invalid', as
   for (const [format, reason] of [
     [registry.avro({ type: 'record' }), /The application.s schema cannot be used: .* without a name/],
     [registry.protobuf('message'), /cannot be used/],
-    [registry.protobuf('syntax = "proto3"; message A {}', { message: 'B' }), /no message "B", but A/],
+    [registry.protobuf('syntax = "proto3"; message A {}', { message: 'B' }), /no message "B"; it defines A/],
     [registry.json({ pattern: '(?=a)b' }), /the pattern "\(\?=a\)b" cannot be matched in linear time/],
     [registry.avro(99), /Cannot get schema 99: .*Schema not found/],
     [locked.avro(), /Cannot get a token for the registry: No identity provider/],

@@ -75,7 +75,7 @@ test('the broker logs a SASL mechanism mismatch, not a wrong password, when the 
     .map(({ message }) => message)
     .filter((message) => message.startsWith('Authentication failed'))
   assert.deepEqual(failures, [
-    'Authentication failed for user "admin" at 127.0.0.1: the user has a credential for SCRAM-SHA-512 only',
+    'Authentication failed for user "admin" at 127.0.0.1: the user only has a credential for SCRAM-SHA-512',
   ])
 })
 

@@ -159,7 +159,7 @@ function parsedOrNull(body: Uint8Array): { readonly receipts?: unknown } | null 
 function failureOf(error: unknown): HttpError {
   if (error instanceof ProtocolError && LOCK_LOST.includes(error.error)) {
     const message =
-      'The job is not locked for this receipt: its lock has expired or was lost, or it was already acknowledged'
+      "The receipt is no longer valid: the job's lock has expired or was lost, or the job was already acknowledged"
     return new HttpError(409, message, { code: error.error })
   }
   const { status, message, code } = httpErrorOf(error)

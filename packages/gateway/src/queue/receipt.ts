@@ -20,7 +20,7 @@ export function receiptText({ nodeId, topicId, partition, offset, memberId }: Re
 /** Throws HttpError if the text is not a valid receipt. */
 export function parseReceipt(text: unknown): Receipt {
   const match = typeof text === 'string' ? FORM.exec(text) : null
-  if (match === null) throw invalid('Invalid receipt: pass the receipt of a job unchanged. Nothing was acknowledged')
+  if (match === null) throw invalid("Invalid receipt: pass the job's receipt unmodified. Nothing was acknowledged")
   const [, nodeId, topicId, partition, offset, memberId] = match
   return {
     nodeId: Number(nodeId),

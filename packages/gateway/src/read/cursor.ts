@@ -21,5 +21,5 @@ export function parseCursor(text: string): Cursor {
   const offsets = parts.map((part) => (part === '' ? null : /^\d+$/.test(part) ? Number(part) : Number.NaN))
   const areValid = offsets.length > 0 && offsets.every((offset) => offset === null || Number.isSafeInteger(offset))
   if (/^[\w-]{22}$/.test(topicId) && areValid) return { topicId, offsets }
-  throw invalid('Invalid cursor: pass the id of an event, or the header Ottla-Cursor of a response, unchanged')
+  throw invalid('Invalid cursor: pass an unmodified event id or Ottla-Cursor response header')
 }

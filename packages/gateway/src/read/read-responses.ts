@@ -48,8 +48,8 @@ class PendingText {
 export function gapResponse(gap: Gap, cursor: string): Response {
   const what =
     gap.reason === 'recreated'
-      ? 'The topic was deleted and created again'
-      : `Partition ${gap.partition} has no offset ${gap.from}, because its records were ${gap.reason}; it continues at ${gap.to}`
+      ? 'The topic was deleted and recreated'
+      : `Partition ${gap.partition} has no offset ${gap.from}, because its records were ${gap.reason}; the next available offset is ${gap.to}`
   const message = `${what}. Pass the cursor of this response to continue`
   return jsonResponse(JSON.stringify({ message, code: 'OFFSET_OUT_OF_RANGE', cursor }), 410)
 }

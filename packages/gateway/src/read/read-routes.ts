@@ -51,7 +51,7 @@ export class ReadRoutes {
     const [limit, from] = [call.query.integer('limit'), call.query.text('from') ?? 'beginning']
     // An HTTP/1.0 client cannot detect a truncated streaming response, so its cursor would skip the missing records.
     if (limit === null && call.isHttp10)
-      throw invalid('A read without limit needs HTTP/1.1: add limit=N, or set "proxy_http_version 1.1" in nginx')
+      throw invalid('A read without a limit requires HTTP/1.1: add limit=N, or set "proxy_http_version 1.1" in nginx')
     const selection = await selectionOf(call)
     const start = cursor === null ? await startFrom(selection, from) : await startAfter(selection, cursor)
     if (start.gaps.length > 0) return gapResponse(start.gaps[0]!, cursorText(start))

@@ -101,7 +101,7 @@ function offsetsOf({ topic, partition }: Selection, { offsets }: Cursor): Offset
   if (offsets.length > topic.partitions.length)
     throw new HttpError(
       503,
-      `The cursor has ${offsets.length} partitions, but this broker knows only ${topic.partitions.length}`,
+      `The cursor covers ${offsets.length} partitions, but this broker's metadata lists only ${topic.partitions.length}`,
     )
   if (partition !== null) return only(partition, offsets[partition] ?? 0)
   if (offsets.includes(null)) throw invalid(`The cursor is for one partition: add partition=${offsets.length - 1}`)

@@ -43,7 +43,7 @@ export async function recordsOf(call: Call): Promise<RequestRecord[]> {
 function singleRecord(body: Buffer, query: Call['query']): RequestRecord {
   const [key, partition, timestampMs] = [query.text('key'), query.integer('partition'), query.integer('timestamp')]
   const isTombstone = query.flag('tombstone')
-  if (isTombstone && body.length > 0) throw invalid('A tombstone has no value: send an empty body')
+  if (isTombstone && body.length > 0) throw invalid('A tombstone must not have a value: send an empty body')
   const optional = { ...(partition !== null && { partition }), ...(timestampMs !== null && { timestampMs }) }
   return { record: { key, value: isTombstone ? null : body, headers: headersOf(query), ...optional }, line: null }
 }

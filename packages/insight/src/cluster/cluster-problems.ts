@@ -38,7 +38,7 @@ function* missingBrokers({ topics, brokers }: Found): Generator<Problem> {
   yield {
     severity: 'error',
     message: `${missing.length === 1 ? 'Broker' : 'Brokers'} ${missing.join(', ')} cannot be reached.`,
-    advice: 'Check the log of the broker and restart it. Meanwhile the other brokers serve its partitions.',
+    advice: 'Check the broker log, and restart the broker. Meanwhile the other brokers serve its partitions.',
     page: '/brokers',
     code: 'brokers-missing',
     values: { broker: missing.join(', ') },
@@ -50,7 +50,7 @@ function* unresponsiveBrokers({ silent }: Found): Generator<Problem> {
   const broker = silent.join(', ')
   yield {
     severity: 'error',
-    message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'does' : 'do'} not respond.`,
+    message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'is' : 'are'} not responding.`,
     advice: 'Check its host, network and log. The other brokers will take over its partitions shortly.',
     page: '/brokers',
     code: 'brokers-silent',
@@ -142,7 +142,7 @@ function* failingTasks({ failures = [] }: Found): Generator<Problem> {
     yield {
       severity: 'warning',
       message: `Background task ${task} is failing on broker ${nodeId}: ${reason}`,
-      advice: task === 'link' ? `Run: ottla link describe ${subject.split(' ')[0]}` : 'Check the log of the broker.',
+      advice: task === 'link' ? `Run: ottla link describe ${subject.split(' ')[0]}` : 'Check the broker log.',
       page: '/brokers',
       code: 'task-failing',
       values: { broker: String(nodeId), task, reason },

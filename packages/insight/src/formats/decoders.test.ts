@@ -151,10 +151,10 @@ test('decodes any MessagePack value to its JSON equivalent', async () => {
 test('immediately rejects a short payload that declares a huge length', async () => {
   const nulls = { type: 'array', items: 'null' }
   for (const hex of ['feffffff0f', 'feffffffffffffffff01', 'ffffffff0f00']) {
-    await assert.rejects(avroJson(nulls, Buffer.from(hex, 'hex')), /more items/)
+    await assert.rejects(avroJson(nulls, Buffer.from(hex, 'hex')), /item count exceeds/)
     await assert.rejects(
       avroJson({ type: 'array', items: 'string' }, Buffer.from(hex, 'hex')),
-      /more items|unexpected end/,
+      /item count exceeds|unexpected end/,
     )
   }
   const list = { type: 'record', name: 'L', fields: [{ name: 'next', type: ['null', 'L'] }] }

@@ -137,7 +137,7 @@ export class Schemas {
     if (unknown === undefined || unknown.count < UNKNOWN_MAX || nowMs >= unknown.untilMs) return undefined
     return unreadable(
       'schema-unknown',
-      'Schema lookups are paused, because the registry found no schema for many similar records',
+      'Schema lookups are paused after repeated "schema not found" responses for similar records',
     )
   }
 

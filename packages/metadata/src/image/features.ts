@@ -149,7 +149,7 @@ export function checkFinalized({ levels }: FeaturesImage, supported: readonly Su
     const known = range === undefined ? 'does not support this feature' : `supports levels ${range[0]} to ${range[1]}`
     throw new UnsupportedFeatureError(
       `Cannot join this cluster: its feature ${name} is at level ${level}, and this version of Ottla ${known}. ` +
-        'Start a version that supports that level.',
+        'Run a version that supports that level.',
     )
   }
 }

@@ -161,7 +161,7 @@ export class EtcdStore implements MetadataStore {
         if (ended.aborted) return
         if (isTransientError(error)) {
           this.#options.logger.warn(
-            'Lost the metadata watch on etcd; reconnecting. This broker receives no metadata changes until then',
+            'Lost the metadata watch on etcd; reconnecting. This broker receives no metadata changes until the watch is restored',
             { event: 'etcd.watch-lost', reason: (error as Error).message },
           )
         } else if (!(await this.#permanentErrors.pauseAfter(error))) throw explained(error)

@@ -14,7 +14,8 @@ export class DecompressionError extends Error {
     kind: DecompressionErrorKind,
     detail?: { readonly reason?: string; readonly cause?: unknown },
   ) {
-    const reason = detail?.reason ?? (kind === 'too-large' ? 'it is larger than allowed' : 'it is corrupt')
+    const reason =
+      detail?.reason ?? (kind === 'too-large' ? 'the decompressed size exceeds the limit' : 'it is corrupt')
     super(`Cannot decompress ${codec} records: ${reason}`, detail?.cause === undefined ? {} : { cause: detail.cause })
     this.kind = kind
     this.codec = codec

@@ -8,7 +8,7 @@
 export type RecordFault = keyof typeof FAULTS
 
 const FAULTS = {
-  'records-missing': 'the section ends before the last record',
+  'records-missing': 'the batch ends before the last record',
   'bytes-left': 'there are trailing bytes after the last record',
   'varint-overflow': 'a variable-length integer is too long or truncated',
   'record-length': 'its length is invalid or extends past the end of the records',

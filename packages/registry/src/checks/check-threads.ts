@@ -48,7 +48,10 @@ class CheckThread {
 
   async run(check: Check, signal: AbortSignal): Promise<CheckOutcome> {
     if (this.#waiting >= WAITING_CHECKS_MAX) {
-      throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHECKS_MAX} checks are already waiting. Retry later`)
+      throw new RegistryError(
+        'TOO_MANY_REQUESTS',
+        `${WAITING_CHECKS_MAX} schema checks are already queued. Retry later`,
+      )
     }
     this.#waiting++
     await this.#turn.acquire()

@@ -17,7 +17,7 @@ test('a lookup by id ignores an alias, even if another context has that id under
 test('an alias in the default context cannot share its name with a subject in another context', async () => {
   await using registry = await RegistryFixture.start()
   await registry.register(':.eu:a', avro('P', 'x'))
-  assert.match(await registry.fails(42205, 'PUT /config/a', { alias: 'new' }), /looked up in ':.eu:a'/)
+  assert.match(await registry.fails(42205, 'PUT /config/a', { alias: 'new' }), /resolve to subject ':.eu:a'/)
   await registry.ok('PUT /config/b', { alias: 'new' })
   assert.match(await registry.fails(42205, 'POST /subjects/:.eu:b/versions', avro('P', 'x')), /name of the alias 'b'/)
 })

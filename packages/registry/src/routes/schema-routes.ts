@@ -34,7 +34,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
         if (length <= PAGE_LENGTH_MAX) return shown
         throw new RegistryError(
           'TOO_LARGE',
-          `These schemas have more than ${PAGE_LENGTH_MAX} characters. Lower the limit`,
+          `The response would exceed ${PAGE_LENGTH_MAX} characters. Use a smaller "limit" parameter`,
         )
       })
     },

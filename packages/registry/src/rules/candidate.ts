@@ -126,7 +126,7 @@ export class Candidate {
           rule: 'SCHEMA_TYPE_CHANGED',
           path: '',
           severity: 'error',
-          message: `The type changes from ${schema.type} to ${type}. Use a new subject`,
+          message: `The schema type changes from ${schema.type} to ${type}. Use a new subject`,
         },
       ]
     }

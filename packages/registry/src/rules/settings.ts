@@ -67,7 +67,9 @@ function checkAlias(state: RegistryState, subject: string, target: string): void
   if (previous !== undefined) throw refusal(`it is the target of the alias '${previous}'. Change that alias first`)
   const namesake = state.subjects().find((one) => unqualifiedNameOf(one) === subject)
   if (namesake !== undefined)
-    throw refusal(`its ids would be looked up in '${namesake}'. Use another name for the alias`)
+    throw refusal(
+      `schema id lookups for the alias would resolve to subject '${namesake}'. Use another name for the alias`,
+    )
   // Clients fetch a reference by subject, so they would get the target's version.
   for (const one of state.versionsOf(subject)) {
     const [referrer] = state.referrersOf(one)
@@ -142,5 +144,5 @@ export function deleteMode(state: RegistryState, scope: string): Decision<string
 }
 
 function nothingToDelete(scope: string, setting: string): RegistryError {
-  return new RegistryError('SUBJECT_NOT_FOUND', `${describeScope(scope)} has no ${setting} of its own`)
+  return new RegistryError('SUBJECT_NOT_FOUND', `${describeScope(scope)} has no ${setting} override`)
 }

@@ -135,7 +135,7 @@ export class Submission {
   async #evolved(state: RegistryState, resolved: Resolved): Promise<Version> {
     const { subject, request } = this.#options
     if (request.id !== null)
-      throw notPermitted(`Subject '${subject}' is not in import mode. Omit the id, or set the mode IMPORT`)
+      throw notPermitted(`Subject '${subject}' is not in import mode. Omit the id, or set the mode to IMPORT`)
     const { errors } = await this.test(state)
     if (errors.length > 0) throw incompatible(subject, { errors, level: resolved.config.compatibilityLevel })
     const content = await contentOf(state, resolved)
@@ -158,7 +158,8 @@ export class Submission {
   async #imported(state: RegistryState, resolved: Resolved): Promise<Version> {
     const { subject, request } = this.#options
     const { id } = request
-    if (id === null) throw notPermitted(`Subject '${subject}' is in import mode, so the request needs an id`)
+    if (id === null)
+      throw notPermitted(`Subject '${subject}' is in import mode, so the request must include a schema id`)
     const content = await contentOf(state, resolved)
     const owner = state.byId(this.#context, id)
     const isSame =
@@ -170,7 +171,7 @@ export class Submission {
     const takenBy = state.version(subject, version)?.schema.id ?? id
     if (takenBy !== id) {
       throw notPermitted(
-        `Version ${version} of subject '${subject}' has the id ${takenBy}. Delete it permanently to replace it`,
+        `Version ${version} of subject '${subject}' already exists with id ${takenBy}. To replace the version, permanently delete it first`,
       )
     }
     return { subject, version, schema: owner?.schema ?? { ...content, id }, isDeleted: false }

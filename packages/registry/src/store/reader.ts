@@ -97,7 +97,7 @@ export class RegistryReader implements AsyncDisposable {
     await previous?.[Symbol.asyncDispose]()
     this.#follower = await Follower.open(this.#options, { topicId, endOffset: end!.offset })
     if (previous !== null && this.#follower.state.reserveIdsOf(previous.state)) {
-      const message = `The topic ${SCHEMAS_TOPIC} has lost schemas. This registry will not reuse their ids. Import them again`
+      const message = `The topic ${SCHEMAS_TOPIC} has lost schemas. This registry will not reuse their ids. Re-import the schemas`
       logger.warn(message, { event: 'registry.schemas-lost' })
     }
     return this.#follower
@@ -138,7 +138,7 @@ async function existsOnController(client: Client): Promise<boolean> {
   // Authorization is checked before existence, so this error does not show whether the topic exists.
   if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
     const advice =
-      "Create it with one partition and cleanup.policy=compact, or grant Create on it to the registry's user"
+      "Create it with one partition and cleanup.policy=compact, or grant the registry's principal the Create ACL on the topic"
     throw new RegistryError('STORE_ERROR', `Cannot find the topic ${SCHEMAS_TOPIC}. ${advice}`)
   }
   throw error
@@ -215,7 +215,7 @@ class Follower implements Replica, AsyncDisposable {
       if (changeId !== null) onChange?.(changeId)
     }
     if (skipped.length > 0) {
-      const message = `Skipped invalid records of ${SCHEMAS_TOPIC}. Check that no schema is missing`
+      const message = `Skipped invalid records in ${SCHEMAS_TOPIC}. Check that no schema is missing`
       logger.warn(message, { event: 'registry.records-skipped', count: skipped.length, ...skipped[0] })
     }
     if (this.#consumer !== null && writerBefore === 'ottla' && this.state.lastWriter === 'other') {
@@ -232,7 +232,7 @@ class Follower implements Replica, AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#fail(new Error(`The topic ${SCHEMAS_TOPIC} is being read again from its beginning`))
+    this.#fail(new Error(`Re-reading the topic ${SCHEMAS_TOPIC} from the beginning`))
     await this.#consumer?.[Symbol.asyncDispose]()
   }
 }

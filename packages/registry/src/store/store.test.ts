@@ -252,7 +252,7 @@ test('does not report an empty registry if it is not authorized to check whether
   )
   const stale = () => Promise.reject(new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION'))
   t.mock.method(b.client.metadata, 'find', stale, { times: 1 })
-  await assert.rejects(time.until(b.store.read()), { kind: 'STORE_ERROR', message: /grant Create/ })
+  await assert.rejects(time.until(b.store.read()), { kind: 'STORE_ERROR', message: /the Create ACL/ })
   assert.equal(await time.until(b.register('second')), 2)
 })
 

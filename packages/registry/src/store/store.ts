@@ -114,7 +114,7 @@ export class RegistryStore implements AsyncDisposable {
     const { entries, result } = await decide(state)
     if (recordsToWrite(state, entries, options).length === 0) return result
     if (this.#waiting >= WAITING_CHANGES_MAX) {
-      throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHANGES_MAX} changes are already waiting. Retry later`)
+      throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHANGES_MAX} changes are already queued. Retry later`)
     }
     this.#waiting++
     await this.#turn.acquire()
@@ -210,7 +210,7 @@ function recordsToWrite(state: RegistryState, entries: readonly Entry[], { takeo
   if (entries.length > 0 && state.lastWriter === 'other' && takeover === undefined) {
     throw new RegistryError(
       'OPERATION_NOT_PERMITTED',
-      `This registry is read-only, because another registry writes the topic ${SCHEMAS_TOPIC}. To replace that registry, stop it and ` +
+      `This registry is read-only, because another registry is writing to the topic ${SCHEMAS_TOPIC}. To replace that registry, stop it and ` +
         'send POST /takeover',
     )
   }

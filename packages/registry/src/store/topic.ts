@@ -62,7 +62,7 @@ export async function protectSchemasTopic(client: Client): Promise<void> {
   const { entries } = described!
   const [link, policy] = ['mirror.link', 'cleanup.policy'].map((key) => entries.find(({ name }) => name === key)?.value)
   if (link) {
-    const reason = `the link '${link}' mirrors the topic ${SCHEMAS_TOPIC}. Send changes to the source's registry, or promote the topic`
+    const reason = `the link '${link}' mirrors the topic ${SCHEMAS_TOPIC}. Send changes to the source cluster's registry, or promote the topic`
     throw new RegistryError('OPERATION_NOT_PERMITTED', `This registry is read-only, because ${reason}`)
   }
   if (policy?.trim() !== 'compact') {
@@ -82,7 +82,7 @@ export async function checkNoOtherRegistry(client: Client): Promise<void> {
   if (group!.members.length === 0) return
   throw new RegistryError(
     'OPERATION_NOT_PERMITTED',
-    `Another schema registry is running: the group '${OTHER_REGISTRY_GROUP}' has members. Stop it first. If it does not use the topic ` +
+    `Another schema registry is running: the group '${OTHER_REGISTRY_GROUP}' has members. Stop that registry first. If it does not use the topic ` +
       `${SCHEMAS_TOPIC}, send POST /takeover?force=true`,
   )
 }

@@ -125,13 +125,13 @@ class Comparison {
     const path = `${recordPath}.${shortened(field.name)}`
     const [written, second] = [field.name, ...field.aliases].flatMap((name) => writer.fields.get(name) ?? [])
     if (second !== undefined) {
-      const problem = `The name and aliases of the reader's field ${quoted(field.name)} match the writer more than once`
+      const problem = `The name and aliases of the reader's field ${quoted(field.name)} match more than one field in the writer schema`
       return [this.#error(path, 'AMBIGUOUS_FIELD_ALIAS', `${problem}. Remove the alias ${quoted(second.name)}`)]
     }
     if (written !== undefined) return this.compare(field.type, written.type, path)
     if (field.default !== undefined) return []
-    const problem = `The reader's field ${quoted(field.name)} is missing in the writer and has no default`
-    const advice = 'Give it a default, or, if it was renamed, add the name that the writer uses to its "aliases"'
+    const problem = `The reader's field ${quoted(field.name)} is missing from the writer schema and has no default`
+    const advice = 'Add a default value or, if the field was renamed, add the writer\'s field name to its "aliases"'
     return [this.#error(path, 'READER_FIELD_MISSING_DEFAULT_VALUE', `${problem}. ${advice}`)]
   }
 

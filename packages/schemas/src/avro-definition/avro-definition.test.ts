@@ -127,5 +127,5 @@ test('rejects a schema that exceeds a size or complexity limit', () => {
   const chain = Array.from({ length: 2_000 }, (_, i) => record(i === 0 ? {} : { a: `R${i - 1}` }, `R${i}`))
   const deep = record({ last: 'R1999' })
   const references = [{ name: 'chain', text: JSON.stringify(chain) }]
-  assertInvalid(() => parseDefinition('AVRO', JSON.stringify(deep), references), /descends more than 500 levels/)
+  assertInvalid(() => parseDefinition('AVRO', JSON.stringify(deep), references), /maximum depth of 500 levels/)
 })

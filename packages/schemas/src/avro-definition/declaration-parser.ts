@@ -70,7 +70,7 @@ export class DeclarationParser {
     if (kind === 'array' || kind === 'map') return this.#collection(kind, json, place)
     if (['record', 'error', 'enum', 'fixed'].includes(kind)) return this.#declare(json, place)
     const rule = '"type" in an object must be a primitive type, record, enum, array, map or fixed'
-    throw invalidAvro(place.path, `${rule}. To use the named type ${quoted(kind)}, write its name without the object`)
+    throw invalidAvro(place.path, `${rule}. To use the named type ${quoted(kind)}, write its name as a plain string`)
   }
 
   #use(text: string, { path, namespace }: Place): TypeUse {
@@ -137,7 +137,10 @@ export class DeclarationParser {
       (hasForwardReference && this.#declaredHere.has(full)) ||
       printShape(earlier, this.#budget) !== printShape(type, this.#budget)
     ) {
-      throw invalidAvro(path, `the type ${quoted(full)} is defined twice. Rename one, or use the first by its name`)
+      throw invalidAvro(
+        path,
+        `the type ${quoted(full)} is defined twice. Rename one definition, or refer to the first definition by name`,
+      )
     }
     this.#declaredHere.add(full)
   }
@@ -230,11 +233,11 @@ function requiredText(json: JsonObject, key: string, path: string): string {
   const text = textOf(json, key)
   if (text !== undefined) return text
   const advice = key === 'type' && json.has(key) ? '. Remove the object around the inner type' : ''
-  throw invalidAvro(path, `the object needs a "${key}" that is a string${advice}`)
+  throw invalidAvro(path, `the object must have a string attribute "${key}"${advice}`)
 }
 
 function requiredList(json: JsonObject, key: string, path: string): JsonValue[] {
   const list = json.get(key)
   if (Array.isArray(list)) return list
-  throw invalidAvro(path, `the ${json.get('type')} needs an array "${key}"`)
+  throw invalidAvro(path, `the ${json.get('type')} must have an array attribute "${key}"`)
 }

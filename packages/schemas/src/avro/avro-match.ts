@@ -66,7 +66,9 @@ export function hasSeveralRecords({ branches }: UnionType): boolean {
 export function checkRecordIsWanted(written: RecordType, wanted: AvroType): void {
   const candidates = wanted.kind === 'union' ? wanted.branches : [wanted]
   if (candidates.some((type) => type.kind === 'record' && hasName(written, type))) return
-  throw new FormatError(`the writer schema has ${written.name}, but the reader schema has no record of this name there`)
+  throw new FormatError(
+    `the writer schema has ${written.name}, but the reader schema has no record with this name at that position`,
+  )
 }
 
 /**

@@ -68,7 +68,9 @@ class Compiler<T> {
       checkLogical(written, wanted)
       const { size } = written
       if (size !== wanted.size)
-        throw new FormatError(`${wanted.name} has ${wanted.size} bytes, and was written with ${size}`)
+        throw new FormatError(
+          `${wanted.name} has size ${wanted.size} in the reader schema, but ${size} in the writer schema`,
+        )
       return this.#bytes(wanted, () => size)
     }
     return this.#primitive(written as PrimitiveType, wanted as PrimitiveType)
@@ -141,7 +143,7 @@ class Compiler<T> {
   /** Each record gets its own copy of the default, because the application may mutate it. */
   #default(field: AvroField, { name }: RecordType): () => T {
     if (field.default === undefined) {
-      throw new FormatError(`${name} was written without the field "${field.name}", which has no default`)
+      throw new FormatError(`the field "${field.name}" of ${name} is missing from the writer schema and has no default`)
     }
     const bytes = defaultBytes(field)
     const read = this.read(field.type, field.type)

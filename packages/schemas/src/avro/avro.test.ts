@@ -123,12 +123,12 @@ test('rejects a mismatched value with an error that names the field and the expe
   ])
   const lines = [{ count: 1 }]
   for (const [value, reason] of [
-    [{ lines: [{ count: 1 }, { count: '2' }] }, 'lines.1.count: a 32-bit integer is needed, not "2"'],
+    [{ lines: [{ count: 1 }, { count: '2' }] }, 'lines.1.count: expected a 32-bit integer, got "2"'],
     [{}, 'lines: a list is missing'],
-    [{ lines, state: 'LOST' }, 'state: one of OPEN, PAID (shop.State) is needed, not "LOST"'],
-    [{ lines, note: 5 }, 'note: null or string is needed, not 5'],
+    [{ lines, state: 'LOST' }, 'state: expected one of OPEN, PAID (shop.State), got "LOST"'],
+    [{ lines, note: 5 }, 'note: expected null or string, got 5'],
     [{ lines, notes: 'x' }, 'notes: shop.Order has no such field: did you mean "note"?'],
-    ['x', 'an object (shop.Order) is needed, not "x"'],
+    ['x', 'expected an object (shop.Order), got "x"'],
   ] as const) {
     assert.throws(() => encode(schema, value), { message: reason })
   }
@@ -145,7 +145,7 @@ test('wraps a union value in its type name only if several branches are objects'
   const either = ['null', card, cash]
   assert.deepEqual(decode(either, encode(either, { Card: { no: '1' } })), { Card: { no: '1' } })
   assert.deepEqual(decode(either, encode(either, { 'pay.Cash': {} })), { Cash: {} })
-  assert.throws(() => encode(either, { no: '1' }), /one of { Card: … }, { Cash: … } is needed/)
+  assert.throws(() => encode(either, { no: '1' }), /expected one of { Card: … }, { Cash: … }/)
   const alike = [card, { ...card, name: 'old.Card' }]
   assert.deepEqual(decode(alike, encode(alike, { 'old.Card': { no: '1' } })), { 'old.Card': { no: '1' } })
 })
@@ -184,8 +184,13 @@ test('incompatible schemas are reported with the reason', () => {
   for (const [value, written, wanted, reason] of [
     ['x', 'string', 'int', /the writer schema has string, but the reader schema has int/],
     [5, millis, micros, /3 fractional digits, but the reader schema has a time \(instant\) with 6/],
-    [{}, record([]), record([{ name: 'id', type: 'int' }]), /written without the field "id", which has no default/],
-    [Buffer.alloc(2), fixed('A', 2), fixed('A', 3), /A has 3 bytes/],
+    [
+      {},
+      record([]),
+      record([{ name: 'id', type: 'int' }]),
+      /field "id" of .* is missing from the writer schema and has no default/,
+    ],
+    [Buffer.alloc(2), fixed('A', 2), fixed('A', 3), /A has size 3/],
     [Buffer.alloc(2), fixed('A', 2), fixed('B', 2), /the writer schema has A, but the reader schema has B/],
     ['x', ['string', 'int'], 'long', /the writer schema has string, but the reader schema has long/],
     [true, 'boolean', ['null', 'string'], /no union branch matches boolean/],
@@ -235,7 +240,10 @@ test('decodes or cleanly rejects arbitrary bytes, even if the reader schema skip
     { numRuns: 2_000 },
   )
   for (const hex of ['feffffff0f', 'feffffffffffffffff01', 'ffffffff0f00']) {
-    assert.throws(() => decode(schema, Buffer.from(hex, 'hex'), { as: record([]) }), /more items|unexpected end/)
+    assert.throws(
+      () => decode(schema, Buffer.from(hex, 'hex'), { as: record([]) }),
+      /item count exceeds|unexpected end/,
+    )
   }
 })
 
@@ -246,7 +254,7 @@ test('rejects a value that would not round-trip', () => {
   const map = { type: 'map', values: 'int' }
   const nullable = record([{ name: 'city', type: ['null', 'string'] }])
   for (const [schema, value, reason] of [
-    [map, new Map([['a', 1]]), /not an object of the type Map/],
+    [map, new Map([['a', 1]]), /got an object of the type Map/],
     [map, new Set(['a']), /type Set/],
     [nullable, Promise.resolve({ city: 'Rome' }), /type Promise/],
     [['null', nullable], dateOf(5), /type Date/],

@@ -36,7 +36,7 @@ export class CombinatorRules {
       if (branch === undefined) {
         if (findings.length > 0) return findings
         const source = [...written.choices.values()].at(-1)?.path ?? `type ${kind === 'fraction' ? 'number' : kind}`
-        const message = `No branch of the reader's "${keyword}" accepts all the writer's values of ${source}. Add or widen a branch`
+        const message = `No branch of the reader's "${keyword}" accepts every value that the writer schema allows for ${source}. Add or widen a branch`
         return [errorAt(path, 'MISSING_UNION_BRANCH', message)]
       }
       const other = keyword === 'oneOf' ? candidates.find((candidate) => candidate !== branch) : undefined
@@ -108,7 +108,7 @@ export class CombinatorRules {
     const isSatisfied = written.parts.some(
       (part) => part.not && context.compare(part.not, context.written([not])).length === 0,
     )
-    const message = `The reader's "not" rejects values that the writer allows. Remove it, or let it match fewer values`
+    const message = `The reader's "not" rejects values that the writer allows. Remove it, or narrow it`
     return isSatisfied ? [] : [errorAt(not.path, 'NOT_EXTENDED', message)]
   }
 
@@ -140,7 +140,7 @@ export class CombinatorRules {
 
 /** An overlap of objects or arrays is only a warning, because open objects and empty arrays overlap in most real-world unions. */
 function overlap(branch: Subschema, other: Subschema, { kinds }: Written): Findings {
-  const problem = `A value of the writer may match both this branch of the reader's "oneOf" and ${branch.path}, and would be rejected`
+  const problem = `A value that the writer schema allows may match both this branch of the reader's "oneOf" and ${branch.path}, and would be rejected`
   const message = `${problem}. Use "anyOf", or give each branch a required property with its own "const"`
   const report = kinds[0] === 'object' || kinds[0] === 'array' ? warningAt : errorAt
   return [report(other.path, 'ONE_OF_BRANCHES_OVERLAP', message)]

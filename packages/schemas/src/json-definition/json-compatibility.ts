@@ -104,7 +104,7 @@ export class JsonComparison implements Context {
   #applyRules(reader: Subschema, written: Written): Findings {
     const types = checkType(reader, written, this)
     if (types.length > 0) return types
-    const message = `The reader's "${reader.opaque}" cannot be compared. Keep this part of the schema as it is, or use a plain "$ref"`
+    const message = `The reader's "${reader.opaque}" cannot be checked for compatibility. Leave this part of the schema unchanged, or use a plain "$ref"`
     return mergeFindings([
       ...[checkLimits, checkMultiple, checkPattern, checkArray, checkObject].map((rule) => rule(reader, written, this)),
       ...[...reader.allOf, ...(reader.stricter ?? [])].map((part) => this.compare(part, written)),

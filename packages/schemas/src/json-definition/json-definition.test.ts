@@ -52,9 +52,9 @@ test('rejects an invalid schema with an error that names the location and the vi
   assertInvalid({ pattern: '(' }, /must be a valid regular expression/)
   assertInvalid({ exclusiveMinimum: true }, /must be a number/)
   assertInvalid({ $schema: DRAFT_2020, items: [STRING] }, /"prefixItems"/)
-  assertInvalid({ $ref: '#/definitions/missing' }, /where no schema is/)
+  assertInvalid({ $ref: '#/definitions/missing' }, /which is not a schema/)
   assertInvalid({ $ref: 'https://example.invalid/a.json' }, /does not fetch schemas/)
-  assertInvalid({ anyOf: [{ $ref: '#' }] }, /leads back to this schema/)
+  assertInvalid({ anyOf: [{ $ref: '#' }] }, /forms a cycle/)
 })
 
 test('a $ref is resolved by reference name, $id, anchor and pointer', () => {
@@ -165,7 +165,7 @@ test('rejects references that spell one URI differently and have different schem
   const schema = { $ref: './a.json' }
   json(schema, { 'a.json': STRING, './a.json': STRING })
   for (const name of ['./a.json', 'a.json#', 'b/../a.json'])
-    assert.throws(() => json(schema, { 'a.json': STRING, [name]: INTEGER }), /one URI for different schemas/)
+    assert.throws(() => json(schema, { 'a.json': STRING, [name]: INTEGER }), /the same URI for different schemas/)
   const references = [
     { name: 'a.json', text: 'true' },
     { name: './a.json', text: 'false' },

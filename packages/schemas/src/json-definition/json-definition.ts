@@ -44,7 +44,7 @@ function checkDistinctUris(references: readonly ReferencedSchema[]): void {
     if (other.text !== reference.text) {
       const names = `${quoted(other.name)} and ${quoted(reference.name)}`
       throw new InvalidSchemaError(
-        `The references ${names} use one URI for different schemas. Refer to the same version in both`,
+        `The references ${names} use the same URI for different schemas. Refer to the same version in both`,
       )
     }
     byUri.set(uri, reference)

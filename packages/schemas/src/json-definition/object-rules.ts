@@ -69,7 +69,7 @@ class ObjectRules {
   #added(name: string, wanted: Subschema): Findings {
     if (this.#isLenient && !this.#isRequired(name)) return []
     const problem = `The reader declares the property ${quoted(name)}, but the writer's object is open and allows any value for it`
-    const advice = `Use "additionalProperties": false from the first version on, ${LENIENT}`
+    const advice = `Use "additionalProperties": false starting with the first version, ${LENIENT}`
     return [errorAt(wanted.path, 'PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL', `${problem}. ${advice}`)]
   }
 
@@ -95,7 +95,7 @@ class ObjectRules {
       findings = mergeFindings(cases.map((value) => context.compare(wanted, value)))
     }
     if (!hasError(findings) || wanted.kinds.length > 0) return findings
-    const message = `The reader rejects undeclared properties that the writer allows. Allow them as the writer does`
+    const message = `The reader rejects undeclared properties that the writer allows. Allow these properties in the reader schema`
     return [errorAt(wanted.path, 'ADDITIONAL_PROPERTIES_REMOVED', message)]
   }
 

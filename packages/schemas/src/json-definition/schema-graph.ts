@@ -82,11 +82,12 @@ export class SchemaGraph {
     const lookup = this.#index.find(target, resource)
     if (lookup.kind === 'found') return this.#read(lookup.place.json, lookup.place.path, lookup.place.resource)
     const invalid = (problem: string): Error => invalidJsonSchema(from.path, `"${keyword}" points to ${problem}`)
-    if (lookup.kind === 'missing') throw invalid(`${quoted(target)}, where no schema is. Define it there`)
+    if (lookup.kind === 'missing')
+      throw invalid(`${quoted(target)}, which is not a schema. Define a schema at that location`)
     if (lookup.kind === 'ambiguous') {
       // A compatibility check would ignore all of these schemas but one, and validators differ in which one they use.
       const places = lookup.paths.map((path) => quoted(path)).join(' and ')
-      const advice = 'Give each its own "$id" or anchor, or refer to the same version in both'
+      const advice = 'Give each schema its own "$id" or anchor, or refer to the same version in both'
       throw invalid(`${quoted(target)}, which identifies different schemas at ${places}. ${advice}`)
     }
     if (META_SCHEMA.test(target)) return newSubschema(from.path, { signature: target, opaque: keyword })
@@ -111,7 +112,10 @@ export class SchemaGraph {
   #checkProgress(schema: Subschema, finished: Map<Subschema, boolean>): void {
     if (finished.get(schema) === true) return
     if (finished.has(schema))
-      throw invalidJsonSchema(schema.path, '"$ref" leads back to this schema. Recurse only within a property or item')
+      throw invalidJsonSchema(
+        schema.path,
+        '"$ref" forms a cycle. Recursion is allowed only within a property or an array item',
+      )
     finished.set(schema, false)
     for (const next of appliedInPlace(schema)) this.#budget.nested(() => this.#checkProgress(next, finished))
     finished.set(schema, true)

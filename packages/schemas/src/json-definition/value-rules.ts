@@ -11,7 +11,7 @@ export function checkType(reader: Subschema, written: Written, context: Context)
   const missing = written.kinds.filter((kind) => !reader.kinds.includes(kind))
   if (missing.length === 0) return []
   const types = missing.map((kind) => (kind === 'fraction' ? 'number' : kind)).join(', ')
-  const message = `The reader rejects the writer's values of type ${types}. Allow them in "type", or add a new property instead`
+  const message = `The reader rejects values of type ${types}, which the writer allows. Extend "type", or add a new property instead`
   return [errorAt(reader.path, 'TYPE_NARROWED', message)]
 }
 
@@ -29,7 +29,7 @@ function checkValues({ path, values }: Subschema, { parts, kinds }: Written, con
     errorAt(
       path,
       'ENUM_ADDED',
-      'The reader allows only specific values, but the writer does not. Remove "enum" or "const"',
+      'The reader restricts the value to a fixed set, but the writer does not. Remove "enum" or "const"',
     ),
   ]
 }
@@ -50,7 +50,7 @@ export function checkMultiple({ path, multipleOf }: Subschema, { parts, kinds }:
     return factor !== undefined && isMultiple(factor, multipleOf)
   })
   if (isSatisfied || (!kinds.includes('fraction') && isMultiple(ONE, multipleOf))) return []
-  const message = `The reader's "multipleOf" rejects numbers that the writer allows. Remove it, or use a divisor of the writer's`
+  const message = `The reader's "multipleOf" rejects numbers that the writer allows. Remove it, or use a divisor of the writer's "multipleOf"`
   return [errorAt(path, 'MULTIPLE_OF_CHANGED', message)]
 }
 
@@ -59,8 +59,8 @@ export function checkPattern({ path, pattern }: Subschema, { parts, kinds }: Wri
   const { conjunctions } = context
   const values = conjunctions.valuesOf(parts)
   if (values?.every(([, value]) => typeof value !== 'string' || conjunctions.matches(pattern, value))) return []
-  const problem = `The writer does not have the reader's pattern ${quoted(pattern)}`
-  const advice = 'Remove the pattern, or keep the pattern of the writer as a branch of "anyOf"'
+  const problem = `The writer schema does not enforce the reader's pattern ${quoted(pattern)}`
+  const advice = 'Remove the pattern, or keep the writer\'s pattern as a branch of "anyOf"'
   return [errorAt(path, 'PATTERN_CHANGED', `${problem}. ${advice}`)]
 }
 
@@ -86,7 +86,7 @@ function checkItems(reader: Subschema, parts: readonly Subschema[], context: Con
     if (wanted === undefined) return []
     const findings = context.compare(wanted, context.written(itemSchemas(parts, index)))
     if (findings.length === 0 || wanted.kinds.length > 0) return findings
-    const message = `The reader allows no item at index ${index}, but the writer does. Allow the writer's items`
+    const message = `The reader rejects an item at index ${index}, but the writer allows one. Allow this item in the reader schema`
     return [errorAt(wanted.path, 'ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL', message)]
   })
   return mergeFindings(results)

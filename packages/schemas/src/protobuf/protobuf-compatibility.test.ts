@@ -96,7 +96,7 @@ test('detects an incompatible change in a referenced message, and explains how t
       rule: 'FIELD_SCALAR_KIND_CHANGED',
       path: 'shop.Line.sku',
       message:
-        'The field shop.Line.sku (number 3) has the type int32 in the reader, and string in the writer. Use string or bytes, or add a field with a new number.',
+        'The field shop.Line.sku (number 3) has the type int32 in the reader, but string in the writer. Use string or bytes, or add a field with a new number.',
       severity: 'error',
     },
   ])

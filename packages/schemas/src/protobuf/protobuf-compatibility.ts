@@ -45,7 +45,7 @@ class Comparison {
   run(budget: WorkBudget): Finding[] {
     const [now, before] = [this.#reader.file.proto.package, this.#writer.file.proto.package]
     if (now !== before) {
-      const message = `The reader has the package "${now}", and the writer has "${before}". Keep the package, or use another subject.`
+      const message = `The reader's package is "${now}", but the writer's package is "${before}". Keep the package, or use another subject.`
       this.#add(errorAt('package', 'PACKAGE_CHANGED', message))
     }
     this.#pairOwnMessages()
@@ -65,7 +65,7 @@ class Comparison {
       else
         this.#error('MESSAGE_REMOVED', [
           writer,
-          'is missing in the reader, but records can have this type. Keep the message',
+          'is missing from the reader schema, but existing records may use this type. Keep the message',
         ])
     }
   }
@@ -85,7 +85,7 @@ class Comparison {
       } else if (isRequired(field)) {
         this.#error('REQUIRED_FIELD_ADDED', [
           field,
-          'is required in the reader, and missing in the writer. Make it optional',
+          'is required in the reader schema, but missing from the writer schema. Make it optional',
         ])
       }
     }
@@ -95,7 +95,7 @@ class Comparison {
       if (field === undefined && isRequired(written)) {
         this.#error('REQUIRED_FIELD_REMOVED', [
           written,
-          'is required in the writer, and missing in the reader. Keep the field',
+          'is required in the writer schema, but missing from the reader schema. Keep the field',
         ])
       } else if (oneof !== null && oneofs.has(oneof) && (field === undefined || oneofOf(field) !== oneof)) {
         this.#error('ONEOF_FIELD_REMOVED', [
@@ -130,7 +130,7 @@ class Comparison {
     ]
     const mismatch = (rule: string, advice: string): false => {
       const part = place === field ? 'type' : `${field.proto.name} type`
-      const types = `${typeText(field, reader)} in the reader, and ${typeText(written, writer)} in the writer`
+      const types = `${typeText(field, reader)} in the reader, but ${typeText(written, writer)} in the writer`
       this.#error(rule, [place, `has the ${part} ${types}. ${advice}, ${NEW_NUMBER}`])
       return false
     }
@@ -156,11 +156,11 @@ class Comparison {
   #compareLabels(field: Field, written: Field): void {
     const [now, before] = [labelOf(field), labelOf(written)]
     if (now === before) return
-    const change = `is ${now} in the reader, and ${before} in the writer`
+    const change = `is ${now} in the reader, but ${before} in the writer`
     if (![Type.STRING, Type.BYTES, Type.MESSAGE, Type.GROUP].includes(field.proto.type)) {
       this.#error('FIELD_NUMERIC_LABEL_CHANGED', [field, `${change}. Keep the label, ${NEW_NUMBER}`])
     } else if (now === 'required' || before === 'repeated') {
-      const effect = now === 'required' ? 'rejects records without it' : 'gets only one value'
+      const effect = now === 'required' ? 'rejects records without it' : 'reads only one value'
       this.#add({
         ...finding('FIELD_LABEL_CHANGED', [field, `${change}, so the reader ${effect}`]),
         severity: 'warning',

@@ -119,7 +119,7 @@ export function namedMessage({ messages }: ProtobufSchema, name: string | null):
   if (found !== undefined) return found
   const names = all.map(({ type }) => type.fullName.slice(1)).join(', ')
   throw new FormatError(
-    name === null ? 'the schema has no message' : `the schema has no message "${name}", but ${names}`,
+    name === null ? 'the schema has no message' : `the schema has no message "${name}"; it defines ${names}`,
   )
 }
 

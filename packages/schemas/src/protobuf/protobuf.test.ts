@@ -60,12 +60,12 @@ test('handles 64-bit integers exactly, or rejects them', () => {
 
 test('rejects a mismatched value with an error that names the field and the expected type', () => {
   for (const [value, reason] of [
-    [{ id: 'x' }, 'id: a 64-bit integer is needed, not "x"'],
-    [{ bigNumber: -1 }, 'bigNumber: an unsigned 64-bit integer is needed, not -1'],
-    [{ more: [{}, { count: 1.5 }] }, 'more.1.count: a 32-bit integer is needed, not 1.5'],
-    [{ lines: { a: 5 } }, 'lines.a: an object (Line) is needed, not 5'],
+    [{ id: 'x' }, 'id: expected a 64-bit integer, got "x"'],
+    [{ bigNumber: -1 }, 'bigNumber: expected an unsigned 64-bit integer, got -1'],
+    [{ more: [{}, { count: 1.5 }] }, 'more.1.count: expected a 32-bit integer, got 1.5'],
+    [{ lines: { a: 5 } }, 'lines.a: expected an object (Line), got 5'],
     [{ names: { x: 'y' } }, 'names.x: expected a key of type int64'],
-    [{ state: 'LOST' }, 'state: one of OPEN, PAID (State) is needed, not "LOST"'],
+    [{ state: 'LOST' }, 'state: expected one of OPEN, PAID (State), got "LOST"'],
     [{ card: 'a', cash: 'b' }, 'only one of card and cash may be set (oneof how)'],
     [{ bigNumbers: 5 }, 'bigNumbers: Order has no such field: did you mean "bigNumber"?'],
     [{ at: 'today' }, 'at: "today" is not a time like "2026-05-01T12:00:00.123Z"'],

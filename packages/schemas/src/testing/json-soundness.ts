@@ -76,7 +76,7 @@ function isUsable(schema: SampleSchema): boolean {
     parseDefinition('JSON', JSON.stringify(schema))
     return true
   } catch (error) {
-    if (error instanceof InvalidSchemaError && error.message.includes('leads back')) return false
+    if (error instanceof InvalidSchemaError && error.message.includes('forms a cycle')) return false
     throw error
   }
 }

@@ -85,7 +85,7 @@ export class RegisteredIds implements SchemaIds {
     if (nowMs - this.#warnedMs < WARNING_INTERVAL_MS) return
     this.#warnedMs = nowMs
     this.#options.logger.warn(
-      'Cannot validate schema ids because the registry is unavailable. Producers retry batches with ids that are not cached. Check the topic _schemas',
+      'Cannot validate schema ids because the registry is unavailable. Batches with uncached schema ids are rejected with a retriable error. Check the _schemas topic',
       { event: 'registry.validation-unavailable', topic, error },
     )
   }

@@ -84,7 +84,7 @@ test('logs a loopback console URL if the client listener has TLS but no SASL', a
   using _ = await announce()
   const { message } = logger.lines[0]!
   const port = broker.port - 1_000
-  assert.match(message, new RegExp(`is at http://127\\.0\\.0\\.1:${port}, for this machine only: set console.token`))
+  assert.match(message, new RegExp(`is at http://127\\.0\\.0\\.1:${port}, for local clients only: set console.token`))
   assert.equal((await httpGet(port, '/api/v1/topics')).body, '[]')
 })
 
@@ -224,7 +224,7 @@ test('with mTLS and SASL, console requests need both a certificate and a passwor
     body: async () => Buffer.alloc(0),
   })
   assert.equal(elsewhere.status, 403)
-  assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has one/)
+  assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has a client certificate/)
 })
 
 test('brokers use the console user’s IP address for logging and for ACL checks', async () => {

@@ -81,7 +81,7 @@ export class Watchdog implements Disposable {
     }
     if (this.#missedPings === MISSED_PINGS_MAX + 1 + EXIT_WAIT_PINGS_MAX) {
       logger.error(
-        'Broker process is blocked on disk I/O and cannot be killed. The broker is unavailable until it exits; check the disk',
+        'Broker process is blocked on disk I/O and cannot be killed. The broker is unavailable until the process exits; check the disk',
         { event: 'supervisor.broker-unkillable', ...fields },
       )
     }

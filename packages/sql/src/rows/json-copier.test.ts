@@ -85,6 +85,6 @@ test('infers a column type that can represent all values of the column', () => {
 test('rejects a record that would exceed the column limit of the table', () => {
   const { copy } = fixture()
   for (let i = 0; i < COLUMNS_MAX; i++) copy(`{"c${i}":1}`)
-  assert.throws(() => copy('{"more":1}'), /over 1000 columns/)
+  assert.throws(() => copy('{"more":1}'), /more than 1000 columns/)
   assert.equal(copy('{"c0":2}'), '{"c0":2}')
 })

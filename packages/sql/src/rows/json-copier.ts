@@ -37,7 +37,7 @@ const SAFE_DIGITS = 15
 const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
 const NOT_JSON = 'the value is not valid JSON'
-const TOO_MANY_COLUMNS = `the table would have over ${COLUMNS_MAX} columns`
+const TOO_MANY_COLUMNS = `the table would have more than ${COLUMNS_MAX} columns`
 
 type Output = Pick<Spool, 'bytes' | 'text' | 'unfoldLine'>
 /** An output that discards everything, for dry runs. */

@@ -42,7 +42,9 @@ export class SchemaDecoders {
     const decoder = this.#decoders.get(schema)
     if (decoder !== undefined) return decoder
     if (this.failure !== null) return rejecting(this.failure.message)
-    return this.#decoders.size < SCHEMAS_MAX ? undefined : rejecting(`the topic has over ${SCHEMAS_MAX} schema ids`)
+    return this.#decoders.size < SCHEMAS_MAX
+      ? undefined
+      : rejecting(`the topic has more than ${SCHEMAS_MAX} schema ids`)
   }
 
   /** Fetches and compiles a schema. If an explicitly configured registry is unavailable, throws instead of marking records as invalid. */
@@ -131,7 +133,7 @@ export class SchemaDecoders {
     const row = this.#row
     if (row === null) return (json) => json
     const columns = (fields ?? [{ name: VALUE_COLUMN }]).map(({ name }) => row.field(name))
-    if (columns.includes(null)) return rejecting(`the table would have over ${COLUMNS_MAX} columns`)
+    if (columns.includes(null)) return rejecting(`the table would have more than ${COLUMNS_MAX} columns`)
     declare(fields === null ? columns[0]!.shape : row)
     return fields === null ? (json) => `{"${VALUE_COLUMN}":${json}}` : (json) => json
   }

@@ -77,5 +77,5 @@ function checkRest(piece: Buffer, used: number, { path, position, bytes }: Piece
 }
 
 function corrupt(path: string, position: number, reason: string): CorruptLogError {
-  return new CorruptLogError(`Cannot compact "${path}": the batch at ${position} is corrupt: ${reason}`)
+  return new CorruptLogError(`Cannot compact "${path}": the batch at position ${position} is corrupt: ${reason}`)
 }

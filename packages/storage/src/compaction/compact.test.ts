@@ -298,7 +298,7 @@ test('a batch with an invalid checksum fails the compaction, and leaves the log 
   const file = fixture.disk.open(`${DIRECTORY}/00000000000000000000.log`)
   file.write(Buffer.from('?'), 70)
   file.close()
-  await assert.rejects(compacted(log, fixture), /00000000000000000000.log.*batch at 0.*checksum/)
+  await assert.rejects(compacted(log, fixture), /00000000000000000000.log.*batch at position 0.*checksum/)
   assert.equal(fixture.disk.list(DIRECTORY).filter(({ name }) => name.endsWith('.cleaned')).length, 0)
   assert.equal(log.segmentCount, 3)
 })

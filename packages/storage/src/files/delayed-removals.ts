@@ -114,7 +114,7 @@ export class DelayedRemovals implements AsyncDisposable {
     } catch (error) {
       this.#failedIn.add(dirname(path))
       this.#options.logger.warn(
-        'Cannot remove a deleted file or directory. It uses disk space until the next startup, which retries the removal',
+        'Cannot remove a deleted file or directory. Its disk space is not reclaimed until the removal is retried at the next startup',
         { event: 'file.deletion-failed', ...taskFields('file-deletion'), path, error },
       )
     }

@@ -55,7 +55,7 @@ export function* batchLines(
   const { bytes, position } = batch
   const isValid = checkCrc(bytes, 0)
   yield { kind: 'batch', fields: batchFields(bytes, position, isValid) }
-  if (!isValid) yield { kind: 'problem', position, problem: 'the checksum of the batch is wrong' }
+  if (!isValid) yield { kind: 'problem', position, problem: 'the batch checksum is invalid' }
   if (records && describeReference(bytes, 0) === null) yield* recordLines({ ...batch, kind: 'placed' }, offset)
 }
 
@@ -97,7 +97,7 @@ class Page {
 }
 
 function holeText(bytes: number, next: number | null): string {
-  return `${bytes} bytes are not a valid batch${next === null ? '' : `; the next begins at ${next}`}`
+  return `${bytes} bytes are not a valid batch${next === null ? '' : `; the next valid batch begins at ${next}`}`
 }
 
 function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedFields {

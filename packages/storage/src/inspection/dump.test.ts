@@ -63,7 +63,7 @@ test('a dump reports the position of a corrupt region, and continues with the ba
   assert.deepEqual(lines[1], {
     kind: 'problem',
     position: SMALL_BYTES,
-    problem: `${SMALL_BYTES} bytes are not a valid batch; the next begins at ${2 * SMALL_BYTES}`,
+    problem: `${SMALL_BYTES} bytes are not a valid batch; the next valid batch begins at ${2 * SMALL_BYTES}`,
   })
   assert.deepEqual([lines.length, values(lines, 'baseOffset')[2]], [3, 2])
 })
@@ -126,7 +126,7 @@ for (const [what, name, bytes, problem] of [
     indexOf([5, 50], [4, 60]),
     /offset of an entry is not/,
   ],
-  ['a torn index', '00000000000000000000.index', indexOf([5, 50]).subarray(0, 7), /ends inside an entry/],
+  ['a torn index', '00000000000000000000.index', indexOf([5, 50]).subarray(0, 7), /last entry is truncated/],
   [
     'a transaction index with an unknown version',
     '00000000000000000000.txnindex',

@@ -176,7 +176,7 @@ async function* dumpIndex(file: DiskFile, { kind, baseOffset, from }: DumpedInde
   const form = INDEX_FORMS[kind]
   let before: Entry | null = null
   for await (const { bytes, position } of entriesOf(file, form.entryBytes)) {
-    if (bytes.length < form.entryBytes) return yield problem('the file ends inside an entry', position)
+    if (bytes.length < form.entryBytes) return yield problem('the last entry is truncated', position)
     // Zeros are preallocated, unused space, except in a transaction index, where an entry for producer id 0 may be all zeros.
     if (kind !== 'txnindex' && bytes.every((byte) => byte === 0)) return
     const entry = entryOrProblem(form, bytes, { baseOffset, path: file.path })

@@ -107,7 +107,7 @@ class SegmentCheck {
     const isPlausible = batchLastOffsetDelta(buffer, at) >= 0 && batchBaseOffset(buffer, at) >= this.#endOffset
     if (!isPlausible) return false
     if (!checkCrc(buffer, at)) {
-      this.#damage(position, `the checksum of the batch of offset ${batchBaseOffset(buffer, at)} is wrong`)
+      this.#damage(position, `the batch at offset ${batchBaseOffset(buffer, at)} has an invalid checksum`)
     } else if (this.#options.deep && describeReference(buffer, at) === null) this.#readRecords(buffer, at, position)
     this.#checkIndexes(buffer, at, position)
     this.#endOffset = batchLastOffset(buffer, at) + 1
@@ -172,7 +172,7 @@ function transactionsProblem(bytes: Buffer, path: string, offsets: { from: numbe
     )
     if (strange !== undefined)
       return `an entry refers to an abort marker at offset ${strange.lastOffset}, outside the segment`
-    return bytes.length % TRANSACTION_ENTRY_BYTES === 0 ? null : 'the file ends inside an entry'
+    return bytes.length % TRANSACTION_ENTRY_BYTES === 0 ? null : 'the last entry is truncated'
   } catch (error) {
     if (error instanceof CorruptLogError) return error.message
     throw error
@@ -199,7 +199,7 @@ class IndexWalk {
     const exists = options.disk.exists(path)
     this.#bytes = exists ? options.disk.readFile(path) : Buffer.alloc(0)
     if (!exists && hasBatches) this.#report(null, 'the index is missing')
-    else if (this.#bytes.length % entryBytes !== 0) this.#report(this.#bytes.length, 'the file ends inside an entry')
+    else if (this.#bytes.length % entryBytes !== 0) this.#report(this.#bytes.length, 'the last entry is truncated')
   }
 
   /** Returns the current entry, or null after the last entry. Zeros are preallocated space, not entries. */

@@ -37,7 +37,7 @@ test('verify reports no problems for a cleanly closed log', async () => {
 test('verify rejects a directory that contains no logs', async () => {
   const fixture = await stoppedLog()
   fixture.disk.makeDirectory('/home/data')
-  await assert.rejects(findings(fixture, '/home'), /"\/home": it holds no logs/)
+  await assert.rejects(findings(fixture, '/home'), /"\/home": it contains no logs/)
   // A broker without topics has only this file.
   fixture.disk.replaceFile('/home/data/meta.properties', Buffer.from('version=1\n'))
   assert.deepEqual((await findings(fixture, '/home/data')).verified.segments, 0)

@@ -37,7 +37,7 @@ export interface Verified {
 }
 
 const LOST_END = 'the log was truncated, or replaced by a different log'
-const IN_JOURNAL = 'the journal has these bytes, and the next start restores them'
+const IN_JOURNAL = 'these bytes are in the journal and will be restored at the next startup'
 const JOURNAL_GAP = 'the records between the segment end and the journal entries are lost on this broker'
 const LAGGING = 'recovery after an unclean shutdown scans all of these segments, which delays startup'
 /** A lagging recovery point is reported if at least this many segments lie entirely after the recovery point. */
@@ -68,7 +68,7 @@ export async function verifyPath(path: string, options: VerifyOptions): Promise<
   )
   if (!isPartition && !isLogDirectory) {
     const wanted = 'specify a data directory, a partition directory, or a .log file'
-    throw new DiskError(`Cannot check "${path}": it holds no logs: ${wanted}`, 'ENOENT')
+    throw new DiskError(`Cannot check "${path}": it contains no logs: ${wanted}`, 'ENOENT')
   }
   if (isPartition) await verifyPartition(path, { verified, options })
   else await verifyLogDirectory(path, verified, options)

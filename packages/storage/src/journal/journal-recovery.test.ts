@@ -49,7 +49,7 @@ test('replay of a corrupt journal reports the corruption, preserves the file, an
   assert.deepEqual(fixture.files, [`${path}.damaged`])
   assert.deepEqual(
     fixture.messages.map((message) => message.slice(0, 23)),
-    ['Journal file is corrupt', 'A log is missing record'],
+    ['Journal file is corrupt', 'Records are missing fro'],
   )
   fixture.end('power failure')
   await fixture.start()

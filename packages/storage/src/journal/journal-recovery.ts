@@ -103,7 +103,7 @@ export class JournalRecovery {
       if (!(error instanceof DiskError)) throw error
       this.#failure = { error, atMs: clock.monotonicMs() }
       logger.error(
-        'Cannot replay the journal. Its files are kept, and the partitions that need them stay offline. The broker retries; check the disk',
+        'Cannot replay the journal. The journal files are retained, and the affected partitions stay offline. Check the disk; the broker retries automatically',
         { event: 'journal.replay-failed', directory, error },
       )
     }
@@ -209,7 +209,7 @@ function reportDamage(file: JournalFile, position: number, { logger }: JournalFi
   if (file.isDamaged) return
   file.isDamaged = true
   logger.error(
-    'Journal file is corrupt, and is kept as a .damaged file. Its partitions may have lost records; known losses are logged next',
+    'Journal file is corrupt, and was preserved as a .damaged file. Its partitions may have lost records; see the following messages for known losses',
     { event: 'journal.file-corrupt', file: file.path, position },
   )
 }

@@ -141,7 +141,7 @@ export class Journal {
     for (const file of this.#files.all) file.isDamaged = file.bytes > 0
     if (this.bytes > 0) {
       logger.error(
-        'An older release has used the log directory since its journal was written. The journal is not replayed, and is kept as .damaged files. Records that were only in the journal are lost unless another replica has them',
+        'An older release has used the log directory since its journal was written. Skipping journal replay and preserving the journal as .damaged files. Records that were only in the journal are lost unless another replica has them',
         { event: 'journal.stale', directory },
       )
     }
@@ -234,7 +234,7 @@ export class Journal {
     if (isFull) probes?.reach('journal.full')
     if (isFull && this.#mayLog('full')) {
       logger.warn(
-        'The journal is full, and producers wait for its checkpoint. Use a faster disk, more log directories or fewer active partitions',
+        'The journal is full, so produce requests are blocked until the next journal checkpoint. Use a faster disk, more log directories or fewer active partitions',
         { event: 'journal.full', directory, bytes: this.bytes },
       )
     }
@@ -357,7 +357,7 @@ export class Journal {
     this.failures.add()
     if (!this.#mayLog('failure')) return
     logger.warn(
-      'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which takes longer. The broker retries; check the disk',
+      'Cannot write or remove a journal file. While the journal is unavailable, partitions fsync their own files, which increases latency. Check the disk; the broker retries automatically',
       { event: 'journal.write-failed', ...taskFields('journal'), directory, error },
     )
   }

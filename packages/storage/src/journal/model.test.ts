@@ -213,7 +213,7 @@ test('logs that share a journal retain all acknowledged batches across crashes, 
     const models = Array.from({ length: LOGS }, (_, index) => new LogModel(`t-${index}`))
     for (let incarnation = 1; incarnation <= INCARNATIONS; incarnation++)
       await live(fixture, models, incarnation === INCARNATIONS)
-    const alarms = fixture.messages.filter((message) => /corrupt|is missing records|has diverged/.test(message))
+    const alarms = fixture.messages.filter((message) => /corrupt|missing from both|has diverged/.test(message))
     assert.deepEqual(alarms, [], 'the disk has lost nothing that was durable')
   })
 })

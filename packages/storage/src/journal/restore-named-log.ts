@@ -58,7 +58,7 @@ export class LogReplay {
     }
     const { logKey: log, error } = this
     if (error !== null)
-      return logger.warn('Cannot replay the journal into a log. The broker retries; check the disk', {
+      return logger.warn('Cannot replay the journal into a log. Check the disk; the broker retries automatically', {
         event: 'journal.log-replay-failed',
         log,
         error,
@@ -66,11 +66,11 @@ export class LogReplay {
     for (const [directory, { mismatch }] of this.copies) {
       if (mismatch === 'gap') {
         logger.error(
-          'A log is missing records that are not in the journal either. They are lost unless another replica has them',
+          'Records are missing from both a log and the journal. They are lost unless another replica has them',
           { event: 'journal.records-lost', directory },
         )
       } else if (mismatch === 'diverged') {
-        logger.warn('A log has diverged from its journal entries, so they are skipped. No action is needed', {
+        logger.warn('A log has diverged from its journal entries; skipping these entries. No action is needed', {
           event: 'journal.entries-skipped',
           directory,
         })

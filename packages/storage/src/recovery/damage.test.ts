@@ -374,7 +374,7 @@ test('a read of a corrupt batch header fails with the file and position, and the
       lease.release()
       await assert.rejects(read(2), (error) => {
         assert.ok(error instanceof CorruptLogError, String(error))
-        assert.match(error.message, new RegExp(`${FIRST}" at ${at}`))
+        assert.match(error.message, new RegExp(`${FIRST}" at position ${at}`))
         return true
       })
       assert.deepEqual(await one.offsets(log, 5), upTo(10).slice(5), 'the other segments are served')

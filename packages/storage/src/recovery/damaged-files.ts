@@ -117,7 +117,7 @@ export class DamagedFiles {
       )
     } else
       logger.warn(
-        'A log lost unflushed records in a crash. The records after them are preserved in a .damaged file, which ottla log dump can read',
+        'A log lost unflushed records in a crash. The records after the gap are preserved in a .damaged file, which ottla log dump can read',
         { event: 'log.unflushed-records-lost', ...fields },
       )
   }

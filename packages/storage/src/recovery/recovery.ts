@@ -194,7 +194,7 @@ class Recovery {
       if (from >= this.#recoveryPoint) continue
       const file = `${directory}/${fileName(baseOffset, LOG_SUFFIX)}`
       logger.error(
-        'A segment file is missing, so consumers skip its records. If you have a backup, stop the broker and restore the file',
+        'A segment file is missing, so consumers will skip its records. If you have a backup, stop the broker and restore the file',
         { event: 'log.segment-missing', file, position: 0, from, to },
       )
     }
@@ -210,10 +210,13 @@ class Recovery {
     if (cleanShutdown) {
       const logEndOffset = await this.#readEnd()
       if (logEndOffset !== null) return logEndOffset
-      logger.warn('A log was closed cleanly, but its last segment is corrupt; scanning it to find the valid part', {
-        event: 'log.last-segment-corrupt',
-        ...this.#fields(),
-      })
+      logger.warn(
+        'A log was closed cleanly, but its last segment is corrupt; scanning it to find the last valid batch',
+        {
+          event: 'log.last-segment-corrupt',
+          ...this.#fields(),
+        },
+      )
     }
     return this.#scanFrom(await this.#findStart())
   }
@@ -463,15 +466,18 @@ class Recovery {
     const { logFiles, logStartOffset, nowMs, logger } = this.#options
     this.#hasUnsyncedChanges = true
     if (this.#segments.length > 0) {
-      logger.warn('A log contains only deleted records; it restarts empty at its start offset. No action is needed', {
-        event: 'log.only-deleted-records',
-        ...this.#fields(),
-        logEndOffset,
-      })
+      logger.warn(
+        'A log contains only deleted records; resetting it to an empty log at its log start offset. No action is needed',
+        {
+          event: 'log.only-deleted-records',
+          ...this.#fields(),
+          logEndOffset,
+        },
+      )
     } else if (this.#recoveryPoint > logStartOffset) {
       const lost = { from: logStartOffset, to: this.#recoveryPoint }
       logger.error(
-        'All files of a log are missing, so it restarts empty. Its records are lost unless another replica has them. Find out what removed the files',
+        'All files of a log are missing; recreating it as an empty log. Its records are lost unless another replica has them. Investigate what removed the files',
         { event: 'log.files-missing', ...this.#fields(), ...lost },
       )
     }

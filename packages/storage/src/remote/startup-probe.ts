@@ -18,7 +18,7 @@ export async function probeAtStartup(store: Pick<TimedStore, 'probe' | 'isEnding
         { event: 'object-store.check-failed', ...taskFields('object-store'), error },
       )
     } else
-      logger.warn('Cannot check the object store at startup. The broker retries before its first upload', {
+      logger.warn('Cannot check the object store at startup. The broker will retry the check before its first upload', {
         event: 'object-store.check-postponed',
         ...taskFields('object-store'),
         error,

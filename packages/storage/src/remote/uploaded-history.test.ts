@@ -30,7 +30,7 @@ test('a later writer replaces the listed and unlisted segments of an earlier one
   assert.equal(history('0-4 by 1, 4-6 by 1', '6-8 by 1, 2-5 by 2'), '0-2 by 1, 2-5 by 2')
 })
 
-test('an earlier writer supplies the records that a later one has not uploaded again', () => {
+test("uses an earlier writer's segments for offsets that a later writer has not re-uploaded", () => {
   assert.equal(history('0-2 by 3 of 1', '0-4 by 1, 4-6 by 2'), '0-2 by 3, 2-4 by 1, 4-6 by 2')
   assert.equal(history('0-2 by 1, 2-4 by 1', '0-1 by 3 of 1'), '0-1 by 3, 1-2 by 1, 2-4 by 1')
 })

@@ -160,7 +160,7 @@ function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegme
 }
 
 function corrupt({ segment, position }: ReadLocation, problem: string): CorruptLogError {
-  return new CorruptLogError(`Cannot read batch in "${segment.file.path}" at ${position}: ${problem}`)
+  return new CorruptLogError(`Cannot read batch in "${segment.file.path}" at position ${position}: ${problem}`)
 }
 
 /** Batches that were read into a block of `OpenSegments`. */

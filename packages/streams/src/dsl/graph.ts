@@ -85,7 +85,7 @@ export class Graph {
   readonly names = new Map<string, string>()
 
   constructor(applicationId: string, idleMs: number) {
-    checkName(applicationId, 'The id of an application')
+    checkName(applicationId, 'The application id')
     this.applicationId = applicationId
     this.idleMs = idleMs
   }
@@ -93,7 +93,9 @@ export class Graph {
   /** Returns the node's first output. */
   add(node: Node): Port {
     if ('reads' in node && this.nodes.some((other) => 'reads' in other && other.reads === node.reads)) {
-      const advice = node.isInternal ? 'rename one of the operators' : 'use that stream again, or call toTable() on it'
+      const advice = node.isInternal
+        ? 'rename one of the operators'
+        : 'reuse the existing stream, or call toTable() on it'
       throw new Error(`The topic "${node.reads}" is already an input: ${advice}`)
     }
     if ('parents' in node && node.parents.some((parent) => !this.nodes.includes(parent.node))) {

@@ -84,7 +84,7 @@ export function serveRows(store: ReadonlyStore, text: string): string {
 export function windowReader(access: StateAccess, state: QueriedState): WindowReader<unknown, unknown> {
   return {
     async get(key, range = {}) {
-      checkOptions('A query of windows', range, ['from', 'to'])
+      checkOptions('A window query', range, ['from', 'to'])
       const [fromMs, toMs] = [Math.ceil(Number(range.from ?? -Infinity)), Math.floor(Number(range.to ?? Infinity))]
       if (Number.isNaN(fromMs) || Number.isNaN(toMs))
         throw new TypeError('"from" and "to" must be Dates or numbers of ms')

@@ -229,7 +229,7 @@ export class Stream<K, V> {
   #join(other: object, plan: JoinPlan): unknown {
     if (other instanceof Stream) return new JoinedStream(joinStreams(this.#flow, other.#flow, plan))
     if (other instanceof Table) return new Stream(joinStreamWithTable(this.#flow, other.flow, plan))
-    throw new TypeError('The arguments of a join are its name, a stream or table, and its options')
+    throw new TypeError('A join requires a name, a stream or table, and options as arguments')
   }
 }
 
@@ -367,7 +367,9 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
 
   #join(other: object, plan: JoinPlan): unknown {
     if (other instanceof Table) return new Table(joinTables(this.flow, other.flow, plan))
-    throw new TypeError('A table joins only another table: to join a stream, call join() of the stream')
+    throw new TypeError(
+      'A table can be joined only with another table: to join it with a stream, call join() on the stream',
+    )
   }
 }
 
@@ -412,7 +414,7 @@ export class GroupedStream<K, V> {
     windows: Windows<Kind>,
   ): WindowedStream<K, V, Kind extends 'session' ? null : never> {
     if (typeof windows?.sizeMs !== 'number')
-      throw new TypeError('window() needs tumbling(), hopping(), sliding() or session()')
+      throw new TypeError('window() requires tumbling(), hopping(), sliding() or session()')
     return new WindowedStream(this.#flow, windows)
   }
 
@@ -527,7 +529,7 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
 }
 
 function historyMsOf({ history }: TableOptions): number | null {
-  return history === undefined ? null : positiveMs(history, 'The history of a table')
+  return history === undefined ? null : positiveMs(history, 'The "history" option of a table')
 }
 
 function undecodableOf(source: Flow): Flow {

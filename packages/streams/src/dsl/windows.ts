@@ -32,12 +32,12 @@ export function hopping(size: Duration, options: WindowTiming & { readonly advan
   checkOptions('hopping()', options, ['advance', 'grace', 'retention'])
   const windows = {
     ...windowsOf('hopping', size, options),
-    advanceMs: positiveMs(options.advance, 'The advance of hopping()'),
+    advanceMs: positiveMs(options.advance, 'The advance interval of hopping()'),
   }
   const count = windows.sizeMs / windows.advanceMs
   if (count >= 1 && count <= WINDOWS_PER_RECORD_MAX) return windows
   throw new RangeError(
-    `The size of hopping() must be 1 to ${WINDOWS_PER_RECORD_MAX} times its advance, not ${count} times`,
+    `The size of hopping() must be 1 to ${WINDOWS_PER_RECORD_MAX} times its advance interval, not ${count} times`,
   )
 }
 
@@ -60,12 +60,12 @@ export function describeWindows({ kind, sizeMs, advanceMs }: WindowShape): strin
 
 function windowsOf<Kind extends WindowShape['kind']>(kind: Kind, size: Duration, timing: WindowTiming): Windows<Kind> {
   const sizeMs = positiveMs(size, `The ${kind === 'session' ? 'gap' : 'size'} of ${kind}()`)
-  const graceMs = durationMs(timing.grace, `The grace of ${kind}()`)
+  const graceMs = durationMs(timing.grace, `The grace period of ${kind}()`)
   return {
     kind,
     sizeMs,
     advanceMs: sizeMs,
     graceMs,
-    retentionMs: durationMs(timing.retention ?? 0, `The retention of ${kind}()`),
+    retentionMs: durationMs(timing.retention ?? 0, `The retention period of ${kind}()`),
   }
 }

@@ -74,7 +74,7 @@ test('rejects a timer that would fire endlessly, and a context used after its ha
   )
   await assert.rejects(
     fixture.send('l:a:x:5'),
-    /offset 0 of "l-0": Cannot set a timer of "loop" for 5: it must be later/,
+    /offset 0 of "l-0": Cannot set a timer in "loop" for 5: it must be later/,
   )
   assert.throws(() => leaked!.emit('x'), /used after its handler ended/)
 })

@@ -250,7 +250,7 @@ class Call {
   #setTimer(timeMs: number): number {
     const { name, item, isTimer } = this.#options
     const timers = this.#entry()[1]
-    const failure = `Cannot set a timer of "${name}" for ${timeMs}`
+    const failure = `Cannot set a timer in "${name}" for ${timeMs}`
     if (!Number.isInteger(timeMs) || timeMs < 0 || timeMs > TIME_MS_MAX) {
       throw new RangeError(`${failure}: the time must be a whole number of ms since the Unix epoch`)
     }
@@ -259,7 +259,7 @@ class Call {
     const index = timers.findLastIndex((one) => one <= timeMs)
     if (timers[index] === timeMs) return timeMs
     if (timers.length === TIMERS_PER_KEY_MAX)
-      throw new RangeError(`${failure}: the key has ${TIMERS_PER_KEY_MAX} timers`)
+      throw new RangeError(`${failure}: the key has reached its limit of ${TIMERS_PER_KEY_MAX} timers`)
     timers.splice(index + 1, 0, timeMs)
     return timeMs
   }

@@ -41,7 +41,7 @@ export function idOfKey({ key }: Item): string | null {
 export function synchronous<Result>(result: Result, handler: string): Result {
   if (!isPromise(result)) return result
   result.then(undefined, () => {})
-  throw new TypeError(`The callback of ${handler} returned a promise: do asynchronous work in a map() of the stream`)
+  throw new TypeError(`The callback of ${handler} returned a promise: do asynchronous work in the stream's map()`)
 }
 
 /** Sends each record to the output of the first predicate that accepts it, or else to the last output. */

@@ -3,7 +3,7 @@ import type { Item, Receiver, Scope } from './operator.ts'
 import { NOWHERE } from './operator.ts'
 import { TimedOperator } from './timed.ts'
 
-/** An aggregator as operators use it. `result` returns a value that later calls of `add` do not modify. */
+/** The internal aggregator interface that operators call. `result` returns a snapshot that later `add` calls do not modify. */
 export interface Fold {
   start(): unknown
   add(accumulator: unknown, value: unknown): unknown

@@ -94,7 +94,7 @@ export class ChangelogReplay {
     const existing = state.find(name)
     const reason = existing === undefined ? null : this.#reasonToDiscard(existing, start!.offset)
     if (reason !== null) {
-      const message = `The local copy of the state "${store}" in partition ${partition} is restored from the beginning, because ${reason}`
+      const message = `Restoring state store "${store}" partition ${partition} from the beginning of its changelog, because ${reason}`
       context.emit({ type: 'copy-discarded', state: store, partition, level: 'info', message })
     }
     this.#copy = existing !== undefined && reason === null ? existing : state.create(name, this.#nowMs)
@@ -105,12 +105,12 @@ export class ChangelogReplay {
   #reasonToDiscard({ nextOffset, completeAtMs }: StoreCopy, startOffset: number): string | null {
     if (nextOffset === 0) return null
     if (nextOffset < startOffset || nextOffset > this.#endOffset)
-      return `its offset ${nextOffset} is not in the changelog`
+      return `its checkpointed offset ${nextOffset} is not in the changelog`
     // A lag of one offset is only the marker of the last transaction, so no record is missing.
     const mayLackRecords = this.#endOffset - nextOffset > 1
     const { tombstoneRetentionMs } = this.#host.layout.changelogs.get(this.#store.name)!
     const isOutdated = mayLackRecords && this.#nowMs - completeAtMs > tombstoneRetentionMs
-    return isOutdated ? 'it is older than delete.retention.ms, and may have missed tombstones' : null
+    return isOutdated ? 'the local copy is older than delete.retention.ms, and may have missed tombstones' : null
   }
 
   /**
@@ -165,7 +165,7 @@ export class ChangelogReplay {
     const { partition, offset, endOffset } = this.progress
     const state = this.#store.name
     const verb = type === 'restoring' ? 'Restoring' : 'Restored'
-    const message = `${verb} the state "${state}" in partition ${partition}: offset ${offset} of ${endOffset}`
+    const message = `${verb} state store "${state}" partition ${partition}: offset ${offset} of ${endOffset}`
     this.#host.context.emit({ type, state, partition, offset, endOffset, level: 'info', message })
   }
 }

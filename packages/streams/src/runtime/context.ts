@@ -52,6 +52,6 @@ export class InstanceContext {
 
   reportRetry(what: string, cause: unknown): void {
     const error = asError(cause)
-    this.emit({ type: 'retrying', error, level: 'warn', message: `Cannot ${what}, and will retry: ${error.message}` })
+    this.emit({ type: 'retrying', error, level: 'warn', message: `Failed to ${what}; retrying: ${error.message}` })
   }
 }

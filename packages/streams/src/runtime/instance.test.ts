@@ -129,7 +129,7 @@ test('an instance that cannot reach the coordinator stops serving queries when i
     network.cut('client')
     assert.equal(await running.query(totals).get('a'), 1)
     await time.sleep(6_000)
-    await assert.rejects(running.query(totals).get('a'), /no instance has served it/)
+    await assert.rejects(running.query(totals).get('a'), /no instance responded/)
     network.heal('client')
     await fixture.until(
       async () =>
@@ -242,7 +242,7 @@ test('processes new partitions of a repartitioned input topic without a restart'
 test('rejects an invalid option before creating anything', () =>
   RuntimeFixture.run(async (fixture) => {
     const start = (options: object) => counting().app.start({ ...fixture.options(), ...options })
-    await assert.rejects(start({ standby: 1 }), /no option "standby": did you mean "standbys"/)
+    await assert.rejects(start({ standby: 1 }), /Unknown option "standby": did you mean "standbys"/)
     await assert.rejects(start({ commitIntervalMs: '1s' }), /commitIntervalMs must be a non-negative integer/)
     await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
   }))

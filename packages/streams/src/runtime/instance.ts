@@ -245,7 +245,7 @@ export class Instance implements RunningStreams {
     this.#joined.resolve()
     if (status === 'waiting') {
       const message =
-        'This instance has no tasks until half of the instances run its topology, and no bounded run is in progress'
+        'This instance will be assigned tasks once at least half of the instances run the same topology and no bounded run is in progress'
       this.#context.emit({ type: 'waiting', level: 'warn', message })
     } else {
       const message = `This instance has ${active.length} active and ${standby.length} standby tasks`

@@ -222,7 +222,7 @@ class Preparation {
     if ((await fetchOnce(coordinator, { partitions, identity, signal })).length > 0) return
     const text =
       `The application has state, but the offsets of its group "${applicationId}" have expired or were deleted. ` +
-      `Set the offsets at which to continue, or ${resetAdvice(applicationId)}`
+      `Set the group's offsets to resume from, or ${resetAdvice(applicationId)}`
     throw new StreamsError('lost-state', text)
   }
 
@@ -287,7 +287,7 @@ class Preparation {
   #reportDeleted(catalog: Catalog): void {
     for (const topic of this.#context.topology.repartitionTopics) {
       if (!catalog.has(topic) || this.#topics.has(topic)) continue
-      const message = `The repartition topic "${topic}" was deleted, and is created again. Its unprocessed records are lost`
+      const message = `The repartition topic "${topic}" was deleted and is being recreated. Its unprocessed records are lost`
       this.#context.emit({ type: 'recreated-topic', topic, level: 'warn', message })
     }
   }
@@ -298,7 +298,7 @@ class Preparation {
       if (internal.some(({ name }) => name === topic) || !this.#topics.delete(topic)) continue
       const what =
         entry.type === 'state'
-          ? `the state "${entry.name}" in the topic "${topic}", so that state will lack the records that are processed from now on`
+          ? `the state store "${entry.name}" (topic "${topic}"), so the store will not be updated and will become stale`
           : `the topic "${topic}"`
       const message = `The topology does not use ${what}. Delete the topic when no older version of the application needs it`
       this.#context.emit({ type: 'unused-topic', topic, level: 'warn', message })

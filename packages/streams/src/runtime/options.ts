@@ -158,7 +158,7 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   for (const [name, value] of given) {
     if (!names.includes(name)) {
       const meant = nearest(name, names)
-      throw new TypeError(`There is no option "${name}"${meant === null ? '' : `: did you mean "${meant}"?`}`)
+      throw new TypeError(`Unknown option "${name}"${meant === null ? '' : `: did you mean "${meant}"?`}`)
     }
     if (Object.hasOwn(DEFAULTS, name) && !(Number.isSafeInteger(value) && value >= 0)) {
       throw new RangeError(`${name} must be a non-negative integer, not ${String(value)}`)

@@ -58,8 +58,8 @@ export class PartitionReaders {
   }
 
   /**
-   * While a reader is waiting, the fetcher keeps fetching partitions without buffered batches, even if other partitions have filled its
-   * buffer.
+   * Runs the fetch loop. While a reader is waiting, partitions that have no buffered batches are still fetched, even if batches from
+   * other partitions have filled the fetch buffer.
    */
   async #fetchContinuously(): Promise<void> {
     try {

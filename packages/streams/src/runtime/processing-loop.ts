@@ -228,7 +228,7 @@ export class ProcessingLoop {
     tasks.closeActive()
     counters.rollbacks++
     this.#pendingBytesMax = Math.max(PENDING_BYTES_MIN, this.#pendingBytesMax / 2)
-    const message = `A commit has failed, and processing continues from the last committed offsets: ${error.message}`
+    const message = `Commit failed; resuming from the last committed offsets: ${error.message}`
     this.#context.emit({ type: 'rolled-back', error, level: 'warn', message })
     if (stopping.aborted) return
     await committer.recover(error)

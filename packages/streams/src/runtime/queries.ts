@@ -57,7 +57,7 @@ export class Queries {
   static async open(context: InstanceContext, host: QueriesHost, signal: AbortSignal): Promise<Queries> {
     const assignments = [{ topic: queriesTopic(context.topology.applicationId), partition: 0, from: 'end' as const }]
     const open = () => AssignedConsumer.open(context.client, { assignments, onOutOfRange: 'end' }, { signal })
-    return new Queries(context, host, await context.retry('read the topic of queries', open, { signal }))
+    return new Queries(context, host, await context.retry('read the query topic', open, { signal }))
   }
 
   private constructor(context: InstanceContext, host: QueriesHost, consumer: AssignedConsumer) {
@@ -84,7 +84,7 @@ export class Queries {
       if (response?.result !== undefined) return response.result
       if (response !== null) throw queryError(query, String(response.error))
     } while (client.ports.clock.monotonicMs() < deadlineMs)
-    throw queryError(query, `no instance has served it within ${settings.queryTimeoutMs} ms. Its task may be restoring`)
+    throw queryError(query, `no instance responded within ${settings.queryTimeoutMs} ms. Its task may be restoring`)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -162,5 +162,5 @@ function parseMessage(value: Buffer | null): (Request & Response) | null {
 }
 
 function queryError({ store, partition }: Query, reason: string): StreamsError {
-  return new StreamsError('query-failed', `Cannot query partition ${partition} of the state "${store}": ${reason}`)
+  return new StreamsError('query-failed', `Cannot query partition ${partition} of state store "${store}": ${reason}`)
 }

@@ -36,7 +36,7 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
   if (description!.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') {
     throw new StreamsError(
       'missing-topic',
-      `There is no application "${applicationId}": the topic "${ownTopic}" does not exist`,
+      `Application "${applicationId}" was not found: the topic "${ownTopic}" does not exist`,
     )
   }
   check([description!])
@@ -57,8 +57,8 @@ export async function planReset(client: Client, options: ResetOptions): Promise<
 }
 
 /**
- * Some operators have several topics that must be reset together. For example, a table aggregation that retained its input rows
- * would subtract them from its new, empty groups.
+ * Some operators have several topics that must be reset together. For example, if a table aggregation reset its aggregates but not
+ * its stored input rows, the next update would subtract an old row from an empty aggregate.
  */
 function topicsOfOperator(
   catalog: Catalog,

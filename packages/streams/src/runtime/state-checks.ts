@@ -21,8 +21,8 @@ interface Confirmations {
 
 export function resetAdvice(applicationId: string, state?: string): string {
   return state === undefined
-    ? `process all input again after "ottla streams reset ${applicationId}"`
-    : `discard this state with "ottla streams reset ${applicationId} --state ${state}"`
+    ? `reprocess all input after "ottla streams reset ${applicationId}"`
+    : `discard this state store with "ottla streams reset ${applicationId} --state ${state}"`
 }
 
 export function checkStates({ applicationId, stores }: Topology, stored: Stored): void {
@@ -37,7 +37,7 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
     if (entry.type !== 'state' || !topics.has(topic) || retiredState.includes(entry.name)) continue
     if (stores.some(({ changelogTopic }) => changelogTopic === topic)) continue
     const text =
-      `The topology adds the state "${added.name}", which begins empty, and does not use the stored state "${entry.name}". ` +
+      `The topology adds the empty state store "${added.name}", and no longer uses the existing state store "${entry.name}". ` +
       `If this is a rename, keep the old name. Otherwise start with retiredState: ['${entry.name}']`
     throw new StreamsError('incompatible-state', text)
   }
@@ -85,7 +85,7 @@ function checkPartitioning(
     const stored = entry?.type === 'state' ? entry.descriptor.partitioning : undefined
     if (stored === undefined || stored === descriptor.partitioning || retiredState.includes(name)) continue
     const text =
-      `The state "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}, so a key could reach a ` +
+      `The state store "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}, so a key could reach a ` +
       `task that does not have its state. Undo the change, or ${resetAdvice(applicationId)}. If every key keeps its type and bytes, and the ` +
       `producers use the murmur2 partitioner, start once with retiredState: ['${name}'] to keep the state`
     throw new StreamsError('incompatible-state', text)
@@ -107,7 +107,7 @@ function checkStaleStates(
   if (stale.length === 0) return
   const names = stale.map((name) => `'${name}'`).join(', ')
   const text =
-    `The state "${stale[0]}" lacks the records that were processed while the topology did not use it. Either ` +
+    `The state store "${stale[0]}" is stale, because records were processed while it was not part of the topology. Either ` +
     `${resetAdvice(applicationId)}, or ${resetAdvice(applicationId, stale[0])}, or resume it with acceptStaleState: [${names}]`
   throw new StreamsError('stale-state', text)
 }
@@ -151,7 +151,7 @@ function checkState(
   const advice = resetAdvice(applicationId, name)
   const topic = topics.get(changelogTopic)
   if (topic === undefined || (entry.clusterId === clusterId && entry.topicId !== topic.topicId)) {
-    const text = `The state "${name}" is lost, because its changelog "${changelogTopic}" was deleted`
+    const text = `The state store "${name}" is lost, because its changelog "${changelogTopic}" was deleted`
     throw new StreamsError('lost-state', `${text}. Either ${resetAdvice(applicationId)}, or ${advice}`)
   }
   for (const field of ['kind', 'window', 'format'] satisfies (keyof StateDescriptor)[]) {
@@ -159,7 +159,7 @@ function checkState(
     const change = `was stored with the ${field} "${entry.descriptor[field]}", but the topology has "${descriptor[field]}"`
     throw new StreamsError(
       'incompatible-state',
-      `The state "${name}" ${change}. Undo the change, use a new name, or ${advice}`,
+      `The state store "${name}" ${change}. Undo the change, use a new name, or ${advice}`,
     )
   }
 }

@@ -241,7 +241,7 @@ export class SourceInput extends Input {
     if (expected === partition) return
     this.#checksPartition = false
     const message =
-      `The key at offset ${offset} of "${topic}-${partition}" belongs in partition ${expected} by murmur2, so joins may miss it. ` +
+      `The key at offset ${offset} of "${topic}-${partition}" hashes to partition ${expected} with murmur2, so joins may miss it. ` +
       'Produce with the murmur2 partitioner, or call repartition() before the join'
     context.report({ type: 'mispartitioned', source: topic, message })
   }

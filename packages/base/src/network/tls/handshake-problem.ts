@@ -16,7 +16,7 @@ const ALERTS: readonly (readonly [RegExp, string])[] = [
   [/ALERT_CERTIFICATE_EXPIRED$/, 'our certificate has expired'],
   [/ALERT_PROTOCOL_VERSION$|UNSUPPORTED_PROTOCOL$|VERSION_TOO_LOW$/, 'no TLS version is enabled on both sides'],
   [/ALERT_HANDSHAKE_FAILURE$|NO_SHARED_CIPHER$/, 'no shared cipher suite, or a required certificate is missing'],
-  [/PEER_DID_NOT_RETURN_A_CERTIFICATE$/, 'the client has no certificate, and ssl.client.auth=required'],
+  [/PEER_DID_NOT_RETURN_A_CERTIFICATE$/, 'the client sent no certificate, but ssl.client.auth=required'],
 ]
 
 /**

@@ -197,7 +197,7 @@ function identityOf(sources: TlsSources): TlsIdentity | null {
   }
   const passphrase = textOf(sources, 'ssl.key.password')
   if (location != null) {
-    if (key != null || chain != null) throw unusable('ssl.keystore.location', 'ssl.keystore.key is set too')
+    if (key != null || chain != null) throw unusable('ssl.keystore.location', 'ssl.keystore.key is also set')
     if (password !== null) throw unusable('ssl.keystore.password', 'a PEM keystore uses only ssl.key.password')
     const text = fileOf(sources, 'ssl.keystore.location', location).toString('latin1')
     const certificates = pemCertificates(text, 'ssl.keystore.location')
@@ -224,7 +224,7 @@ function trustedOf(sources: TlsSources): string | null {
   }
   if (password !== null) throw unusable('ssl.truststore.password', 'a PEM truststore has no password')
   if (location == null) return pemCertificates(texts!, 'ssl.truststore.certificates').map(String).join('')
-  if (texts != null) throw unusable('ssl.truststore.location', 'ssl.truststore.certificates is set too')
+  if (texts != null) throw unusable('ssl.truststore.location', 'ssl.truststore.certificates is also set')
   const text = fileOf(sources, 'ssl.truststore.location', location).toString('latin1')
   return pemCertificates(text, 'ssl.truststore.location').map(String).join('')
 }

@@ -87,7 +87,7 @@ function contentOf(file: Buffer, password: string): Pkcs12Content {
 /** Returns the contents of the DER values that are nested in the first value of `bytes`. */
 function inside(bytes: Buffer | undefined): Buffer[] {
   const [outer] = derValues(bytes ?? Buffer.alloc(0))
-  if (outer === undefined) throw new DerError('A value is missing')
+  if (outer === undefined) throw new DerError('A required DER value is missing')
   return derValues(outer.content).map(({ content }) => content)
 }
 

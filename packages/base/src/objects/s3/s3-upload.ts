@@ -168,7 +168,7 @@ export class Upload {
     if (!isUnfit) return error
     const key = this.#options.target.Key
     if (this.#wasRetried) {
-      const reason = 'a response was lost, and the object has changed since'
+      const reason = 'the response was lost, and the object has since been modified'
       return new ObjectStoreError(`Cannot determine whether object "${key}" was stored: ${reason}`, 'unavailable')
     }
     const why = IfMatch === undefined ? 'it exists' : 'it has changed'

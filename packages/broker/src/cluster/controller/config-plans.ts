@@ -64,7 +64,10 @@ export function planAlterConfig(
 function checkLengths(changes: readonly ConfigChange[]): void {
   const long = changes.find(({ value }) => value !== null && value.length > VALUE_LENGTH_MAX)
   if (long === undefined) return
-  throw new ProtocolError('INVALID_CONFIG', `The configuration value of ${long.key} is longer than ${VALUE_LENGTH_MAX}`)
+  throw new ProtocolError(
+    'INVALID_CONFIG',
+    `The configuration value of ${long.key} is longer than ${VALUE_LENGTH_MAX} characters`,
+  )
 }
 
 /** Validates the values before it checks that the topic exists, as Kafka does. */
@@ -141,7 +144,7 @@ function checkLink(image: MetadataImage, name: string, values: Values): void {
   const mirror = image.topicsById.values().find(({ configs }) => configs.get('mirror.link') === name)
   if (mirror === undefined) return
   const advice = 'promote or delete the topics of the link first'
-  throw new ProtocolError('INVALID_REQUEST', `The topic "${mirror.name}" is a mirror of the link: ${advice}`)
+  throw new ProtocolError('INVALID_REQUEST', `The topic "${mirror.name}" is still mirrored by this link: ${advice}`)
 }
 
 function checkLevel({ features }: MetadataImage): void {

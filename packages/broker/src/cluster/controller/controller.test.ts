@@ -324,7 +324,7 @@ test('rejects changes to the partition count or cleanup policy of an internal to
   assert.equal(policy(), 'compact', 'the topic is compacted even if it was created manually')
   const growth = { name: offsets, count: 2, assignments: null }
   const [grown] = await broker.client.createPartitions([growth], NOW)
-  assert.match(String(grown), /must keep its 1 partitions: .* most of the stored groups and offsets/)
+  assert.match(String(grown), /must have exactly 1 partitions: .* most of the stored groups and offsets/)
   const change = async (changes: AlterConfig['changes'], complete = false) =>
     errorOf((await broker.client.alterConfigs([alter(offsets, changes, { complete })], NOW))[0])
   assert.equal(await change([set('cleanup.policy', 'compact,delete')]), 'INVALID_CONFIG')

@@ -111,7 +111,7 @@ export class ElectionScheduler implements AsyncDisposable {
     }
     if (lines.length === 0) return
     logger.warn(
-      'Partitions have no leader because live leader candidates have not reported their logs after an unclean shutdown. Check the disks of these brokers. If they do not report, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
+      'Partitions have no leader because the live candidate replicas have not reported their log end offsets after an unclean shutdown. Check the disks of these brokers. If they do not report, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
       {
         event: 'election.awaiting-log-reports',
         timeoutMs: config().int('unclean.recovery.timeout.ms'),
@@ -123,7 +123,7 @@ export class ElectionScheduler implements AsyncDisposable {
 
   #logStranded(stranded: readonly DueElection[]): void {
     this.#options.logger.warn(
-      'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all their brokers, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
+      'Partitions have no leader and no candidates, because all replicas that had every committed record have lost data. Start all brokers that host their replicas, then run "ottla cluster elect-leaders --unclean" to elect the most complete replica',
       {
         event: 'election.no-candidates',
         count: stranded.length,

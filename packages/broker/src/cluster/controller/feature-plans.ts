@@ -50,7 +50,7 @@ interface Proposal {
 
 function problemOf({ name, level, direction }: FeatureUpdate, { image, feature, proposed }: Proposal): string | null {
   if (direction === 'unknown') return 'the upgrade type is unknown'
-  if (level < 0) return 'a level cannot be below 0'
+  if (level < 0) return 'the level must not be negative'
   if (feature === undefined) return 'the feature is not supported'
   const { minVersion, maxVersion } = feature
   if (level < minVersion || level > maxVersion) return `the supported levels are ${minVersion} to ${maxVersion}`

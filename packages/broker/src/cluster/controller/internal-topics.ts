@@ -40,7 +40,7 @@ export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name
   const contents = INTERNAL[name]?.contents
   if (contents === undefined) return
   const reason = `changing the partition count would make most of the stored ${contents} unreachable`
-  throw new ProtocolError('INVALID_PARTITIONS', `${name} must keep its ${partitions.length} partitions: ${reason}`)
+  throw new ProtocolError('INVALID_PARTITIONS', `${name} must have exactly ${partitions.length} partitions: ${reason}`)
 }
 
 /**

@@ -123,7 +123,7 @@ export function planUnregisterBroker(
     const named = `${lastOf.slice(0, NAMED_MAX).join(', ')}${lastOf.length > NAMED_MAX ? ' and others' : ''}`
     return new ProtocolError(
       'INVALID_REQUEST',
-      `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Restart the broker. If its disk is lost, start an empty broker with the same id, and follow the recovery instructions that it logs.`,
+      `Cannot unregister broker ${brokerId}: no other broker has all records of ${named}. Restart the broker. If its disk is lost, start a broker with the same id and an empty disk, and follow the recovery instructions that it logs.`,
     )
   }
   const ifRevision = [

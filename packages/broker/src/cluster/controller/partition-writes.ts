@@ -43,8 +43,8 @@ export function editPartitions(image: MetadataImage, edit: PartitionEdit, only?:
  */
 function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: PartitionImage): void {
   if (next === before) return
-  assert(next.index === before.index, 'A change must not alter the index of a partition')
-  assert(next.partitionEpoch > before.partitionEpoch, 'Every change of a partition must bump its partition epoch')
+  assert(next.index === before.index, 'A partition change must not alter the partition index')
+  assert(next.partitionEpoch > before.partitionEpoch, 'Every partition change must bump the partition epoch')
   const isLeaderChanged = next.leader !== before.leader
   assert(
     next.leaderEpoch >= before.leaderEpoch + (isLeaderChanged ? 1 : 0),

@@ -133,7 +133,7 @@ function checkLeaving({ leader, replicas, isr }: PartitionImage, next: Assignmen
   if (leaving.length === 0) return
   if (leader === NO_LEADER) {
     throw badAssignment(
-      `Replica ${leaving.join(', ')} cannot be removed while the partition has no leader: it may have the last copy of some records. Start the offline brokers, or elect a leader: ottla cluster elect-leaders --unclean`,
+      `Replica ${leaving.join(', ')} cannot be removed while the partition has no leader: it may hold the only copy of some records. Start the offline brokers, or elect a leader: ottla cluster elect-leaders --unclean`,
     )
   }
   if (isr.some((id) => next.replicas.includes(id))) return

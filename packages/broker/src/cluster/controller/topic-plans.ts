@@ -187,7 +187,7 @@ function newConfigs(command: CreateTopic, config: BrokerConfig): ReadonlyMap<str
 function checkLinkExists(image: MetadataImage, configs: ReadonlyMap<string, string>): void {
   const link = configs.get('mirror.link')
   if (link === undefined || dynamicConfig(image, 'link', link).values.size > 0) return
-  throw new ProtocolError('INVALID_CONFIG', `Cannot create a mirror: there is no link "${link}"`)
+  throw new ProtocolError('INVALID_CONFIG', `Cannot create a mirror: cluster link "${link}" does not exist`)
 }
 
 /** Throws ProtocolError if tiered storage cannot be enabled or disabled in this way. */

@@ -106,9 +106,9 @@ function nameOf({ topic, index }: { readonly topic: string; readonly index: numb
 
 const RISKS = {
   timeout:
-    'Elected leaders that had an unclean shutdown, because unclean.recovery.timeout.ms expired before all candidates reported their logs. The new leaders may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
+    'Elected leaders that had an unclean shutdown, because unclean.recovery.timeout.ms expired before all candidates reported their log end offsets. The new leaders may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
   unclean:
-    'Unclean leader election: no in-sync replica was left, so the new leaders may lack acknowledged records. Compare the offsets that each replica reported',
+    'Unclean leader election: no in-sync replica was available, so the new leaders may lack acknowledged records. Compare the offsets that each replica reported',
 } as const
 
 function report(outcomes: readonly ElectedPartition[], { recovery, counters, logger }: UncleanElectionOptions): void {

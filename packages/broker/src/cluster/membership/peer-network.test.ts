@@ -103,7 +103,7 @@ test('an authentication failure is logged once, and authentication is retried af
 test('a broker without credentials for a SASL listener reports an error, and leaks no connection', async () => {
   const w = fixture('SASL_PLAINTEXT', { problem: 'no user' })
   await FakeBroker.start(w.host, w.address.port)
-  const connecting = assert.rejects(w.connecting(), rejectedWith(/requires SASL authentication from brokers.*no user/))
+  const connecting = assert.rejects(w.connecting(), rejectedWith(/requires inter-broker SASL authentication.*no user/))
   await w.time.settle()
   await connecting
   assert.equal(w.network.openEnds, 0)
@@ -111,11 +111,11 @@ test('a broker without credentials for a SASL listener reports an error, and lea
 
 /** The peer's behaviour on a new connection, and the error that this broker then reports. */
 const SLOW: readonly (readonly [string, (peer: Connection) => void, RegExp])[] = [
-  ['sends nothing', () => {}, /did not respond in time/],
-  ['sends half a response', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /did not respond in time/],
+  ['sends nothing', () => {}, /the request timed out/],
+  ['sends half a response', (peer) => peer.write([Buffer.from([0, 0, 0, 9, 0, 0])]), /the request timed out/],
   ['sends an oversized response', (peer) => peer.write([Buffer.from([0, 1, 0, 0])]), /too large/],
   ['sends an invalid length', (peer) => peer.write([Buffer.from([255, 255, 255, 255])]), /too large/],
-  ['leaves', (peer) => peer.destroy(), /closed the connection/],
+  ['leaves', (peer) => peer.destroy(), /closed by the remote broker/],
 ]
 
 for (const protocol of ['PLAINTEXT', 'SASL_PLAINTEXT'] as const) {

@@ -109,7 +109,7 @@ export class PeerNetwork implements Network {
     if (!peer.listener.securityProtocol.endsWith('SSL')) return {}
     const tls = this.#options.tls(peer.listener.name)
     if (tls !== null) return { tls }
-    const why = `Broker ${peer.broker.id} requires TLS on its inter-broker listener, and this broker has no certificate for it`
+    const why = `Broker ${peer.broker.id} requires TLS on its inter-broker listener, but this broker has no certificate for that listener`
     throw new NetworkError(`${why}: see inter.broker.listener.name`, 'EACCES')
   }
 
@@ -121,7 +121,7 @@ export class PeerNetwork implements Network {
     const credentials = this.#options.login(name)
     if (!('problem' in credentials)) return credentials
     throw new NetworkError(
-      `Broker ${id} requires SASL authentication from brokers, and this broker has no credentials: ${credentials.problem}`,
+      `Broker ${id} requires inter-broker SASL authentication, but this broker has no credentials: ${credentials.problem}`,
       'EACCES',
     )
   }
@@ -214,18 +214,18 @@ class OpeningRequests implements Disposable {
   constructor(connection: Connection, options: OpeningRequestsOptions) {
     this.#connection = connection
     this.#options = options
-    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('it did not respond in time'))
+    this.#timer = options.timers.after(options.timeoutMs, () => this.#fail('the request timed out'))
     options.signal?.addEventListener('abort', this.#abort, { once: true })
     connection.handlers = {
       onData: (bytes) => this.#take(bytes),
-      onClose: () => this.#fail('it closed the connection'),
+      onClose: () => this.#fail('the connection was closed by the remote broker'),
     }
   }
 
   /** Creates the error that `connect` rejects with. */
   rejection(reason: string): NetworkError {
     const { host, port } = this.#options
-    return new NetworkError(`Broker ${host}:${port} did not authenticate this broker: ${reason}`, 'EACCES')
+    return new NetworkError(`Authentication with broker ${host}:${port} failed: ${reason}`, 'EACCES')
   }
 
   /** Sends a request and returns its response. Rejects with NetworkError. */
@@ -248,7 +248,7 @@ class OpeningRequests implements Disposable {
     if (this.#received.length < SIZE_BYTES) return
     const end = SIZE_BYTES + this.#received.readUInt32BE(0)
     if (end > OPENING_REPLY_BYTES_MAX || this.#received.length > OPENING_REPLY_BYTES_MAX)
-      return this.#fail('its response is too large')
+      return this.#fail('the response is too large')
     if (this.#received.length < end) return
     this.#reply?.resolve(this.#received.subarray(SIZE_BYTES, end))
     this.#received = Buffer.alloc(0)

@@ -297,7 +297,7 @@ async function untilIdIsFree(options: RegistrationOptions): Promise<void> {
     return session === undefined || session.incarnation === broker.incarnation
   }
   if (isFree(watcher.image)) return
-  logger.info('Another process still has a session with this broker id; waiting for the session to end', {
+  logger.info('Another process still holds the session for this broker id; waiting for the session to end', {
     event: 'registration.id-in-use',
     brokerId: broker.id,
   })
@@ -378,6 +378,6 @@ function duplicate(id: number): DuplicateBrokerError {
 
 function unregistered(id: number): UnregisteredBrokerError {
   return new UnregisteredBrokerError(
-    `Cannot continue: broker ${id} was unregistered while it had no session. Restart it to rejoin the cluster.`,
+    `Cannot continue: broker ${id} was unregistered after it lost its session. Restart it to rejoin the cluster.`,
   )
 }

@@ -43,14 +43,14 @@ export class SessionRevocation {
     this.#revoked.set(brokerId, session.incarnation)
     const isExpected = session.stopping || isStopping()
     logger[isExpected ? 'debug' : 'warn'](
-      'A broker refuses connections, so its partitions fail over to other brokers. Restart it unless it was stopped on purpose',
+      'A broker is refusing connections; failing over its partitions to other brokers. Restart the broker unless it was stopped intentionally',
       { event: 'session.revoked', brokerId },
     )
     try {
       await store.commit(planRevocation(watcher.image, brokerId, session.revision))
     } catch (error) {
       logger[isExpected ? 'debug' : 'warn'](
-        'Cannot revoke the session of a broker that refuses connections; its partitions fail over when the session expires',
+        'Cannot revoke the session of a broker that is refusing connections; its partitions will fail over when the session expires',
         { event: 'session.revocation-failed', brokerId, error },
       )
     }

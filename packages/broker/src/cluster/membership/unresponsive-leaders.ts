@@ -89,7 +89,7 @@ export class UnresponsiveLeaders {
       if (ends === null) continue
       this.#revoked.set(leaderId, session.revision)
       this.#options.logger.warn(
-        'A leader does not respond to its followers, so its partitions fail over to other brokers. Check the disk, the load and the network of that broker',
+        "A leader is not responding to its followers; failing over its partitions to other brokers. Check that broker's disk, load and network",
         {
           event: 'leader.unresponsive',
           brokerId: leaderId,

@@ -435,7 +435,7 @@ test('an exception in a state machine fails only that request, and the state mac
     ['UNKNOWN_SERVER_ERROR', 'NOT_COORDINATOR', 'COORDINATOR_LOAD_IN_PROGRESS'],
   )
   assert.deepEqual(fixture.errors(), [
-    'Unexpected error in a coordinator partition; reloading the partition unless it was just loaded. Please report this error',
+    'Unexpected error in a coordinator partition; the partition will be reloaded unless it was loaded recently. Please report this error',
   ])
   await fixture.time.run(1000)
   await fixture.loaded()
@@ -481,7 +481,7 @@ test('a record that fails to apply is not acknowledged, and requests are rejecte
   await fixture.settle()
   assert.equal(later.outcome, 'NOT_COORDINATOR')
   assert.deepEqual(fixture.errors(), [
-    'Unexpected error in a coordinator partition; reloading the partition unless it was just loaded. Please report this error',
+    'Unexpected error in a coordinator partition; the partition will be reloaded unless it was loaded recently. Please report this error',
     'Failed to load a coordinator partition; its groups or transactions are unavailable. Check the disk, or move leadership to another replica',
   ])
   await fixture.time.run(60_000)

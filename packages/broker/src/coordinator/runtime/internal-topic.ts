@@ -82,10 +82,13 @@ export class InternalTopic {
       validateOnly: false,
     })
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
-    logger.warn(`Failed to create internal topic ${name}; clients that need it must wait: ${outcome.message}`, {
-      event: 'internal-topic.creation-failed',
-      ...taskFields('internal-topics', name),
-      error: outcome,
-    })
+    logger.warn(
+      `Failed to create internal topic ${name}; requests that depend on it cannot be served yet: ${outcome.message}`,
+      {
+        event: 'internal-topic.creation-failed',
+        ...taskFields('internal-topics', name),
+        error: outcome,
+      },
+    )
   }
 }

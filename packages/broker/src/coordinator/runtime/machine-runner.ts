@@ -192,7 +192,7 @@ export class MachineRunner<M extends Machine> {
       this.#execute(handle())
     } catch (error) {
       this.#options.logger.error(
-        'Unexpected error in a coordinator partition; reloading the partition unless it was just loaded. Please report this error',
+        'Unexpected error in a coordinator partition; the partition will be reloaded unless it was loaded recently. Please report this error',
         { event: 'coordinator.step-failed', trigger, error },
       )
       ticket?.reject(new ProtocolError('UNKNOWN_SERVER_ERROR', undefined, { cause: error }))

@@ -24,7 +24,7 @@ function fixture(leaders: readonly (number | undefined)[], scripted: readonly (E
           return id === undefined ? undefined : { leader: id }
         },
       },
-      send: async () => {
+      submit: async () => {
         requests.push('here')
         return null
       },

@@ -60,7 +60,7 @@ export function rejectUnknown(all: readonly AclCodes[]): void {
   const hasUnknown = all.some(({ resourceType, patternType, operation, permissionType }) =>
     [resourceType, patternType, operation, permissionType].includes(0),
   )
-  if (hasUnknown) throw new ConnectionCloseError('An ACL request contains the code 0 (unknown)')
+  if (hasUnknown) throw new ConnectionCloseError('An ACL request contains an UNKNOWN enum value (code 0)')
 }
 
 export function filterCodes(filter: FilterFields): AclCodes {

@@ -34,9 +34,9 @@ export const QUARANTINE_MS = 3 * 24 * 3_600_000
 const NAMED_PARTITIONS_MAX = 10
 
 const LEFT_BY_RESTART =
-  'Quarantined diskless objects of the previous process that no partition refers to; they will be deleted in three days'
+  'Quarantined diskless objects that the previous broker process left unreferenced; they will be deleted in three days'
 const UNKNOWN_WRITER =
-  'Quarantined unreferenced diskless objects that an unknown broker process has written; they will be deleted in three days. This is expected after several restarts or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
+  'Quarantined unreferenced diskless objects written by an unknown broker process; they will be deleted in three days. This is expected after several restarts or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
 
 export interface Place {
   readonly topicId: Uuid
@@ -280,7 +280,7 @@ export class ObjectSweep {
         logger.info(LEFT_BY_RESTART, { event: 'diskless.previous-objects-quarantined', ...fields })
       else logger.warn(UNKNOWN_WRITER, { event: 'diskless.unknown-objects-quarantined', ...fields })
     } else if (after.deleted.get(id) !== before.deleted.get(id)) {
-      logger.info('Deleting diskless objects whose quarantine has ended', {
+      logger.info('Deleting diskless objects whose quarantine period has expired', {
         event: 'diskless.quarantine-ended',
         ...fields,
       })

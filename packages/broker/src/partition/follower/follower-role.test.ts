@@ -191,7 +191,7 @@ test('backs up truncated records above the high watermark only if a later leader
 test('skips the truncation if committed records cannot be backed up, or if the replica is elected during the backup', async () => {
   const { parts, log, truncate, reasons, follows } = await filled(6)
   parts.disk.capacityBytes = 1024 * 1024
-  await assert.rejects(truncate(), /saving its records failed/)
+  await assert.rejects(truncate(), /could not be backed up/)
   parts.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   const truncating = truncate()
   follows.is = false

@@ -190,8 +190,8 @@ export class FollowerRole implements FollowingLog {
       if (!this.#host.follows(this)) return
       this.#logRestart(
         isForeign
-          ? "A replica's files were copied from another cluster, and its leader does not have these records. The replica discards them and fetches the leader's log. To import a log, copy it to a partition with a single replica"
-          : 'A replica is refetching its partition from the start because the leader has deleted the records at its fetch offset. No action is needed',
+          ? "A replica's files were copied from another cluster, and contain records that the leader does not have. Discarding them and replicating from the leader. To import a log, copy it to a partition with a single replica"
+          : "A replica's fetch offset is below the leader's log start offset; truncating the log and fetching from the leader's log start offset. No action is needed",
         startOffset,
       )
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })

@@ -53,7 +53,7 @@ export async function saveLostRecords(
   const fields = { topic: topicName, partition: index, offset, endOffset: log.logEndOffset, highWatermark }
   const options = { topicId, topicName, index, offset, reason, isWanted: truncation.isWanted }
   const path = await replica.truncatedRecords.save(log, options).catch((cause: Error) => {
-    const what = `Cannot truncate "${topicName}-${index}" to offset ${offset}: saving its records failed`
+    const what = `Cannot truncate "${topicName}-${index}" to offset ${offset}: the records to be truncated could not be backed up`
     throw new Error(`${what}: ${cause.message}`, { cause })
   })
   if (path !== null)

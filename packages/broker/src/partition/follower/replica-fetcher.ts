@@ -336,7 +336,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     const fields = { topic, partition: index, leaderEpoch, leader: this.#options.leaderId, error: name }
     if (name === 'OFFSET_OUT_OF_RANGE') {
       this.#options.logger.warn(
-        'The fetch offset of this replica is out of range on the leader; truncating the log, or fetching the partition from the start',
+        "The fetch offset of this replica is out of range on the leader; truncating the log, or refetching from the leader's log start offset",
         { event: 'replica.offset-out-of-range', ...fields },
       )
       return this.#resetToLeader(partition, recoveredEpoch)
@@ -387,7 +387,8 @@ export class ReplicaFetcher implements AsyncDisposable {
       topics: [{ name, partitions: [{ partitionIndex, currentLeaderEpoch, timestamp }] }],
     })
     const found = response.topics[0]!.partitions[0]!
-    if (found.errorCode !== 0) throw new Error(`Cannot list the offsets of the leader: ${errorName(found.errorCode)}`)
+    if (found.errorCode !== 0)
+      throw new Error(`ListOffsets request to the leader failed: ${errorName(found.errorCode)}`)
     return found.offset
   }
 
@@ -434,7 +435,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (this.#stop.signal.aborted || error instanceof FetchRejectedError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
-      'A replica cannot append the records that it fetched; retrying. If this persists, check the disk, and for a tiered topic the object store',
+      'Failed to append fetched records to a follower replica; retrying. If this persists, check the disk and, if the topic is tiered, the object store',
       { event: 'replica.append-failed', ...taskFields('replication'), ...fields },
     )
   }

@@ -140,7 +140,7 @@ export function inspectBatch(batch: BatchToValidate, rules: AppendRules): Inspec
     return checkBatch(batch, rules)
   } catch (error) {
     if (!(error instanceof MissingModuleError)) throw error
-    return rejectBatch('UNSUPPORTED_COMPRESSION_TYPE', `This broker cannot use the codec: ${error.message}`)
+    return rejectBatch('UNSUPPORTED_COMPRESSION_TYPE', `This broker cannot use the compression codec: ${error.message}`)
   }
 }
 
@@ -194,7 +194,7 @@ function checkHeader({ buffer, at, isInternal }: BatchToValidate): BatchRejectio
   if (isControl(batchAttributes(buffer, at)))
     return rejectBatch('INVALID_RECORD', 'Clients may not write control records')
   if (isInternal !== true && batchProducerId(buffer, at) >= 0 && batchBaseSequence(buffer, at) < 0) {
-    return rejectBatch('INVALID_RECORD', 'A batch with a producer id needs a sequence number')
+    return rejectBatch('INVALID_RECORD', 'A batch with a producer id must have a sequence number')
   }
   return null
 }
@@ -398,7 +398,9 @@ function checkStoredSize(bytes: number, rules: AppendRules): BatchRejection | nu
   if (bytes > rules.maxMessageBytes) {
     return rejectBatch('MESSAGE_TOO_LARGE', `The recompressed batch has ${bytes} bytes, more than max.message.bytes`)
   }
-  return bytes > rules.segmentBytes ? rejectBatch('RECORD_LIST_TOO_LARGE', 'The batch is larger than a segment') : null
+  return bytes > rules.segmentBytes
+    ? rejectBatch('RECORD_LIST_TOO_LARGE', 'The batch is larger than segment.bytes')
+    : null
 }
 
 export function rejectBatch(error: ErrorName, message: string | null = null): BatchRejection {

@@ -105,7 +105,7 @@ export class LeaderAppends {
   }
 
   #rejectionOf({ acks }: AppendRequest): BatchRejection | null {
-    assert(!this.#leader.isOver, 'Cannot append after the leader role has ended')
+    assert(!this.#leader.isOver, 'Cannot append because this broker is no longer the leader')
     if (this.#leader.rules.isMirror) return rejectBatch('POLICY_VIOLATION', IS_MIRROR)
     if (acks !== -1) return null
     const isUnderMinIsr = this.#leader.isUnderMinIsr || this.#probes?.buggify('leader.not-enough-replicas')

@@ -100,7 +100,7 @@ export class LeaderRole {
    * next.
    */
   beginTerm(image: PartitionImage): void {
-    assert(!this.#isOver, 'Cannot begin a leader epoch after the leader role has ended')
+    assert(!this.#isOver, 'Cannot begin a leader epoch because this broker is no longer the leader')
     this.#image = image
     this.#term = this.#newTerm()
   }

@@ -288,7 +288,7 @@ export class LogCleaner implements AsyncDisposable {
     }
     this.#uncleanable.add(partition)
     this.#options.logger.error(
-      'Cannot compact a log, so it grows until the broker restarts. Check it with ottla log verify',
+      'Cannot compact a log, so it is marked uncleanable and will grow until the broker restarts. Check it with ottla log verify',
       { event: 'cleaner.log-uncleanable', ...taskFields('uncleanable-log', `${topic}-${index}`), ...fields },
     )
   }

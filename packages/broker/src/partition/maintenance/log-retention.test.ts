@@ -309,7 +309,7 @@ test('a retention check examines only a few logs per event loop iteration, and l
   assert.equal(lines.length, 101)
   assert.deepEqual(
     lines.at(-1)![0 as never],
-    'Deleted segments from more partitions; the individual messages were suppressed',
+    'Deleted segments from additional partitions; the per-partition log messages were suppressed',
   )
   await one.stop()
 })

@@ -224,7 +224,7 @@ export class LogRetention implements AsyncDisposable {
     if (first === undefined || nowMs - this.#storelessLoggedMs < STORELESS_INTERVAL_MS) return
     this.#storelessLoggedMs = nowMs
     logger.warn(
-      'This broker hosts partitions of tiered topics but has no object store. Records stay on the local disk until retention.ms or retention.bytes deletes them, and remote records cannot be read. Start the broker with remote.log.storage.system.enable=true and the same object.store as the other brokers',
+      'This broker hosts partitions of tiered topics but has no object store configured. Records stay on the local disk until retention.ms or retention.bytes deletes them, and remote records cannot be read. Start the broker with remote.log.storage.system.enable=true and the same object.store as the other brokers',
       { event: 'retention.object-store-missing', partitions: 1 + more.length, topic: first.partition.topicName },
     )
   }
@@ -515,7 +515,7 @@ class BoundedLines {
   end(): void {
     const untold = this.#count - LINES_PER_CHECK_MAX
     if (untold > 0)
-      this.#logger.info('Deleted segments from more partitions; the individual messages were suppressed', {
+      this.#logger.info('Deleted segments from additional partitions; the per-partition log messages were suppressed', {
         event: 'retention.lines-suppressed',
         lines: untold,
       })

@@ -75,7 +75,7 @@ export class DeletedTopics {
     if (sinceMs !== undefined) return nowMs - sinceMs >= missingMsMax
     this.#missing.set(topicId, nowMs)
     this.#options.logger.warn(
-      'The object store has records of an unknown topic; they will be deleted in three days. If the metadata was restored from a backup, restore a newer backup before then',
+      'The object store contains records of an unknown topic; they will be deleted in three days. If the metadata was restored from a backup, restore a newer backup before then',
       { event: 'tiering.unknown-topic-found', topicId },
     )
     return false

@@ -53,7 +53,7 @@ export class ManifestRepair {
     if (endOffset <= Math.max(partition.knownStartOffset ?? 0, this.#reportedEndOffset)) return
     this.#reportedEndOffset = endOffset
     parts.logger.warn(
-      'The oldest segments in the manifest of a partition do not exist, and are treated as expired. If neither retention nor DeleteRecords has deleted these offsets, their records are lost',
+      "The oldest segments listed in a partition's manifest do not exist and are treated as expired. If neither retention nor DeleteRecords has deleted these offsets, their records are lost",
       {
         event: 'manifest.first-segments-missing',
         ...placeOf(partition),
@@ -74,7 +74,7 @@ export class ManifestRepair {
     if (last === undefined || rules.remote === null || rules.isDiskless) return false
     if (knownStartOffset === null || last.endOffset <= knownStartOffset || (await this.#isThere(last))) return false
     this.#host.parts.logger.warn(
-      'The last segment in the manifest of a partition does not exist; rebuilding the manifest from the objects and the log. Check whether the bucket was modified externally',
+      "The last segment listed in a partition's manifest does not exist; rebuilding the manifest from the objects and the log. Check whether the bucket was modified externally",
       {
         event: 'manifest.last-segment-missing',
         ...placeOf(this.#host.partition),
@@ -140,7 +140,7 @@ export class ManifestRepair {
     if (segments.length === 0) return
     this.#host.parts.probes?.reach('manifest.recovered')
     this.#host.parts.logger.warn(
-      'The manifest of a partition was missing or outdated, and is rebuilt from the objects. Check whether the bucket was modified externally',
+      "A partition's manifest was missing or outdated; rebuilding it from the segment objects. Check whether the bucket was modified externally",
       {
         event: 'manifest.rebuilt',
         ...placeOf(this.#host.partition),
@@ -190,7 +190,7 @@ export class ManifestRepair {
     const key = this.#host.keyOf(await this.#manifests.quarantine(removed, leaderEpoch))
     this.#host.parts.probes?.reach('manifest.truncated')
     this.#host.parts.logger.error(
-      'The records in the object store differ from the leader\'s at these offsets, as after an unclean election or a restore. They are quarantined for three days: to read them, see "Quarantine" in the manual',
+      'The records in the object store differ from the leader\'s at these offsets, possibly due to an unclean election or a restore. The remote records are quarantined for three days: to read them, see "Quarantine" in the manual',
       {
         event: 'manifest.diverged',
         ...placeOf(this.#host.partition),

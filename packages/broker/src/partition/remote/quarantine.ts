@@ -56,7 +56,7 @@ export class Quarantine {
     const added = objects.map(({ key }) => key).filter((name) => !before.has(name))
     if (added.length === 0) return
     this.#parts.logger.warn(
-      'Quarantined objects that the manifest of a partition does not list; they will be deleted in three days. This is expected after an interrupted upload. If records are missing, see "Quarantine" in the manual',
+      'Quarantined objects that are not listed in their partition\'s manifest; they will be deleted in three days. This is expected after an interrupted upload. If records are missing, see "Quarantine" in the manual',
       { event: 'tiering.objects-quarantined', topic, partition, objects: added.length, ...offsetsOf(added) },
     )
   }

@@ -12,7 +12,7 @@ import { LeaseError } from './store-lease.ts'
 const LOG_INTERVAL_MS = 60_000
 
 const FULL =
-  "The object store is full, so old segments of a partition stay on the brokers' disks. Free space in the store, or lower retention.ms; uploads resume automatically"
+  'The object store is full, so old segments cannot be uploaded and remain on local disk. Free space in the store, or lower retention.ms; uploads resume automatically'
 const UNUSABLE =
   'Cannot access the records of a partition in the object store; retrying. If this persists, check the store and its settings'
 
@@ -20,16 +20,16 @@ const GAP =
   'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. If the records are lost, delete the records below endOffset'
 
 const MISSING =
-  'A remote segment is missing from the object store: consumers stop at firstOffset, and no replica can start at endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
+  'A remote segment is missing from the object store: consumers stop at firstOffset, and replicas cannot bootstrap from endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
 
 const LAST_MISSING =
   'A partition is unavailable: its log is behind the object store, and the last remote segment is missing. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost"'
 
 const NEEDS_REBUILD =
-  'A partition is unavailable: its log is behind the object store, its manifest is lost or stale, and the leader cannot identify the objects from firstOffset on. Run "ottla bucket verify" and "ottla bucket rebuild"'
+  'A partition is unavailable: its log is behind the object store, its manifest is lost or stale, and the leader cannot identify the segment objects starting at firstOffset. Run "ottla bucket verify" and "ottla bucket rebuild"'
 
 const UNSAVED =
-  'A partition is unavailable: its leader cannot save the records that differ from the object store before it discards them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
+  'A partition is unavailable: its leader cannot back up the local records that diverge from the object store before truncating them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
 
 /** Some offsets of the partition are in neither tier. */
 export class GapError extends RemoteLogError {}
@@ -49,7 +49,7 @@ export class RemoteErrors {
     const { firstOffset, endOffset } = range
     this.#report('error', GAP, { event: 'tiering.gap-found', ...range })
     return new GapError(
-      `The object store has no manifest of "${nameOf(this.#partition)}" that lists the offsets from ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
+      `The object store has no manifest for "${nameOf(this.#partition)}" that covers offsets ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
     )
   }
 
@@ -73,7 +73,7 @@ export class RemoteErrors {
   needsRebuild({ firstOffset }: { readonly firstOffset: number }): RemoteLogError {
     this.#report('error', NEEDS_REBUILD, { event: 'tiering.log-restart-blocked', firstOffset })
     return new RemoteLogError(
-      `"${nameOf(this.#partition)}" is unavailable because its manifest does not list the objects from offset ${firstOffset} on: run "ottla bucket rebuild"`,
+      `"${nameOf(this.#partition)}" is unavailable because its manifest does not list the objects starting at offset ${firstOffset}: run "ottla bucket rebuild"`,
     )
   }
 
@@ -81,7 +81,7 @@ export class RemoteErrors {
   unsaved(error: Error): RemoteLogError {
     this.#report('error', UNSAVED, { event: 'tiering.log-restart-blocked', error })
     return new RemoteLogError(
-      `"${nameOf(this.#partition)}" is unavailable until its leader has saved the records that differ from the object store: ${error.message}`,
+      `"${nameOf(this.#partition)}" is unavailable until its leader has backed up the local records that diverge from the object store: ${error.message}`,
       { cause: error },
     )
   }

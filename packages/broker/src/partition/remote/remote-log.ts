@@ -178,7 +178,7 @@ export class RemoteLog implements RemoteRecords {
     // If there is no manifest, nothing was ever uploaded.
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
-        `The leader of "${nameOf(this.partition)}" has not taken over the manifest in the object store yet`,
+        `The leader of "${nameOf(this.partition)}" has not yet taken ownership of the manifest in the object store`,
       )
     }
     const segments = stored?.manifest.segments ?? []
@@ -375,11 +375,11 @@ export class RemoteLog implements RemoteRecords {
     this.assertLeads(leaderEpoch)
     if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
       throw new RemoteLogError(
-        `Cannot restart the log of "${nameOf(this.partition)}" yet: producers are waiting for acknowledgements`,
+        `Cannot reset the log of "${nameOf(this.partition)}" yet: producers are waiting for acknowledgements`,
       )
     }
     parts.logger[savedTo === null || partition.rules.mayLoseRecords ? 'warn' : 'error'](
-      'The object store has newer records than the log of a partition, as after a restore or the loss of a disk: the log continues after them. Records that were not uploaded are lost',
+      "A partition's local log is behind the object store, possibly due to a restore or a disk loss. The log will resume after the last remote record. Records that were not uploaded are lost",
       {
         event: 'tiering.log-restarted',
         ...placeOf(partition),
@@ -427,7 +427,7 @@ export class RemoteLog implements RemoteRecords {
     if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
     if (!this.partition.rules.mayLoseRecords) throw this.errors.unsaved(error)
     this.parts.logger.warn(
-      'Cannot save the records of a log that differ from the object store. They will be discarded, because the topic allows unclean elections',
+      'Cannot back up the local records that diverge from the object store. They will be discarded, because the topic allows unclean elections',
       { event: 'tiering.tail-not-saved', ...placeOf(this.partition), error },
     )
     return null
@@ -487,7 +487,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   assertLeads(leaderEpoch: number): void {
-    if (!this.leads(leaderEpoch)) throw new RemoteLogError(`This broker no longer leads "${nameOf(this.partition)}"`)
+    if (!this.leads(leaderEpoch))
+      throw new RemoteLogError(`This broker is no longer the leader of "${nameOf(this.partition)}"`)
   }
 
   #get(): Promise<StoredManifest | null> {

@@ -259,7 +259,7 @@ test('a gap between the tiers is reported to readers and operators, and suspends
   Object.assign(remote.partition, { leaderEpoch: 2 })
   for (const days of [0, 4]) {
     await fixture.time.run(days * 86_400_000)
-    await assert.rejects(run(), /offsets from 1 to 2/)
+    await assert.rejects(run(), /covers offsets 1 to 2/)
   }
   assert.deepEqual([await namesIn(objects), remote.stats.missingOffsets], [names, 2])
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 1))
@@ -617,8 +617,8 @@ test('a leader needs a higher epoch than all objects, even if the manifest is lo
   assert.deepEqual([needed, await namesIn(objects)], [[3], names])
 })
 
-for (const fault of ['an object is missing', 'an earlier release has named the objects'] as const) {
-  test(`a leader whose log is behind a lost manifest stays unavailable if ${fault}`, async () => {
+for (const fault of ['an object is missing', 'the object names use a legacy format'] as const) {
+  test(`a leader stays unavailable if its log is behind the object store, the manifest is lost, and ${fault}`, async () => {
     const objects = new MemoryObjectStore()
     await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
     const names = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))
@@ -631,7 +631,7 @@ for (const fault of ['an object is missing', 'an earlier release has named the o
     const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 0 })
     remote.comparison.markUnverified()
     remote.comparison.elected()
-    await assert.rejects(run(), /from offset 2 on: run "ottla bucket rebuild"/)
+    await assert.rejects(run(), /starting at offset 2: run "ottla bucket rebuild"/)
     await fixture.time.run(60_000)
     assert.ok(remote.comparison.blocksAppends())
     assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 2))

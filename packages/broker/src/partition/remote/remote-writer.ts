@@ -307,8 +307,8 @@ export class RemoteWriter {
       await this.#remote.update((segments) => segments)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
-      const reason = 'an earlier leader did not have them, so they were deleted from the object store'
-      parts.logger.error(`Records of a partition are lost: ${reason}`, {
+      const reason = "they were deleted from the object store because they were missing from a previous leader's log"
+      parts.logger.error(`A partition has lost records: ${reason}`, {
         event: 'diskless.records-lost',
         topic,
         partition: index,
@@ -538,7 +538,7 @@ async function assertWhole(segment: Segment): Promise<void> {
   const position = await segment.scan(range, (buffer, at) => checkCrc(buffer, at))
   if (position === range.to) return
   throw new CorruptLogError(
-    `Cannot upload "${segment.file.path}": it is corrupt at position ${position}. If another replica is in sync, make it the leader`,
+    `Cannot upload "${segment.file.path}": it is corrupt at position ${position}. If another replica is in sync, transfer leadership to that replica`,
   )
 }
 

@@ -43,7 +43,8 @@ const RELEASED_MS = 1000
 const WRITERS_MAX = 10_000
 
 const IN_USE = 'Another running cluster with the same cluster id holds the lease on "object.store"'
-const AWAITED = 'This broker is waiting for the lease on "object.store", which an earlier broker process still holds'
+const AWAITED =
+  'This broker is waiting for the lease on "object.store", which is still held by a previous broker process'
 
 /** Thrown instead of sending a request to the store, because this process does not hold the lease. */
 export class LeaseError extends ObjectStoreError {}
@@ -238,7 +239,7 @@ export class StoreLease {
     } else {
       probes?.reach('remote.lease-in-use')
       logger.error(
-        `${IN_USE}: this broker uploads and deletes nothing, and rejects records of diskless topics. If this cluster is a copy, give it a copy of the bucket. If it is to replace the other cluster, stop that one, and restart this one`,
+        `${IN_USE}. Uploads and deletions are disabled on this broker, and writes to diskless topics are rejected. If this cluster is a clone, configure it with its own copy of the bucket. If it replaces the other cluster, stop the other cluster and restart this cluster`,
         { event: 'object-store-lease.in-use', ...taskFields('object-store-lease'), ...fields },
       )
     }

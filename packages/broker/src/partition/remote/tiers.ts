@@ -150,7 +150,7 @@ export class Tiers {
   #cannotRead(what: string): never {
     const { topicName, index } = this.#partition
     const problem = new RemoteLogError(
-      `Cannot read ${what} of "${topicName}-${index}": this broker has no object store; start it with remote.log.storage.system.enable=true`,
+      `Cannot read ${what} of "${topicName}-${index}": this broker has no object store configured; start it with remote.log.storage.system.enable=true`,
     )
     this.#partition.reads.failed(problem)
     throw problem

@@ -82,7 +82,7 @@ export class TopicCatalog {
       this.#notBeforeMs = clock.monotonicMs() + RETRY_MS
       if (store.isEnding) return
       logger.warn(
-        'Cannot write the names and settings of tiered topics to the object store, so disaster recovery would use outdated ones. Check the object store; the controller retries automatically',
+        'Cannot write the names and settings of tiered topics to the object store, so disaster recovery would use outdated topic metadata. Check the object store; the controller retries automatically',
         { event: 'tiering.descriptor-write-failed', ...taskFields('object-store'), error },
       )
     }

@@ -26,7 +26,7 @@ test('rejects a log directory that another broker has locked, until that broker 
   const first = open(disk)
   assert.throws(() => open(disk), {
     name: 'LogDirectoryError',
-    message: /"\/srv\/ottla\/data": another broker is running on it.*--data/,
+    message: /"\/srv\/ottla\/data": it is in use by another broker.*--data/,
   })
   first[Symbol.dispose]()
   open(disk)[Symbol.dispose]()

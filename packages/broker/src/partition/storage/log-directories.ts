@@ -229,7 +229,7 @@ export class LogDirectory {
     const hasFiles = journalFilesIn(this.#disk, this.path).length > 0
     if (!hasFiles && this.#reservation === RESERVATION && !this.wasCleanlyStopped) {
       options.logger.warn(
-        'The journal of the log directory is missing. If it was removed after a power failure, partitions without other replicas may have lost records',
+        "The log directory's journal is missing. If it was removed after a power failure, partitions without other replicas may have lost records",
         { event: 'journal.missing', directory: this.path },
       )
     }
@@ -394,7 +394,7 @@ export function directoryOfBroker(shared: string, id: number): string {
 function rejectMultiBrokerData(disk: Disk, path: string): void {
   if (!isMultiBrokerDirectory(disk, path)) return
   throw new LogDirectoryError(
-    `Cannot use the data directory "${resolve(path)}" for one broker: it holds the data of several brokers. ` +
+    `Cannot use the data directory "${resolve(path)}" for a single broker: it contains data from multiple brokers. ` +
       'Start them together with --brokers, or give this broker its own directory with --data.',
   )
 }
@@ -406,7 +406,7 @@ function rejectMultiBrokerData(disk: Disk, path: string): void {
 export function rejectSingleBrokerData(disk: Disk, path: string): void {
   if (!disk.exists(`${path}/${META_PROPERTIES_NAME}`) || isMultiBrokerDirectory(disk, path)) return
   throw new LogDirectoryError(
-    `Cannot use the data directory "${resolve(path)}" for several brokers: it holds the data of one broker. ` +
+    `Cannot use the data directory "${resolve(path)}" for multiple brokers: it contains data from a single broker. ` +
       'Start that broker without --brokers, or give these brokers their own directory with --data.',
   )
 }
@@ -447,7 +447,7 @@ export function lockOrExplain(disk: Disk, path: string): DirectoryLock {
   } catch (error) {
     if (!(error instanceof DiskError) || error.code !== 'ELOCKED') throw error
     const message =
-      `Cannot use the data directory "${resolve(path)}": another broker is running on it. ` +
+      `Cannot use the data directory "${resolve(path)}": it is in use by another broker. ` +
       'Stop that broker first, or give this broker its own directory with --data.'
     throw new LogDirectoryError(message, { cause: error })
   }

@@ -125,5 +125,5 @@ test('logs a warning if the journal is missing', async () => {
   fixture.disk.crash()
   fixture.disk.remove(`/data/${fixture.disk.list('/data').find(({ name }) => name.includes('journal'))!.name}`)
   await fixture.start()
-  assert.match(fixture.logger.lines[0]!.message, /^The journal of the log directory is missing/)
+  assert.match(fixture.logger.lines[0]!.message, /^The log directory's journal is missing/)
 })

@@ -37,7 +37,7 @@ import { nullOnStorageFailure, unlessRejected } from './storage-failures.ts'
 /** The reasons for renaming a directory to `-stray`. Its records are always preserved. */
 const STRAY_REASONS = {
   unknown:
-    'Renamed a partition directory that belongs to no topic. Its records are preserved; remove it when they are no longer needed',
+    'Renamed a partition directory that does not belong to any known topic. Its records are preserved; remove it when they are no longer needed',
   moved:
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   older:
@@ -325,7 +325,7 @@ export class PartitionDirectories {
     const paths = this.#options.directories.map(({ path }) => `"${path}/${name}"`).join(' or ')
     if (!mayStartEmpty) throw new DiskError(`The partition's files are missing: there is no ${paths}`, 'ENOENT')
     this.#options.logger.error(
-      'The files of a partition are missing, so it continues with an empty log. Its records are lost unless it has other replicas. Find out what removed the files',
+      "A partition's files are missing; recreating it with an empty log. Its records are lost unless it has other replicas. Investigate what removed the files",
       { event: 'partition-directory.missing', missing: paths },
     )
   }
@@ -340,7 +340,7 @@ export class PartitionDirectories {
       return readPartitionMetadata(disk, path)
     } catch (error) {
       if (!(error instanceof PartitionMetadataError)) throw error
-      logger.error('Cannot read the topic id of a partition; rewriting it. No action is needed', {
+      logger.error("Cannot read a partition's topic id file; rewriting the file. No action is needed", {
         event: 'partition-directory.topic-id-unreadable',
         error,
       })

@@ -124,7 +124,7 @@ export class TruncatedRecords {
   #requireSpace(bytes: number): void {
     const usableBytes = nullOnStorageFailure(() => this.#disk.space(this.#logDirectory).usableBytes) ?? Infinity
     if (usableBytes >= bytes + FREE_BYTES_MIN) return
-    const needed = `the copy needs at least ${bytes + FREE_BYTES_MIN}`
+    const needed = `the backup requires at least ${bytes + FREE_BYTES_MIN}`
     throw new DiskError(`"${this.#logDirectory}" has ${usableBytes} free bytes, but ${needed}`, 'ENOSPC')
   }
 

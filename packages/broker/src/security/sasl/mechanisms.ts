@@ -61,7 +61,7 @@ function mechanism(name: string, options: SaslOptions): SaslMechanism {
       credentialOf: (user) => credentialIn(image().scramUsers, { user, mechanism: name }),
       absenceOf: (user) => {
         const isKnown = credentialIn(image().scramUsers, { user, mechanism: other }) !== undefined
-        return isKnown ? `the user has a credential for ${other} only` : null
+        return isKnown ? `the user only has a credential for ${other}` : null
       },
       tokenOf: (id) => tokens.find(id),
     })

@@ -326,7 +326,7 @@ export class GroupMember implements CallHost {
   #onSlow(timeoutMs: number): void {
     void this.#end(
       new ProcessingTimeoutError(
-        `Left group "${this.#options.group}": the application requested no records in ${timeoutMs} ms; ` +
+        `Left group "${this.#options.group}": the application did not poll for records within ${timeoutMs} ms; ` +
           'reduce the processing time per batch, or raise processingTimeoutMs',
       ),
     )

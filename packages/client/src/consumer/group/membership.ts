@@ -71,11 +71,11 @@ const ADVICE: Partial<Record<ErrorName, string>> = {
     'a live member holds this group.instance.id: stop it, wait for its session to expire, or give each member a unique id',
   GROUP_MAX_SIZE_REACHED: "the group has reached the broker's maximum group size",
   INCONSISTENT_GROUP_PROTOCOL:
-    "the group's other members share no assignor with this one, or use another protocol type",
+    'this member has no assignor in common with the other members, or uses a different protocol type',
   INVALID_SESSION_TIMEOUT: "sessionTimeoutMs is outside the broker's group.min/max.session.timeout.ms",
   UNSUPPORTED_ASSIGNOR: "the broker's group.consumer.assignors does not list the assignor",
   GROUP_ID_NOT_FOUND:
-    'the id belongs to a non-empty group of another type: use the classic protocol, or another group id',
+    'the group id belongs to a non-empty group of another type: use the classic protocol, or another group id',
   UNSUPPORTED_VERSION: 'the broker does not support this group protocol: use the classic protocol',
 }
 

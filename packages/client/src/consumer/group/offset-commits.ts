@@ -118,7 +118,7 @@ export class OffsetCommits {
   #error(error: ErrorName): ProtocolError {
     const what = `commit offsets of group "${this.#options.coordinator.key}"`
     if (!MEMBER_REMOVED_ERRORS.includes(error)) return groupError(what, error)
-    return groupError(what, error, 'the group has removed the member, and has reassigned its partitions')
+    return groupError(what, error, 'the member was removed from the group, and its partitions were reassigned')
   }
 }
 

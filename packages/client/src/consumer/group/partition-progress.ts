@@ -242,9 +242,9 @@ export class PartitionProgress {
   }
 
   /**
-   * Records that the coordinator has stored an offset that was sent in the given generation. An offset that the application declared
-   * explicitly is treated as processed, even beyond the delivered records. For any other offset, a value above the current offset means
-   * that the log was truncated meanwhile.
+   * Records that the coordinator has stored an offset that was sent in the given generation. If the application passed the offset
+   * explicitly (`isDeclared`), all records below it are treated as processed, including undelivered records. Otherwise, a stored offset
+   * above the current offset means that the log was truncated while the commit was in flight.
    */
   stored(stored: StoredOffset, sent: { readonly generation: number; readonly isDeclared: boolean }): void {
     if (sent.generation !== this.#generation) return this.group.forget()

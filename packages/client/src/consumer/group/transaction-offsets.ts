@@ -130,7 +130,7 @@ export class TransactionOffsets {
     if (isInCallback() || signal.aborted || !deliveries.handled.some(({ isBusy }) => isBusy)) return
     throw new UsageError(
       `Cannot send offsets of group "${group}" to a transaction from outside the running handler: ` +
-        "it is unknown whether the transaction includes the handler's record; pass the handler's context, or the offsets",
+        "the client cannot determine whether the transaction includes the record being processed; pass the handler's context or explicit offsets",
     )
   }
 

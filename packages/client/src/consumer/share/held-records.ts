@@ -44,7 +44,7 @@ export class HeldRecords {
 
   add(held: HeldRecord): void {
     const earlier = this.#held.get(held.key)?.get(held.offset)
-    if (earlier !== undefined) this.#lose([earlier], lockLost('the broker has delivered the record again'))
+    if (earlier !== undefined) this.#lose([earlier], lockLost('the broker has redelivered the record'))
     getOrInsert(this.#held, held.key, () => new Map()).set(held.offset, held)
   }
 

@@ -132,6 +132,6 @@ export class ShareMembership {
     const isForgotten = FORGOTTEN.has(error) && this.#epoch !== JOIN_GROUP_MEMBER_EPOCH
     if (!isForgotten) throw groupError(`join share group "${this.#options.coordinator.key}"`, error, message)
     this.#epoch = JOIN_GROUP_MEMBER_EPOCH
-    throw new ProtocolError('COORDINATOR_LOAD_IN_PROGRESS', `The group has removed this member: ${error}`)
+    throw new ProtocolError('COORDINATOR_LOAD_IN_PROGRESS', `This member was removed from the group: ${error}`)
   }
 }

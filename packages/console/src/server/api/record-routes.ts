@@ -115,7 +115,7 @@ async function* searchLines(
   })
   const all = await ledPartitions(client, topic)
   if (cursor !== undefined && cursor.length > cursorLengthMax(all.count))
-    throw new HttpError(400, `The cursor has more partitions than "${topic}"`)
+    throw new HttpError(400, `The cursor covers more partitions than topic "${topic}" has`)
   const requested = [...new Set(query.getAll('partition').map((one) => wholeOf(one, 'The partition')))]
   const partitions = requested.length === 0 ? all.led : requested
   const columns = fewOf(query, 'column')

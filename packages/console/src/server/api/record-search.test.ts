@@ -142,7 +142,7 @@ test('accepts a search cursor in the request body, for cursors too large for a U
   )
   const cursor = `o${Array.from({ length: 10_000 }, (_, i) => `_${i.toString(36)}.0.zzzzzz`).join('')}`
   const { status, text } = await opened.console.request(`/api/v1${path}`, { body: { cursor } })
-  assert.deepEqual([status, JSON.parse(text).message], [400, 'The cursor has more partitions than "t"'])
+  assert.deepEqual([status, JSON.parse(text).message], [400, 'The cursor covers more partitions than topic "t" has'])
 })
 
 test('a search with few matches scans the whole topic and reports completion', async () => {

@@ -80,7 +80,9 @@ function routeFor(
   const route = same.find((one) => one.method === method)
   if (route === undefined) {
     const allow = same.map((one) => one.method)
-    throw new HttpError(405, `${path.slice(API.length)} answers to ${allow.join(', ')}`, { allow })
+    throw new HttpError(405, `Method not allowed for ${path.slice(API.length)}. Allowed methods: ${allow.join(', ')}`, {
+      allow,
+    })
   }
   if (readOnly && route.method !== 'GET' && route.changes !== false) {
     throw new HttpError(403, 'This console is in read-only mode')

@@ -63,7 +63,7 @@ async function withSubject<T>(
   read: (registry: Registry, segment: string) => Promise<T>,
 ): Promise<T> {
   if (context.registry === null)
-    throw new HttpError(404, 'There is no schema registry: set console.schema.registry.url')
+    throw new HttpError(404, 'No schema registry is configured: set console.schema.registry.url')
   if (isFiltered(context)) {
     const topic = topicOf(name)
     const [described] = topic === null ? [] : await describeTopics(context.client, [topic])

@@ -121,7 +121,7 @@ test('a renewal failure is logged once', () => {
     logger.lines.map(({ message, fields }) => [message, fields['reason']]),
     [
       [
-        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and the network connection to it",
+        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and network connectivity",
         'nobody there',
       ],
     ],

@@ -159,7 +159,7 @@ export class Leases implements AsyncDisposable {
     // A renewal failure is logged once per lease. If the lease is lost later, its owner logs the loss.
     if (!held.isFailing)
       this.#options.logger.warn(
-        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and the network connection to it",
+        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and network connectivity",
         { event: 'etcd.lease-renewal-failed', epoch: held.epoch, reason: event.reason },
       )
     held.isFailing = true
@@ -168,7 +168,7 @@ export class Leases implements AsyncDisposable {
   /** Handles a failure of the renewal thread. Its leases are left to expire, and the next lease starts a new thread. */
   #threadFailed(error: Error): void {
     this.#options.logger.error(
-      "The lease renewal thread failed. This broker's session will end, and the broker starts a new one automatically",
+      "The lease renewal thread failed. This broker's session will expire, and the broker will create a new session automatically",
       { event: 'etcd.lease-thread-failed', error },
     )
     this.#thread = null

@@ -160,7 +160,7 @@ export class Revisions {
     const { clock, logger, endpoints } = this.#options
     const nowMs = clock.monotonicMs()
     if (this.#stalePeriod === null || nowMs - this.#stalePeriod.latestMs > STALE_GAP_MS_MAX) {
-      logger.warn('etcd returned a stale revision; retrying until it has caught up', {
+      logger.warn('etcd returned a stale revision; retrying until etcd has caught up', {
         event: 'etcd.revision-stale',
         endpoints,
         revision,
