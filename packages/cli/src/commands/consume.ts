@@ -275,7 +275,7 @@ async function* committedBatches(
     for (;;) {
       reader.isWaiting = true
       const { done, value } = await batches.next()
-      // While the command is blocked on slow output it fetches nothing, so the partition state is stale and must not be reported as
+      // Nothing is fetched while the command waits for slow output. The partition state is then stale, so no partition is reported as
       // blocked.
       reader.isWaiting = false
       if (done === true) return

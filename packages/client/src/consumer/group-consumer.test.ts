@@ -292,7 +292,7 @@ test('a reader that stops mid-batch skips no records when it resumes', async () 
   await settled(it.time, consumer.leave(), 1000)
 })
 
-test('leaving times out if the coordinator is unresponsive', async () => {
+test('leaving the group times out if the coordinator is unresponsive', async () => {
   const it = await classicFixture()
   const consumer = await it.join()
   it.broker.on(OffsetCommit, () => null)

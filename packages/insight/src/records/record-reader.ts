@@ -25,7 +25,7 @@ const HEADERS_MAX = [100, 100_000] as const
 const HEADER_NAMES_LENGTH_MAX = 16_384
 /** The schema registry wire format starts with a zero byte and a four-byte schema id. Ids start at 1. The payload may be empty. */
 const SCHEMA_HEADER_BYTES = 5
-/** The size of a serialized Java long, which is not schema-encoded. A large long begins with bytes that look like a schema id. */
+/** The size of a serialized Java long, which needs special handling: a large long can be mistaken for a schema id prefix. */
 const LONG_BYTES = 8
 /** Column fields are not extracted from values longer than this, because that would block other requests. */
 const COLUMN_TEXT_MAX = 4 * 1024 * 1024

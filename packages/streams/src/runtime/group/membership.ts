@@ -61,7 +61,7 @@ export class Membership {
     })
   }
 
-  /** False if another instance may run this instance's tasks. */
+  /** False if this instance's tasks may have been reassigned. */
   get isAssignmentCurrent(): boolean {
     return this.#member.isAssignmentCurrent
   }
