@@ -16,8 +16,11 @@ export interface Topology {
   readonly repartitionTopics: readonly string[]
   /** The reader of each repartition topic. */
   readonly repartitionReaders: ReadonlyMap<string, RepartitionReader>
-  /** Includes the named operators that need no store. */
-  readonly operatorNames: readonly string[]
+  /**
+   * One entry for each operator that has an effect: the topic that it writes, the changelog of its state, or "(handler)" for a handler
+   * with side effects. An entry can occur several times.
+   */
+  readonly effects: readonly string[]
   readonly stores: readonly StoreDefinition[]
   /**
    * Returns the partition count of each source, repartition and changelog topic, given those of the source topics. Throws if topics that
@@ -29,8 +32,10 @@ export interface Topology {
 export interface RepartitionReader {
   /** The name of the operator that reads the topic. */
   readonly name: string
-  /** The sinks and changelog topics that the records can reach, in any sub-topology. */
+  /** The effects that the topic's records can reach, in any sub-topology. */
   readonly feeds: readonly string[]
+  /** The other effects of the topology. */
+  readonly bypasses: readonly string[]
 }
 
 /**

@@ -3,7 +3,7 @@ import { getOrInsert } from '@ottla/base'
 import { fanOut, type Receiver, Scope } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
-import type { Subtopology, TaskContext, Topology } from '../topology.ts'
+import type { RepartitionReader, Subtopology, TaskContext, Topology } from '../topology.ts'
 import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode } from './graph.ts'
 
 export function compile(graph: Graph): Topology {
@@ -24,11 +24,11 @@ export function compile(graph: Graph): Topology {
     repartitionTopics,
     repartitionReaders: new Map(
       inputs.flatMap(({ reads, owner }) =>
-        owner === undefined ? [] : [[reads, { name: owner, feeds: fedBy(reads, graph.nodes) }]],
+        owner === undefined ? [] : [[reads, { name: owner, ...effectsAround(reads, graph.nodes) }]],
       ),
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
-    operatorNames: Array.from(graph.names.values()),
+    effects: effectsOf(operatorsOf(graph.nodes), graph.nodes),
     partitionCounts: (existing) => partitionCounts(subtopologies, { sourceTopics, existing, facts: analysis }),
   }
 }
@@ -55,19 +55,26 @@ function operatorsOf(nodes: readonly Node[]): OperatorNode[] {
   return nodes.filter((node) => 'parents' in node)
 }
 
-/** Returns the sinks and changelog topics downstream of a repartition topic. The writer of such a topic comes before its reader. */
-function fedBy(topic: string, nodes: readonly Node[]): string[] {
-  const [reached, topics] = [new Set<Node>(), new Set([topic])]
+/** Divides the effects by whether they are downstream of a repartition topic. The writer of such a topic comes before its reader. */
+function effectsAround(topic: string, nodes: readonly Node[]): Pick<RepartitionReader, 'feeds' | 'bypasses'> {
+  const [reached, topics] = [new Set<Node>(), new Set<string | undefined>([topic])]
   for (const node of nodes) {
     if ('reads' in node) {
-      if (node.isInternal && topics.delete(node.reads)) reached.add(node)
+      if (node.isInternal && topics.has(node.reads)) reached.add(node)
     } else if (parentsOf(node).some((parent) => reached.has(parent))) {
       reached.add(node)
-      if (node.writes !== undefined) topics.add(node.writes)
-      if (node.store !== undefined) topics.add(node.store.changelogTopic)
+      topics.add(node.writes)
     }
   }
-  return Array.from(topics).sort()
+  const { fed = [], other = [] } = Object.groupBy(operatorsOf(nodes), (node) => (reached.has(node) ? 'fed' : 'other'))
+  return { feeds: effectsOf(fed, nodes), bypasses: effectsOf(other, nodes) }
+}
+
+/** An operator whose output is unused is assumed to exist for the side effects of its handler. */
+function effectsOf(operators: readonly OperatorNode[], nodes: readonly Node[]): string[] {
+  const consumed = new Set(nodes.flatMap(parentsOf))
+  const handlerOf = (node: Node) => (node.label === 'forEach' || !consumed.has(node) ? '(handler)' : [])
+  return operators.flatMap((node) => node.writes ?? node.store?.changelogTopic ?? handlerOf(node)).sort()
 }
 
 function analyze({ nodes, joinedTopics, assumedKeyFormats }: Graph, groups: readonly Node[][]): GraphAnalysis {

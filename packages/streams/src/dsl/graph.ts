@@ -81,8 +81,8 @@ export class Graph {
   readonly nodes: Node[] = []
   readonly joinedTopics = new Set<string>()
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
-  /** The names of the operators, keyed by their normalized form. */
-  readonly names = new Map<string, string>()
+  /** The normalized names of the operators. */
+  readonly #names = new Set<string>()
 
   constructor(applicationId: string, idleMs: number) {
     checkName(applicationId, 'The application id')
@@ -114,8 +114,8 @@ export class Graph {
     checkName(name, `The name of this ${descriptor.kind}`)
     // Kafka treats "." and "_" in topic names as colliding, and some file systems ignore case.
     const canonical = name.toLowerCase().replaceAll('.', '_')
-    if (this.names.has(canonical)) throw new Error(`The name "${name}" is used twice: give each operator its own name`)
-    this.names.set(canonical, name)
+    if (this.#names.has(canonical)) throw new Error(`The name "${name}" is used twice: give each operator its own name`)
+    this.#names.add(canonical)
     return {
       name,
       changelogTopic: this.internalTopic(name, 'changelog'),

@@ -246,6 +246,26 @@ test('removing an operator is rejected if its unprocessed records are for a sink
     await run(fixture, withoutState())
   }))
 
+test('moving a sink across a repartition is rejected until it is confirmed once, even if the sink is renamed', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const moved = (name: string): StreamsApp => {
+      const app = new StreamsApp({ id: 'app' })
+      const words = app.stream(WORDS)
+      words.repartition('moved')
+      words.to(new TypedTopic(name, { value: formats.text }))
+      return app
+    }
+    await createTopics(fixture.client, [{ name: 'renamed' }])
+    await run(
+      fixture,
+      passing((words) => words.repartition('moved')),
+    )
+    for (const name of [COUNTS.name, 'renamed'])
+      await assert.rejects(run(fixture, moved(name)), { message: /before and after .* retiredState: \['moved'\]/ })
+    await run(fixture, moved('renamed'), { retiredState: ['moved'] })
+    await run(fixture, moved('renamed'))
+  }))
+
 test('a waiting instance does not take over from a version whose repartition topic it does not read', () =>
   RuntimeFixture.run(async (fixture) => {
     await using old = await withoutState().start(fixture.options())

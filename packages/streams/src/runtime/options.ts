@@ -32,7 +32,7 @@ export interface StreamsStartOptions {
   /**
    * The names of operators whose state or repartition topic the topology no longer uses. The instance fails to start if it might lose the
    * data of an operator that is not listed here. Listing an operator that is still in use keeps its state, and confirms that its keys stay
-   * in their partitions.
+   * in their partitions and that its repartition topic has no unprocessed records.
    */
   readonly retiredState?: readonly string[]
   /**

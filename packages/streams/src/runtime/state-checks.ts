@@ -1,5 +1,5 @@
 /** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
-import type { StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
+import type { RepartitionReader, StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
 import type { Catalog, CatalogEntry, StateEntry } from './catalog.ts'
 import { StreamsError } from './errors.ts'
 
@@ -51,27 +51,45 @@ export function checkTakeover(topology: Topology, catalog: Catalog, settings: Co
 }
 
 /**
- * Unprocessed records remain in a repartition topic after their input offsets are committed, so a topology that stops reading one loses
- * them. They can be discarded only if their operator is removed together with all sinks and states that it fed.
+ * Unprocessed records remain in a repartition topic after their input offsets are committed. They have had their effects before the topic,
+ * and must still have those after it. So every change that may move an effect across the topic needs a confirmation.
  */
 function checkRepartitions(topology: Topology, catalog: Catalog, { retiredState = [] }: Confirmations): void {
-  const { operatorNames, repartitionTopics, sinkTopics, stores } = topology
-  const written = new Set([...sinkTopics, ...stores.map(({ changelogTopic }) => changelogTopic)])
-  const explicit = Array.from(catalog.values()).flatMap((entry) =>
-    entry.type === 'state' && entry.descriptor.kind === 'repartition' ? entry.name : [],
+  const unsafe = Array.from(catalog).flatMap(([topic, entry]) => {
+    if (entry.type !== 'repartition' || entry.reader === undefined) return []
+    const { name } = entry.reader
+    const after = topology.repartitionReaders.get(topic)
+    const isSafe = after === undefined ? canDiscard(entry.reader, topology) : !mayMove(entry.reader, after)
+    if (isSafe || retiredState.includes(name)) return []
+    const change = after === undefined ? 'no longer reads' : 'has different operators before and after'
+    return { name, change: `${change} the topic "${topic}"` }
+  })
+  if (unsafe.length === 0) return
+  const names = Array.from(new Set(unsafe.map(({ name }) => `'${name}'`))).join(', ')
+  const text =
+    `The topology ${unsafe.map(({ change }) => change).join(', and ')}, so unprocessed records could be lost or processed twice. ` +
+    'Undo the change, or pause the producers until the previous version has processed all records, and start once with ' +
+    `retiredState: [${names}]. The stored state remains valid only if every key stays in its partition`
+  throw new StreamsError('incompatible-state', text)
+}
+
+/** Whether one side of a repartition topic loses an effect while the other side gains one, which may be the same effect with a new name. */
+function mayMove(before: RepartitionReader, after: RepartitionReader): boolean {
+  return (
+    (exceeds(before.feeds, after.feeds) && exceeds(after.bypasses, before.bypasses)) ||
+    (exceeds(before.bypasses, after.bypasses) && exceeds(after.feeds, before.feeds))
   )
-  for (const [topic, entry] of catalog) {
-    if (entry.type !== 'repartition' || entry.reader === undefined || repartitionTopics.includes(topic)) continue
-    const { name, feeds } = entry.reader
-    // The records of repartition() are never for that operator itself, and may be for a handler with side effects.
-    const isNeeded = operatorNames.includes(name) || explicit.includes(name) || feeds.some((fed) => written.has(fed))
-    if (!isNeeded || retiredState.includes(name)) continue
-    const text =
-      `The topology no longer reads the topic "${topic}", which may have unprocessed records for "${name}". Undo the change, ` +
-      `or pause the producers until the previous version has processed all records, and start once with retiredState: ['${name}']. ` +
-      'The stored state remains valid only if every key stays in its partition'
-    throw new StreamsError('incompatible-state', text)
-  }
+}
+
+/** Whether all effects of a removed repartition topic are removed with it, and nothing is added that could replace them. */
+function canDiscard({ feeds, bypasses }: RepartitionReader, { effects }: Topology): boolean {
+  return !exceeds(effects, bypasses) && !feeds.some((effect) => effects.includes(effect))
+}
+
+/** Whether an effect occurs more often in the first list than in the second. */
+function exceeds(first: readonly string[], second: readonly string[]): boolean {
+  const count = (list: readonly string[], effect: string): number => list.filter((one) => one === effect).length
+  return first.some((effect) => count(first, effect) > count(second, effect))
 }
 
 /** Throws if keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
