@@ -42,7 +42,7 @@ test('rejects an ACL that would have no effect, and suggests an alternative', as
   assert.match(await rejected('User:a', '--topic', 't'), /--allow or --deny/)
   assert.match(
     await rejected('User:a', '--group', 'g', '--allow', 'write'),
-    /operation on a group: expected one of all, read/,
+    /operation for a group: expected one of all, read/,
   )
   assert.match(await rejected('User:a', '--topic', 't', '--allow', 'eat'), /not a known operation/)
 })

@@ -50,7 +50,11 @@ test('a simulation is deterministic regardless of which simulations ran earlier 
 
 test('every regression seed, planted bug and known fault refers to an existing scenario or test file', () => {
   const names = SCENARIOS.map(({ name }) => name)
-  const files = [...modelFiles(), 'packages/base/src/testing/seeds.test.ts']
+  const files = [
+    ...modelFiles(),
+    'packages/base/src/testing/seeds.test.ts',
+    'packages/simulator/src/tiered/takeover-model.test.ts',
+  ]
   const naming = [...regressions(), ...PLANTED_BUGS, ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
   const stale = naming.filter(
     ({ focus }) => focus !== undefined && !(isTestFile(focus) ? files : names).includes(focus),
