@@ -266,6 +266,19 @@ test('moving a sink across a repartition is rejected until it is confirmed once,
     await run(fixture, moved('renamed'))
   }))
 
+test('a rejection describes every risk that its retiredState confirms, and lists all names', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const moved = (first: string, second: string) => passing((words) => words.repartition(first).repartition(second))
+    await run(fixture, moved('a', 'b'))
+    for (const retiredState of [[], ['b']]) {
+      await assert.rejects(run(fixture, moved('c', 'd'), { retiredState }), {
+        message:
+          /store "a".* rename.* no longer reads the topic "app-a-repartition".* pause the producers.*: \['a', 'b'\]$/,
+      })
+    }
+    await run(fixture, moved('c', 'd'), { retiredState: ['a', 'b'] })
+  }))
+
 test('a waiting instance does not take over from a version whose repartition topic it does not read', () =>
   RuntimeFixture.run(async (fixture) => {
     await using old = await withoutState().start(fixture.options())

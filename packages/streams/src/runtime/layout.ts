@@ -80,7 +80,7 @@ export async function activateStates(
 ): Promise<void> {
   const call = { applicationId: topology.applicationId, signal }
   const catalog = await readCatalog(client, call)
-  checkTakeover(topology, catalog, settings)
+  checkTakeover(topology, { catalog }, settings)
   const changes = statusChanges(topology, catalog)
   if (changes.size > 0) await writeCatalog(client, changes, call)
 }
@@ -115,10 +115,9 @@ class Preparation {
     await this.#create([{ name: catalogTopic(applicationId), partitions: 1, configs: COMPACTED }])
     const catalog = await readCatalog(client, this.#call)
     await this.#findInternalTopics(catalog)
-    const { retiredState = [] } = settings
-    const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId, retiredState }
+    const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId }
     checkStates(topology, stored)
-    checkTakeover(topology, catalog, settings)
+    checkTakeover(topology, stored, settings)
     const partitionCounts = topology.partitionCounts(this.#counts)
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
     if (catalog.has(COMMITTED) && topology.stores.length > 0) await this.#checkOffsets(partitionCounts)

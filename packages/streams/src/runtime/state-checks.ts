@@ -11,7 +11,13 @@ interface Stored {
   /** The topics that exist. */
   readonly topics: ReadonlyMap<string, { readonly topicId: string }>
   readonly clusterId: string | null
-  readonly retiredState?: readonly string[]
+}
+
+/** A change that can lose data unless the user has taken a precaution. Listing its name in `retiredState` confirms it. */
+interface Risk {
+  readonly name: string
+  readonly change: string
+  readonly advice: string
 }
 
 interface Confirmations {
@@ -26,51 +32,63 @@ export function resetAdvice(applicationId: string, state?: string): string {
 }
 
 export function checkStates({ applicationId, stores }: Topology, stored: Stored): void {
-  const { catalog, topics, retiredState = [] } = stored
   for (const store of stores) {
-    const entry = catalog.get(store.changelogTopic)
+    const entry = stored.catalog.get(store.changelogTopic)
     if (entry?.type === 'state') checkState(store, { ...stored, entry, applicationId })
-  }
-  const added = stores.find(({ changelogTopic }) => !catalog.has(changelogTopic))
-  if (added === undefined) return
-  for (const [topic, entry] of catalog) {
-    if (entry.type !== 'state' || !topics.has(topic) || retiredState.includes(entry.name)) continue
-    if (stores.some(({ changelogTopic }) => changelogTopic === topic)) continue
-    const text =
-      `The topology adds the empty state store "${added.name}", and no longer uses the existing state store "${entry.name}". ` +
-      `If this is a rename, keep the old name. Otherwise start with retiredState: ['${entry.name}']`
-    throw new StreamsError('incompatible-state', text)
   }
 }
 
-/** Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. */
-export function checkTakeover(topology: Topology, catalog: Catalog, settings: Confirmations): void {
-  checkRepartitions(topology, catalog, settings)
-  checkPartitioning(topology, catalog, settings)
+/**
+ * Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. A name confirms all
+ * of its risks at once, so one error must describe them all. Renames are detected only among the given existing `topics`.
+ */
+export function checkTakeover(
+  topology: Topology,
+  { catalog, topics = new Map() }: { catalog: Catalog; topics?: Stored['topics'] },
+  settings: Confirmations,
+): void {
+  const risks = [
+    ...possibleRenames(topology, { catalog, topics }),
+    ...changedRepartitions(topology, catalog),
+    ...changedPartitionings(topology, catalog),
+  ]
+  const unconfirmed = risks.filter(({ name }) => !settings.retiredState?.includes(name))
+  if (unconfirmed.length > 0) {
+    const groups = Map.groupBy(unconfirmed, ({ advice }) => advice)
+    const texts = Array.from(groups, ([advice, group]) => [...group.map(({ change }) => change), advice].join('. '))
+    const names = Array.from(new Set(risks.map(({ name }) => `'${name}'`))).join(', ')
+    const text = `${texts.join('. ')}. Undo the change, or confirm it by starting once with retiredState: [${names}]`
+    throw new StreamsError('incompatible-state', text)
+  }
   checkStaleStates(topology, catalog, settings)
+}
+
+function possibleRenames({ stores }: Topology, { catalog, topics }: Pick<Stored, 'catalog' | 'topics'>): Risk[] {
+  const added = stores.find(({ changelogTopic }) => !catalog.has(changelogTopic))
+  if (added === undefined) return []
+  return Array.from(catalog).flatMap(([topic, entry]) => {
+    if (entry.type !== 'state' || !topics.has(topic)) return []
+    if (stores.some(({ changelogTopic }) => changelogTopic === topic)) return []
+    const change = `The topology adds the empty state store "${added.name}", and no longer uses the existing state store "${entry.name}"`
+    return { name: entry.name, change, advice: 'If this is a rename, keep the old name' }
+  })
 }
 
 /**
  * Unprocessed records remain in a repartition topic after their input offsets are committed. They have had their effects before the topic,
  * and must still have those after it. So every change that may move an effect across the topic needs a confirmation.
  */
-function checkRepartitions(topology: Topology, catalog: Catalog, { retiredState = [] }: Confirmations): void {
-  const unsafe = Array.from(catalog).flatMap(([topic, entry]) => {
+function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
+  const advice =
+    'Unprocessed records could be lost or processed twice, so pause the producers, let the previous version process all records, and ' +
+    'resume the producers after the deployment. The stored state remains valid only if every key stays in its partition'
+  return Array.from(catalog).flatMap(([topic, entry]) => {
     if (entry.type !== 'repartition' || entry.reader === undefined) return []
-    const { name } = entry.reader
     const after = topology.repartitionReaders.get(topic)
-    const isSafe = after === undefined ? canDiscard(entry.reader, topology) : !mayMove(entry.reader, after)
-    if (isSafe || retiredState.includes(name)) return []
+    if (after === undefined ? canDiscard(entry.reader, topology) : !mayMove(entry.reader, after)) return []
     const change = after === undefined ? 'no longer reads' : 'has different operators before and after'
-    return { name, change: `${change} the topic "${topic}"` }
+    return { name: entry.reader.name, change: `The topology ${change} the topic "${topic}"`, advice }
   })
-  if (unsafe.length === 0) return
-  const names = Array.from(new Set(unsafe.map(({ name }) => `'${name}'`))).join(', ')
-  const text =
-    `The topology ${unsafe.map(({ change }) => change).join(', and ')}, so unprocessed records could be lost or processed twice. ` +
-    'Undo the change, or pause the producers until the previous version has processed all records, and start once with ' +
-    `retiredState: [${names}]. The stored state remains valid only if every key stays in its partition`
-  throw new StreamsError('incompatible-state', text)
 }
 
 /** Whether one side of a repartition topic loses an effect while the other side gains one, which may be the same effect with a new name. */
@@ -92,22 +110,18 @@ function exceeds(first: readonly string[], second: readonly string[]): boolean {
   return first.some((effect) => count(first, effect) > count(second, effect))
 }
 
-/** Throws if keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
-function checkPartitioning(
-  { applicationId, stores }: Topology,
-  catalog: Catalog,
-  { retiredState = [] }: Confirmations,
-): void {
-  for (const { name, changelogTopic, descriptor } of stores) {
+/** Keys may now reach tasks that do not have their state. Only the user knows whether the keys keep their partitions. */
+function changedPartitionings({ applicationId, stores }: Topology, catalog: Catalog): Risk[] {
+  const advice =
+    'A key could reach a task that does not have its state, unless every key keeps its type and bytes, and the producers use the murmur2 ' +
+    `partitioner. If that is not the case, ${resetAdvice(applicationId)}`
+  return stores.flatMap(({ name, changelogTopic, descriptor }) => {
     const entry = catalog.get(changelogTopic)
     const stored = entry?.type === 'state' ? entry.descriptor.partitioning : undefined
-    if (stored === undefined || stored === descriptor.partitioning || retiredState.includes(name)) continue
-    const text =
-      `The state store "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}, so a key could reach a ` +
-      `task that does not have its state. Undo the change, or ${resetAdvice(applicationId)}. If every key keeps its type and bytes, and the ` +
-      `producers use the murmur2 partitioner, start once with retiredState: ['${name}'] to keep the state`
-    throw new StreamsError('incompatible-state', text)
-  }
+    if (stored === undefined || stored === descriptor.partitioning) return []
+    const change = `The state store "${name}" was partitioned by ${stored}, but is now partitioned by ${descriptor.partitioning}`
+    return { name, change, advice }
+  })
 }
 
 /**
