@@ -273,7 +273,7 @@ export class RemoteLog implements RemoteRecords {
   /** Brings the manifest's segment list up to date, and compares the result with the log. */
   async #compare({ stored }: Found, leaderEpoch: number): Promise<Uploaded & { readonly comparison: Comparison }> {
     const { partition } = this
-    const found = await findUploaded(this, stored?.manifest ?? null)
+    const found = await findUploaded(this, stored?.manifest ?? null, leaderEpoch)
     const { segments, writerEpoch } = found
     // If the log is older than the uploaded segments, its start offset is stale too.
     const isCurrent = partition.log.logEndOffset >= (segments.at(-1)?.endOffset ?? 0)

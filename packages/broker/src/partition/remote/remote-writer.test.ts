@@ -695,3 +695,55 @@ test('retention keeps an object that is listed twice until both entries have exp
   }
   assert.deepEqual(exists, [true, false])
 })
+
+for (const request of ['get', 'list'] as const) {
+  test(`a slow request from an earlier leader epoch does not block appends after a takeover (${request})`, async (t) => {
+    const objects = new MemoryObjectStore()
+    const earlier = await leader(objects, { leaderEpoch: 1, segments: 6 })
+    await earlier.run()
+    if (request === 'list') await earlier.remote.update((all) => all.slice(0, 1))
+    const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 1 })
+    fixture.append(remote.partition.log, { leaderEpoch: 2 })
+    const [sent, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+    const original: (...parameters: never[]) => Promise<unknown> = objects[request].bind(objects)
+    const slow = async (...parameters: never[]) => {
+      const response = await original(...parameters)
+      sent.resolve()
+      await released.promise
+      return response
+    }
+    t.mock.method(objects, request, slow, { times: 1 })
+    remote.comparison.elected()
+    const stale = assert.rejects(remote.segments(), RemoteLogError)
+    await sent.promise
+    // The response arrives after the next takeover has compared the log, and before it has written the manifest.
+    const put = objects.put.bind(objects)
+    t.mock.method(objects, 'put', async (...parameters: Parameters<typeof put>) => {
+      released.resolve()
+      await stale
+      return await put(...parameters)
+    })
+    Object.assign(remote.partition, { leaderEpoch: 3 })
+    remote.comparison.elected()
+    await fixture.finished(remote.segments())
+    assert.ok(!remote.comparison.blocksAppends())
+  })
+}
+
+for (const manifest of ['empty', 'absent'] as const) {
+  test(`the manifest records a deletion inside a quarantined upload (${manifest} manifest)`, async (t) => {
+    const objects = new MemoryObjectStore()
+    const earlier = await leader(objects, { leaderEpoch: 1, segments: 7, segmentBytes: 400 })
+    await earlier.run()
+    await earlier.remote.update(() => [])
+    if (manifest === 'absent') await objects.delete([PREFIX + MANIFEST_NAME])
+    const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: 7, segmentBytes: 4000 })
+    await run()
+    const put = t.mock.method(objects, 'put')
+    Object.assign(remote.partition, { logStartOffset: 2, knownStartOffset: 2 })
+    await run()
+    await run()
+    assert.equal(put.mock.callCount(), 1)
+    assert.equal((await manifestIn(objects)).startOffset, 2)
+  })
+}

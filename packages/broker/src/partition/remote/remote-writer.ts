@@ -89,6 +89,8 @@ export class RemoteWriter {
   #emptiedIn = -1
   /** Whether the last upload failed because the object store lacks records of a diskless partition. */
   #lacksRecords = false
+  /** The start offset that `#recordStart` wrote last, and the leader epoch in which it did. */
+  #recorded = { leaderEpoch: -1, startOffset: 0 }
 
   constructor(remote: RemoteLog) {
     this.#remote = remote
@@ -128,6 +130,7 @@ export class RemoteWriter {
     }
     await this.#deleteBelowStart(leaderEpoch)
     await this.#removeLeftovers(leaderEpoch)
+    await this.#recordStart(leaderEpoch)
     if (full !== null) throw full
     this.#remote.lastError = null
     return waitMs
@@ -425,6 +428,21 @@ export class RemoteWriter {
     }
     const left = new Set(this.#remote.chapterNames)
     await this.#delete([...expired, ...chapterNames.filter((name) => !left.has(name))])
+  }
+
+  /**
+   * Writes the start offset to a manifest that lists no segments. Otherwise a recovery from the object store would serve the deleted
+   * records of a quarantined upload.
+   */
+  async #recordStart(leaderEpoch: number): Promise<void> {
+    this.#remote.assertLeads(leaderEpoch)
+    const { partition, knownSegments, quarantine, inheritedStartOffset } = this.#remote
+    if (knownSegments?.length !== 0 || quarantine.size.objects === 0) return
+    const startOffset = partition.logStartOffset
+    const recorded = this.#recorded.leaderEpoch === leaderEpoch ? this.#recorded.startOffset : inheritedStartOffset
+    if (startOffset <= recorded) return
+    await this.#remote.update((segments) => segments)
+    this.#recorded = { leaderEpoch, startOffset }
   }
 
   /**

@@ -28,6 +28,7 @@ export interface SearchHost extends ComparisonHost {
   readonly errors: RemoteErrors
   readonly knownSegments: readonly RemoteSegment[] | null
   list(after?: string): AsyncIterable<readonly NamedObject[]>
+  assertLeads(leaderEpoch: number): void
 }
 
 export interface Uploaded {
@@ -41,12 +42,19 @@ export interface Uploaded {
 }
 
 /** Rejects with ObjectStoreError, and with RemoteLogError if the log lacks records that only `ottla bucket rebuild` can identify. */
-export async function findUploaded(host: SearchHost, manifest: Manifest | null): Promise<Uploaded> {
+export async function findUploaded(
+  host: SearchHost,
+  manifest: Manifest | null,
+  leaderEpoch: number,
+): Promise<Uploaded> {
   const { partition, comparison } = host
+  // A response from an earlier leader epoch must not block appends, because the comparison that would unblock them may have finished.
+  host.assertLeads(leaderEpoch)
   const listedEndOffset = manifest?.segments.at(-1)?.endOffset ?? 0
   // A slow or failed listing must not let the comparison time out if the manifest already shows that the log is behind.
   if (partition.rules.remote !== null) comparison.expect(listedEndOffset)
   const names = partition.rules.remote === null ? [] : await unlistedNames(host, manifest)
+  host.assertLeads(leaderEpoch)
   const known = new Map((names.length === 0 ? [] : (host.knownSegments ?? [])).map((one) => [one.name, one]))
   const describe = (name: string): RemoteSegment | null => known.get(name) ?? segmentInName(name)
   const quarantines = names.filter((name) => parseObjectName(name)!.kind === 'quarantine')
