@@ -84,9 +84,7 @@ class Compiler<T> {
         if (branch.kind === 'record' && hasSeveralRecords(written)) checkRecordIsWanted(branch, wanted)
         return this.read(branch, wanted)
       } catch (error) {
-        return () => {
-          throw error
-        }
+        return failing(error)
       }
     })
     return (from) => oneOf(readers, Number(from.zigzag()))(from)
@@ -111,7 +109,13 @@ class Compiler<T> {
     if (known !== undefined) return known.read ?? ((from) => known.read!(from))
     const entry: { read: Read<T> | null } = { read: null }
     readers.set(wanted, entry)
-    entry.read = this.#record(written, wanted)
+    try {
+      entry.read = this.#record(written, wanted)
+    } catch (error) {
+      // A union defers the error, so other fields may still use this entry.
+      entry.read = failing(error)
+      throw error
+    }
     return entry.read
   }
 
@@ -234,6 +238,12 @@ class Compiler<T> {
     if (logical?.as === 'decimal')
       return (from) => make.decimal(integerFromBytes(from.take(length(from))), logical.scale)
     return (from) => make.bytes(from.take(length(from)))
+  }
+}
+
+function failing(error: unknown): Read<never> {
+  return () => {
+    throw error
   }
 }
 

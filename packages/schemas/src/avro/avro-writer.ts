@@ -68,7 +68,7 @@ class Compiler {
     if (known !== undefined) return (to, value) => known.write!(to, value)
     const entry: { write: Write | null } = { write: null }
     this.#records.set(type, entry)
-    const fields = type.fields.map((field) => ({ name: field.name, write: this.#field(field) }))
+    const fields = type.fields.map((field) => ({ name: field.name, write: ignoringMethod(field, this.#field(field)) }))
     const names = new Set(fields.map(({ name }) => name))
     entry.write = (to, value) => {
       if (!isRecord(type, value)) throw wrongType(`an object (${type.name})`, value)
@@ -187,6 +187,12 @@ function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boole
       return false
     }
   }
+}
+
+/** Every object inherits methods such as `constructor`, which are not the value of a field of that name. */
+function ignoringMethod({ name }: AvroField, write: Write): Write {
+  if (!(name in Object.prototype)) return write
+  return (to, value) => write(to, typeof value === 'function' ? undefined : value)
 }
 
 /** Fields are read by name, so an Error can be encoded without loss as a record that has a `message` field. */

@@ -385,3 +385,26 @@ test('the default of a float or double may be a string, as in Java', () => {
   assert.deepEqual(moved({}, record([]), record(fields)), { f0: Number.NaN, f1: Number.NEGATIVE_INFINITY, f2: 1.5 })
   assert.throws(() => encode(record([{ name: 'f', type: 'float', default: '' }]), {}), /does not match its type/)
 })
+
+test('reports why a record type cannot be read in each field that uses it', () => {
+  const envelope = (type: string) => {
+    const row = { type: 'record', name: 'Row', fields: [{ name: 'id', type }] }
+    return record([
+      { name: 'before', type: ['null', row] },
+      { name: 'after', type: ['null', 'Row'] },
+    ])
+  }
+  for (const value of [{ before: { id: 1 } }, { after: { id: 1 } }]) {
+    assert.throws(() => moved(value, envelope('long'), envelope('int')), /has long, but the reader schema has int/)
+  }
+  assert.deepEqual(moved({}, envelope('long'), envelope('int')), { before: null, after: null })
+})
+
+test('does not mistake an inherited method for the value of a missing field', () => {
+  const schema = record([
+    { name: 'constructor', type: ['null', 'string'] },
+    { name: 'valueOf', type: 'int', default: 7 },
+  ])
+  assert.deepEqual(moved({}, schema, schema), { constructor: null, valueOf: 7 })
+  assert.deepEqual(moved({ constructor: 'Lotus', valueOf: 1 }, schema, schema), { constructor: 'Lotus', valueOf: 1 })
+})
