@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
+import { type Random, seededRandom } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
-import { deleteSubject, deleteVersion } from '../rules/deletion.ts'
+import { deleteSubject, deleteVersion, highestIdEntry } from '../rules/deletion.ts'
 import type { Entry } from './records.ts'
 import { guidOf, isReformatted } from './schema-content.ts'
 import { RegistryState, type StoredRecord } from './state.ts'
@@ -27,12 +27,16 @@ function write({ state, log }: { state: RegistryState; log: StoredRecord[] }, en
   }
 }
 
-/** The state of a registry that starts after compaction has removed the tombstones and superseded records below `endOffset`. */
-function afterCompaction(log: readonly StoredRecord[], endOffset = log.length): RegistryState {
+/**
+ * The state of a registry that had read the log up to `readOffset` when compaction removed the superseded records below `endOffset`. The
+ * tombstones there are removed too, unless the registry was already reading: `delete.retention.ms` gives it time to reach them.
+ */
+function afterCompaction(log: readonly StoredRecord[], endOffset = log.length, readOffset = 0): RegistryState {
   const state = new RegistryState()
   const last = new Map(log.slice(0, endOffset).map((record) => [record.key, record]))
   for (const record of log) {
-    if (record.offset >= endOffset || (last.get(record.key) === record && record.value !== null)) state.apply(record)
+    const isRetained = last.get(record.key) === record && (record.value !== null || readOffset > 0)
+    if (isRetained || record.offset < readOffset || record.offset >= endOffset) state.apply(record)
   }
   return state
 }
@@ -53,6 +57,11 @@ function summary(state: RegistryState): string[] {
   return versions.map(
     ({ subject, version, schema, isDeleted }) => `${subject} v${version} #${schema.id}${isDeleted ? ' deleted' : ''}`,
   )
+}
+
+function contentOf(state: RegistryState): unknown {
+  const versions = [...state.subjects()].sort().flatMap((subject) => state.versionsOf(subject))
+  return { versions, config: state.config('s0'), highestId: state.highestId('.') }
 }
 
 test('replays records written by Confluent and Karapace, and skips unknown or invalid records', () => {
@@ -266,6 +275,61 @@ test('after a takeover, the schema of an id does not depend on how much of the t
   }
 })
 
+test('a record that Redpanda has stored twice remains in effect after a takeover and compaction', () => {
+  const version = schemaRow('a', 1, { id: 1, key: { seq: 0, node: 1 } })
+  const deletion: Row = [{ keytype: 'DELETE_SUBJECT', seq: 1, node: 1, subject: 'a', magic: 0 }, { subject: 'a' }]
+  for (const [expected, ...rows] of [
+    ['a v1 #1', version, version],
+    ['a v1 #1 deleted', version, deletion, deletion],
+  ] as const) {
+    const topic = replay(rows)
+    write(topic, topic.state.repairs())
+    assert.deepEqual(summary(afterCompaction(topic.log)), [expected])
+  }
+})
+
+test('a takeover does not remove an id temporarily, because requests can observe a part of its transaction', () => {
+  const { state } = replay([schemaRow('a', 1, { id: 1 }), schemaRow('b', 1, { id: 1, schema: ' "t1"' })])
+  for (const record of state.recordsOf(state.repairs())) {
+    state.apply({ ...record, offset: 2, isOwn: true })
+    assert.deepEqual(summary(state), ['a v1 #1', 'b v1 #1'])
+  }
+})
+
+test('a reader that misses a superseded tombstone serves the schema that was imported under the deleted id', () => {
+  const [deleted, imported] = [schemaRow('a', 1, { id: 1 }), { id: 1, schema: '"imported"' }]
+  for (const rows of [[schemaRow('a', 1, imported)], [schemaRow('b', 1, imported), schemaRow('a', 1, { id: 2 })]]) {
+    const { state, log } = replay([deleted, [deleted[0], null], ...rows])
+    const own = log.map((record) => ({ ...record, isOwn: true }))
+    const reader = afterCompaction(own, own.length, 1)
+    assert.equal(reader.byId('.', 1)?.schema.text, '"imported"')
+    assert.deepEqual([contentOf(reader), reader.repairs()], [contentOf(state), []])
+  }
+})
+
+test('after a takeover of a random log, compaction at any point leaves the state unchanged', () => {
+  for (let run = 0; run < 1_000; run++) {
+    const random = seededRandom(`takeover ${run}`)
+    const topic = replay(Array.from({ length: 2 + random.below(9) }, (_, offset) => randomRow(random, offset)))
+    const { state, log } = topic
+    const before = contentOf(state)
+    write(topic, [highestIdEntry(state, '.'), ...state.repairs()])
+    assert.deepEqual([contentOf(state), state.conflicts()], [before, []], `run ${run}`)
+    for (let step = random.below(4); step > 0; step--) {
+      const deletion = { subject: `s${random.below(3)}`, version: 1 + random.below(2), isPermanent: step % 2 === 1 }
+      write(
+        topic,
+        unlessRejected(() => deleteVersion(state, deletion).entries),
+      )
+    }
+    const endOffset = random.below(log.length + 1)
+    for (const readOffset of [0, random.below(endOffset + 1)]) {
+      const compacted = afterCompaction(log, endOffset, readOffset)
+      assert.deepEqual(contentOf(compacted), contentOf(state), `run ${run}, compacted ${readOffset} to ${endOffset}`)
+    }
+  }
+})
+
 test('does not reuse the id in a skipped record', () => {
   for (const fields of [{ key: { seq: 5 } }, { key: { seq: 0 } }, { references: [{}] }]) {
     const { state } = replay([schemaRow('a', 1, { id: 1 }), schemaRow('b', 1, { id: 7, ...fields })])
@@ -304,6 +368,27 @@ test('compaction changes neither the versions nor the highest id', () => {
     )
   }
 })
+
+/** The ids and keys collide often. A key may have another serialization, or Redpanda's sequence number. */
+function randomRow(random: Random, offset: number): Row {
+  const pick = <T>(...choices: T[]): T => choices[random.below(choices.length)]!
+  const [subject, key] = [pick('s0', 's1', 's2'), pick({}, {}, {}, { magic: 2 }, { seq: offset }, { seq: offset - 1 })]
+  const version = schemaRow(subject, pick(1, 2), {
+    key,
+    id: pick(1, 2),
+    schema: pick<unknown>('"a"', '"a"', ' "a"', '"b"', '"b"', 7),
+    deleted: pick(false, false, true),
+    metadata: pick(null, null, null, { properties: { owner: 'a' } }),
+  })
+  if (random.below(2) === 0) return version
+  return pick<Row>(
+    [version[0], null],
+    [version[0], ''],
+    [{ keytype: 'DELETE_SUBJECT', subject, magic: 0, ...key }, { version: 2 }],
+    [{ keytype: 'CLEAR_SUBJECT', magic: 0 }, {}],
+    [{ keytype: 'CONFIG', subject: 's0', magic: 0, ...key }, pick(null, [], { alias: `a${offset}` })],
+  )
+}
 
 function registration(state: RegistryState, subject: string): Entry {
   const id = state.highestId('.') + 1

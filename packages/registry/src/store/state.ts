@@ -76,7 +76,7 @@ export class RegistryState {
   readonly #removedIds = new Map<string, Map<number, StoredSchema>>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
 
-  /** Returns the reason if the record was skipped, wholly or in part, and this should be reported to the operator; otherwise null. */
+  /** Returns a reason for the operator if the record was skipped, wholly or in part, or has overruled an earlier one; otherwise null. */
   apply(record: StoredRecord): string | null {
     if (record.isOwn && this.#lastWriter === 'other') {
       this.#contestedIds.clear()
@@ -86,13 +86,17 @@ export class RegistryState {
     const entry = decodeOrExplain(record)
     // The other registry may have served a record that this one skips, so records in other topics may carry its id.
     if (entry === null || typeof entry === 'string') this.#reserveIdIn(record)
-    if (entry === null) return null
+    if (entry === null) {
+      this.#noteIgnored(record)
+      return null
+    }
     // Most records that Ottla wrote need no bookkeeping, so their keys are not encoded again.
     const isPlain = record.isOwn && record.value !== null && this.#diverged.size === 0
     if (typeof entry !== 'string' && !isPlain) this.#noteKey(entry, record)
+    const warning = typeof entry !== 'string' && record.isOwn ? this.#redefine(entry) : null
     const reason = typeof entry === 'string' ? entry : this.#applyEntry(entry)
     if (reason !== null) this.#noteConflict(record, reason)
-    return reason
+    return reason ?? warning
   }
 
   /**
@@ -129,20 +133,18 @@ export class RegistryState {
    * serialization. A masked record would take effect once compaction removes the record that masks it.
    *
    * Compaction can also process the other registry's records before it reaches these entries, which changes the first schema of a contested
-   * id. All versions with such an id are therefore removed, and then stored again.
+   * id. All versions with such an id are therefore stored again. See `#redefine`.
    */
   repairs(): Entry[] {
     const contested = Array.from(this.#contestedIds)
       .flatMap(([context, ids]) => Array.from(ids).flatMap((id) => this.byId(context, id)?.versions ?? NONE))
       .map(({ subject, version }): Entry => ({ kind: 'version', subject, version, value: null }))
-    const contestedKeys = new Set(contested.map(encodeKey))
-    const others = Array.from(this.#diverged).flatMap(([key, tombstone]) => {
-      if (contestedKeys.has(key)) return []
+    const tombstones = new Map([...this.#diverged, ...contested.map((one) => [encodeKey(one), one] as const)])
+    return Array.from(tombstones).flatMap(([key, tombstone]) => {
       const current = this.#currentEntry(tombstone)
       // Only a tombstone is written for every serialization of the key.
       return current.value !== null && this.#keySpellings.has(key) ? [tombstone, current] : [current]
     })
-    return [...others, ...contested, ...contested.map((tombstone) => this.#currentEntry(tombstone))]
   }
 
   /** The records whose content `repairs` would discard. */
@@ -239,6 +241,17 @@ export class RegistryState {
     this.#conflicts.set(key, { offset: record.offset, key: record.key, reason })
   }
 
+  /** If Redpanda has sent a record twice, only the first copy is valid, but compaction keeps the second. */
+  #noteIgnored(record: StoredRecord): void {
+    const tombstone = decodeOrExplain({ ...record, value: null })
+    if (tombstone === null || typeof tombstone === 'string') return
+    const key = encodeKey(tombstone)
+    if (this.#keySpellings.get(key)?.includes(record.key) !== true) return
+    if (REPAIRED_KINDS.includes(tombstone.kind)) this.#diverged.set(key, tombstone)
+    if (tombstone.kind !== 'subject-deleted') return
+    for (const one of this.versionsOf(tombstone.subject)) if (one.isDeleted) this.#noteDiverged(one)
+  }
+
   #noteDiverged({ subject, version }: Pick<Version, 'subject' | 'version'>): void {
     const tombstone: Entry = { kind: 'version', subject, version, value: null }
     this.#diverged.set(encodeKey(tombstone), tombstone)
@@ -303,6 +316,22 @@ export class RegistryState {
     if (previous !== undefined) this.#remove(previous)
     if (value !== null) this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted })
     return conflict
+  }
+
+  /**
+   * Ottla never writes a record that conflicts with its state, so its record determines the schema of an id. This state has another schema
+   * only if compaction has removed records before they were read, such as the tombstone that freed the id for an import. The records that
+   * superseded them still follow, and correct the other versions.
+   */
+  #redefine(entry: Entry): string | null {
+    if (entry.kind !== 'version' || entry.value === null) return null
+    const { schema } = entry.value
+    const registered = this.byId(contextOf(entry.subject), schema.id)
+    if (registered === undefined || isIdentical(registered.schema, schema)) return null
+    const versions = [...registered.versions]
+    for (const one of versions) this.#remove(one)
+    for (const one of versions) this.#add({ ...one, schema })
+    return isReformatted(registered.schema, schema) ? null : `id ${schema.id} had another schema in an earlier record`
   }
 
   #softDelete(subject: string, upTo: number): void {
