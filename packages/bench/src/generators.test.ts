@@ -68,7 +68,7 @@ describe('load generators against an in-memory broker', () => {
       produceFrame({ topic, partition: 9, acks: 1, recordCount: 1, valueBytes: 1, timestampMs: 0 }),
     )
     const argv = ['-b', broker.bootstrap, '-f', `${directory}/bad`, '-e', `${produceErrorAt(topic)}`]
-    await assert.rejects(runCommand(program, argv, { timeoutMs }), /answered with error 3/)
+    await assert.rejects(runCommand(program, argv, { timeoutMs }), /responded with error 3/)
   })
 
   test('the latency generator receives every record, and excludes the warm-up from its samples', async (context) => {
