@@ -215,7 +215,7 @@ class Follower implements Replica, AsyncDisposable {
       if (changeId !== null) onChange?.(changeId)
     }
     if (skipped.length > 0) {
-      const message = `Skipped invalid records in ${SCHEMAS_TOPIC}. Check that no schema is missing`
+      const message = `Skipped invalid or superseded records in ${SCHEMAS_TOPIC}. Check that no schema is missing`
       logger.warn(message, { event: 'registry.records-skipped', count: skipped.length, ...skipped[0] })
     }
     if (this.#consumer !== null && writerBefore === 'ottla' && this.state.lastWriter === 'other') {
