@@ -464,6 +464,8 @@ export class RemoteLog implements RemoteRecords {
         if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
         this.parts.probes?.reach('manifest.write-failed')
         const found = await this.#find()
+        // If this broker was elected again in the meantime, a retry would apply the change to the view of the new leader epoch.
+        this.assertLeads(leaderEpoch)
         const { stored } = found
         if (found.isWhole && stored?.manifest.write === write) return this.#written(stored)
         if ((stored?.version ?? null) !== view.version) await this.#reconcile(found, leaderEpoch)

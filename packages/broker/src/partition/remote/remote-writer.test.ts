@@ -747,3 +747,26 @@ for (const manifest of ['empty', 'absent'] as const) {
     assert.equal((await manifestIn(objects)).startOffset, 2)
   })
 }
+
+test('a manifest write from an earlier leader epoch is not retried after a takeover', async (t) => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 2 })
+  await run()
+  const [sent, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
+  const get = objects.get.bind(objects)
+  const slow = async (...parameters: Parameters<typeof get>) => {
+    const response = await get(...parameters)
+    sent.resolve()
+    await released.promise
+    return response
+  }
+  t.mock.method(objects, 'put', () => Promise.reject(new ObjectStoreError('Timed out', 'unavailable')), { times: 1 })
+  t.mock.method(objects, 'get', slow, { times: 1 })
+  const stale = remote.update(() => [])
+  await sent.promise
+  Object.assign(remote.partition, { leaderEpoch: 3 })
+  const segments = await fixture.finished(remote.segments())
+  released.resolve()
+  await assert.rejects(stale, RemoteLogError)
+  assert.deepEqual((await manifestIn(objects)).segments, segments)
+})
