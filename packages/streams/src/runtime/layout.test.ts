@@ -279,6 +279,30 @@ test('a rejection describes every risk that its retiredState confirms, and lists
     await run(fixture, moved('c', 'd'), { retiredState: ['a', 'b'] })
   }))
 
+test('the advice to drain a repartition covers the results of windows that are still open', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const moved = (name: string) =>
+      passing((words) => {
+        const totals = words.groupByKey().window(tumbling(1000, { grace: 0 }))
+        return totals
+          .count('totals')
+          .final()
+          .map(({ value }) => String(value))
+          .repartition(name)
+      })
+    {
+      // The window closes after the input is processed. The only commit, at shutdown, leaves its result in the repartition topic.
+      await using _ = await moved('old').start({ ...fixture.options(), commitIntervalMs: 600_000 })
+      await fixture.send(['a'])
+      await fixture.broker.time.sleep(35_000)
+    }
+    assert.deepEqual(await fixture.output(), [])
+    await assert.rejects(run(fixture, moved('new')), { message: /Windows and timers .* until: 'end'/ })
+    await run(fixture, moved('old'))
+    await run(fixture, moved('new'), { retiredState: ['old'] })
+    assert.deepEqual(await fixture.output(), ['a=1'])
+  }))
+
 test('a waiting instance does not take over from a version whose repartition topic it does not read', () =>
   RuntimeFixture.run(async (fixture) => {
     await using old = await withoutState().start(fixture.options())

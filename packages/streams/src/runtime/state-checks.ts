@@ -81,7 +81,9 @@ function possibleRenames({ stores }: Topology, { catalog, topics }: Pick<Stored,
 function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
   const advice =
     'Unprocessed records could be lost or processed twice, so pause the producers, let the previous version process all records, and ' +
-    'resume the producers after the deployment. The stored state remains valid only if every key stays in its partition'
+    'resume the producers after the deployment. Windows and timers before a repartition emit records without input, so also wait until ' +
+    "they have finished, or finish them early by running the previous version with until: 'end'. The stored state remains valid only if " +
+    'every key stays in its partition'
   return Array.from(catalog).flatMap(([topic, entry]) => {
     if (entry.type !== 'repartition' || entry.reader === undefined) return []
     const after = topology.repartitionReaders.get(topic)
