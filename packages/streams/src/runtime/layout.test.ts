@@ -303,6 +303,17 @@ test('the advice to drain a repartition covers the results of windows that are s
     assert.deepEqual(await fixture.output(), ['a=1'])
   }))
 
+test('the advice for another kind of operator does not leave it the repartition topic of the old one', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const [before, after] = [new StreamsApp({ id: 'app' }), new StreamsApp({ id: 'app' })]
+    before.stream(WORDS).groupBy(String).count('totals')
+    after.table('rows', WORDS).groupBy(String).count('totals')
+    await run(fixture, before)
+    await assert.rejects(run(fixture, after), ({ message }: Error) => {
+      return /with the kind .* streams reset app/.test(message) && !message.includes('--state')
+    })
+  }))
+
 test('a waiting instance does not take over from a version whose repartition topic it does not read', () =>
   RuntimeFixture.run(async (fixture) => {
     await using old = await withoutState().start(fixture.options())

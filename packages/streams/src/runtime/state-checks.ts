@@ -191,9 +191,9 @@ function checkState(
   for (const field of ['kind', 'window', 'format'] satisfies (keyof StateDescriptor)[]) {
     if (entry.descriptor[field] === descriptor[field]) continue
     const change = `was stored with the ${field} "${entry.descriptor[field]}", but the topology has "${descriptor[field]}"`
-    throw new StreamsError(
-      'incompatible-state',
-      `The state store "${name}" ${change}. Undo the change, use a new name, or ${advice}`,
-    )
+    // Resetting only the state keeps its repartition topic, whose unprocessed records another kind of operator could misread.
+    const reset = field === 'kind' ? resetAdvice(applicationId) : advice
+    const text = `The state store "${name}" ${change}. Undo the change, use a new name, or ${reset}`
+    throw new StreamsError('incompatible-state', text)
   }
 }
