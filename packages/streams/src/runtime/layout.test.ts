@@ -11,7 +11,7 @@ import {
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { type Stream, StreamsApp, tumbling } from '../index.ts'
-import { COUNTS, counting, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { COUNTS, counting, openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 import { planReset } from './reset.ts'
 
 const CHANGELOG = counting().app.compile().stores[0]!.changelogTopic
@@ -125,6 +125,36 @@ test('a reset deletes only the topics of the stopped application, and invalidate
     await assert.rejects(plan(), { code: 'missing-topic' })
     await run(fixture)
     assert.deepEqual(await fixture.output(), ['a=1', 'a=1'])
+  }))
+
+test('an instance that was cut off during a reset does not purge the new repartition topic', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const { network, time } = fixture.broker
+    const app = new StreamsApp({ id: 'app' })
+    app.stream(WORDS).repartition('all').to(COUNTS)
+    await using client = await openClientOn(fixture.broker, 'instance')
+    const zombie = await app.start({
+      ...fixture.options(),
+      kafka: { client: async () => client },
+      sessionTimeoutMs: 6_000,
+    })
+    await fixture.send(['a'])
+    await fixture.untilOutput(1)
+    await time.sleep(200)
+    network.cut('instance')
+    await time.sleep(7_000)
+    await (await planReset(fixture.client, { applicationId: 'app', signal })).execute()
+    await fixture.client.metadata.refresh()
+    // The only commit, at shutdown, leaves the record in the repartition topic.
+    {
+      await using _ = await app.start({ ...fixture.options('second'), commitIntervalMs: 600_000 })
+      await time.sleep(500)
+    }
+    const closing = zombie.close()
+    network.heal('instance')
+    await closing
+    await run(fixture, app)
+    assert.deepEqual(await fixture.output(), ['a=a', 'a=a'])
   }))
 
 for (const state of ['sizes', 'sizes-rows']) {
@@ -297,7 +327,9 @@ test('the advice to drain a repartition covers the results of windows that are s
       await fixture.broker.time.sleep(35_000)
     }
     assert.deepEqual(await fixture.output(), [])
-    await assert.rejects(run(fixture, moved('new')), { message: /Windows and timers .* until: 'end'/ })
+    await assert.rejects(run(fixture, moved('new')), {
+      message: /Windows and timers .* stop all .* until: 'end'.* are late/,
+    })
     await run(fixture, moved('old'))
     await run(fixture, moved('new'), { retiredState: ['old'] })
     assert.deepEqual(await fixture.output(), ['a=1'])

@@ -1,7 +1,7 @@
 /** Background topic maintenance: purges repartition topics, records the first commit in the catalog, and detects changed topics. */
 import { pause } from '@ottla/base/time'
 import { isRetriable } from '@ottla/client'
-import { deleteRecords } from '@ottla/client/admin'
+import { deleteRecords, describeTopics } from '@ottla/client/admin'
 import { type NewOffset, partitionKey } from '@ottla/client/consumer'
 import type { TaskCommit } from './active-task.ts'
 import { COMMITTED, writeCatalog } from './catalog.ts'
@@ -71,10 +71,18 @@ export class TopicMaintenance {
   }
 
   async #purge(signal: AbortSignal): Promise<void> {
+    if (this.#consumed.size === 0) return
+    const { client, topology } = this.#context
+    // DeleteRecords has no topic id. If the topic was recreated, the offsets of the old topic would delete unprocessed records.
+    for (const { name, error, topicId } of await describeTopics(client, topology.repartitionTopics, { signal })) {
+      if (error !== null) throw error
+      for (const [key, one] of this.#consumed)
+        if (one.topic === name && one.topicId !== topicId) this.#consumed.delete(key)
+    }
     const consumed = [...this.#consumed.values()]
     if (consumed.length === 0) return
     const deletions = consumed.map(({ topic, partition, offset }) => ({ topic, partition, beforeOffset: offset }))
-    const outcomes = await deleteRecords(this.#context.client, deletions, { signal })
+    const outcomes = await deleteRecords(client, deletions, { signal })
     for (const { error } of outcomes) if (error !== null) throw error
     for (const one of consumed)
       if (this.#consumed.get(partitionKey(one)) === one) this.#consumed.delete(partitionKey(one))
