@@ -75,7 +75,7 @@ export class Committer {
     const timeouts = {
       transactionTimeoutMs,
       deliveryTimeoutMs: transactionTimeoutMs,
-      requestTimeoutMs: transactionTimeoutMs / 2,
+      requestTimeoutMs: Math.ceil(transactionTimeoutMs / 2),
     }
     return new Producer(client, { ...settings.producer, ...timeouts, transactionalId, autoCreateTopics: false })
   }

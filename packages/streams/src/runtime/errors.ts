@@ -1,4 +1,5 @@
 /** The error that the runtime raises when an instance cannot start or cannot continue. */
+import { inspect } from 'node:util'
 
 /**
  * - `missing-topic`: a source or sink topic does not exist.
@@ -34,5 +35,5 @@ export class StreamsError extends Error {
 }
 
 export function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
+  return error instanceof Error ? error : new Error(`${inspect(error)} was thrown`, { cause: error })
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { DatabaseSync } from 'node:sqlite'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { listOffsets } from '@ottla/client'
@@ -170,6 +171,24 @@ test('a handler error stops the instance, and the next instance processes the un
     assert.deepEqual(await fixture.output(), ['a=1', 'a=2'])
   }))
 
+for (const [what, handler, message] of [
+  ['a rejection without a reason', () => Promise.reject(), /^undefined was thrown/],
+  ['a rejection with a plain object', () => Promise.reject({ status: 500 }), /status: 500/],
+  [
+    'an error of its own SQLite database',
+    async () => new DatabaseSync(':memory:').exec('nonsense'),
+    /^near "nonsense"/,
+  ],
+] as const) {
+  test(`the instance fails if an asynchronous handler ends with ${what}`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const { app, words } = counting()
+      words.forEach(handler)
+      await fixture.send(['a'])
+      await assert.rejects(app.run(fixture.options()), { message })
+    }))
+}
+
 test('a bounded run closes its windows after a repartition, and purges the repartition topic', () =>
   RuntimeFixture.run(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })
@@ -239,11 +258,19 @@ test('processes new partitions of a repartitioned input topic without a restart'
     )
   }))
 
+test('accepts an odd transaction timeout', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await fixture.send(['a'])
+    await counting().app.run({ ...fixture.options(), until, transactionTimeoutMs: 9_999 })
+    assert.deepEqual(await fixture.output(), ['a=1'])
+  }))
+
 test('rejects an invalid option before creating anything', () =>
   RuntimeFixture.run(async (fixture) => {
     const start = (options: object) => counting().app.start({ ...fixture.options(), ...options })
     await assert.rejects(start({ standby: 1 }), /Unknown option "standby": did you mean "standbys"/)
     await assert.rejects(start({ commitIntervalMs: '1s' }), /commitIntervalMs must be a non-negative integer/)
+    await assert.rejects(start({ retiredState: 'totals' }), /retiredState must be an array/)
     await assert.rejects(start({ stateDirectory: undefined }), /stateDirectory must be the path/)
   }))
 

@@ -16,7 +16,7 @@ import { PartitionReaders } from './partition-readers.ts'
 import { ProcessingLoop } from './processing-loop.ts'
 import { Queries, type Query } from './queries.ts'
 import { LocalState } from './state/local-state.ts'
-import { isSqliteError, openStateFile, stateDirectoryError } from './state/state-file.ts'
+import { openStateFile } from './state/state-file.ts'
 import { TopicMaintenance } from './topic-maintenance.ts'
 
 /** How long a shutdown waits for in-flight handlers and for the final commit, in ms. */
@@ -171,7 +171,8 @@ export class Instance implements RunningStreams {
       this.#maintenance.run(signal).catch(host.fail)
       await this.#loop.run()
     } catch (error) {
-      if (!this.#aborting.signal.aborted && error !== this.#stopping.signal.reason) this.#fail(error)
+      const stopping = this.#stopping.signal
+      if (!this.#aborting.signal.aborted && !(stopping.aborted && error === stopping.reason)) this.#fail(error)
     }
     this.#stop()
     ;(await deadline).cancel()
@@ -270,8 +271,7 @@ export class Instance implements RunningStreams {
   readonly #stop = (): void => this.#stopping.abort(new DisposedError('application'))
 
   #fail(cause: unknown): void {
-    const { stateDirectory } = this.#context.settings
-    this.#failure ??= isSqliteError(cause) ? stateDirectoryError(stateDirectory, cause) : asError(cause)
+    this.#failure ??= asError(cause)
     this.#abort(this.#failure)
   }
 
@@ -284,10 +284,5 @@ export class Instance implements RunningStreams {
 }
 
 function openLocalState({ settings, topology }: InstanceContext): LocalState {
-  const file = settings.openStateFile?.() ?? openStateFile(settings.stateDirectory, topology.applicationId)
-  try {
-    return new LocalState(file)
-  } catch (error) {
-    throw stateDirectoryError(settings.stateDirectory, error)
-  }
+  return new LocalState(settings.openStateFile?.() ?? openStateFile(settings.stateDirectory, topology.applicationId))
 }

@@ -170,6 +170,8 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   if (typeof stateDirectory !== 'string' || stateDirectory === '') {
     throw new TypeError('The option stateDirectory must be the path of a directory')
   }
+  for (const name of ['retiredState', 'acceptStaleState'] as const)
+    if (!Array.isArray(settings[name] ?? [])) throw new TypeError(`The option ${name} must be an array of names`)
   if (until !== 'end') throw new RangeError(`until must be "end", not ${String(until)}`)
   if (onOutOfRange !== 'error' && onOutOfRange !== 'beginning') {
     throw new RangeError(`onOutOfRange must be "error" or "beginning", not ${String(onOutOfRange)}`)

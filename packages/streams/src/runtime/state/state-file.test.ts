@@ -12,6 +12,7 @@ test('a state directory has private permissions, is locked by one instance at a 
     const file = openStateFile(directory, 'app')
     assert.throws(() => openStateFile(directory, 'app'), { code: 'state-directory', message: /another instance/ })
     openStateFile(directory, 'other').close()
+    assert.throws(() => file.prepare('SELECT json(?)').get('{'), { code: 'state-directory' })
     file.close()
   }
   assert.equal(statSync(join(directory, 'app')).mode & 0o777, 0o700)

@@ -23,7 +23,7 @@ const SQLITE_BUSY = 5
 const SQLITE_CORRUPT = 11
 const SQLITE_NOTADB = 26
 
-/** Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. Throws StreamsError. */
+/** Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. This function and the file's methods throw StreamsError. */
 export function openStateFile(stateDirectory: string, applicationId: string): StateFile {
   const directory = resolve(stateDirectory, applicationId)
   let database: DatabaseSync | undefined
@@ -39,19 +39,35 @@ export function openStateFile(stateDirectory: string, applicationId: string): St
       PRAGMA journal_size_limit = ${WAL_BYTES_MAX};
       BEGIN EXCLUSIVE;
       COMMIT`)
-    return database
+    return withStreamsErrors(database, directory)
   } catch (cause) {
     database?.close()
     throw stateDirectoryError(directory, cause)
   }
 }
 
-/** Whether SQLite has thrown the error. */
-export function isSqliteError(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ERR_SQLITE_ERROR'
+/** Errors are converted where they occur, because a handler may use SQLite too, and its errors are not about the state directory. */
+function withStreamsErrors(database: DatabaseSync, directory: string): StateFile {
+  const guarded = <Call extends (...rest: never[]) => unknown>(call: Call): Call =>
+    ((...rest) => {
+      try {
+        return call(...rest)
+      } catch (cause) {
+        throw stateDirectoryError(directory, cause)
+      }
+    }) as Call
+  return {
+    exec: guarded((sql: string) => database.exec(sql)),
+    prepare: guarded((sql: string) => {
+      const statement = database.prepare(sql)
+      const { run, get, all } = statement
+      return { run: guarded(run.bind(statement)), get: guarded(get.bind(statement)), all: guarded(all.bind(statement)) }
+    }),
+    close: guarded(() => database.close()),
+  }
 }
 
-export function stateDirectoryError(directory: string, cause: unknown): StreamsError {
+function stateDirectoryError(directory: string, cause: unknown): StreamsError {
   return new StreamsError('state-directory', `Cannot use the state directory "${directory}": ${reasonOf(cause)}`, {
     cause,
   })
