@@ -34,6 +34,7 @@ export class LogChanges {
   /** Whether deleting or replacing segments has failed, so that some of their files may be gone. */
   #arePartlyRemoved = false
   #restartOffset: number | null = null
+  #removal: Promise<void> | null = null
 
   constructor(parts: ChangedParts) {
     this.#parts = parts
@@ -59,6 +60,14 @@ export class LogChanges {
     if (state.stage !== 'open') return false
     const areSegmentsIntact = !this.isPartlyTruncated && !this.#arePartlyRemoved && segments.count > 0
     return state.failure === null || (writer.isFull && areSegmentsIntact)
+  }
+
+  /**
+   * Non-null while the oldest segment is already gone, but the log start offset has not advanced past it yet. Resolves when the deletion
+   * has ended, even if it failed.
+   */
+  get removal(): Promise<void> | null {
+    return this.#removal
   }
 
   /** Resolves when no change is in progress. */
@@ -121,6 +130,7 @@ export class LogChanges {
     const { state, segments, logFiles, producers } = this.#parts
     state.isTouched = true
     const removed = this.#retireOldest()
+    this.#removal = this.#change!.promise
     try {
       await logFiles.syncNames()
       const { baseOffset } = segments.all[0]!
@@ -129,6 +139,8 @@ export class LogChanges {
       return removed
     } catch (error) {
       return this.#changeFailed('remove', error)
+    } finally {
+      this.#removal = null
     }
   }
 

@@ -623,3 +623,27 @@ test('a log whose first batch is corrupted while it is open goes offline at the 
   assert.throws(() => fixture.append(log), LogOfflineError)
   assert.equal(fixture.failures.length, 1)
 })
+
+test('a read from an offset gap does not skip the next segment if its own segment is deleted meanwhile', async (t) => {
+  const fixture = new LogFixture()
+  await fixture.finished((await fixture.finished(fixture.open()))[Symbol.asyncDispose]())
+  // Compaction has removed all but the first batch of each segment.
+  for (const baseOffset of [0, 10, 20]) {
+    const file = fixture.disk.open(`${DIRECTORY}/${String(baseOffset).padStart(20, '0')}.log`, { create: true })
+    file.write(testBatch({ baseOffset }), 0)
+    file.close()
+  }
+  const log = await fixture.finished(fixture.open({ recoveryPoint: 21 }))
+  const takeBlock = fixture.openSegments.takeBlock.bind(fixture.openSegments)
+  const slow = async (...parameters: Parameters<typeof takeBlock>) => {
+    await log.changes.removeOldest(10)
+    return await takeBlock(...parameters)
+  }
+  t.mock.method(fixture.openSegments, 'takeBlock', slow, { times: 1 })
+  const read = log.read({ offset: 5, maxOffset: 21, maxBytes: 1000, minOneBatch: true })
+  const { parts } = await fixture.finished(Promise.resolve(read))
+  assert.deepEqual(
+    parts.map((part) => batchBaseOffset(part, 0)),
+    [],
+  )
+})

@@ -440,11 +440,14 @@ export class Log {
 
   /**
    * Returns the aborted transactions that have records in the range [`from`, `to`). The caller must have read those records in the current
-   * event loop iteration. Returns a promise if a file has to be read. The promise resolves to null if the log was truncated or compacted
-   * meanwhile, and the records must then be read again. Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
+   * event loop iteration. Returns a promise if a file has to be read. The promise resolves to null if the records were truncated, compacted or
+   * deleted meanwhile, and must be read again. Throws, or rejects with, LogOfflineError, DiskError and CorruptLogError.
    */
   abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
     this.#state.throwIfFailed()
+    // The transaction index is deleted with its segment, whose records may still have been read from memory or from an open file.
+    const { removal } = this.changes
+    if (removal !== null && from < this.#segments.all[0]!.baseOffset) return removal.then(() => null)
     return this.#reads.abortedTransactions({ from, to })
   }
 

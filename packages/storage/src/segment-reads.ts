@@ -44,6 +44,7 @@ export class SegmentReads {
         continue
       }
       if (lease !== null) return lease
+      if (this.#isBeingRemoved(offset)) return EMPTY_LEASE
       const next = segments.after(segment)
       // All batches of the segment end before the offset. Later batches are in the next segment, or are not written yet.
       if (next === undefined || next.baseOffset >= request.maxOffset) return EMPTY_LEASE

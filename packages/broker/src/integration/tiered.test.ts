@@ -20,6 +20,7 @@ import {
   openTieredBroker,
   TIERED_BROKER,
   type TieredBroker,
+  untilSegmentIsRemoved,
 } from '../testing/tiered-broker.ts'
 
 const TIERED: Settings = { 'internal.segment.bytes': '1000', 'local.retention.bytes': '1' }
@@ -489,3 +490,20 @@ test('an upload that was in flight when tiering was disabled is ignored after ti
   assert.equal((await offsets(client))['-4'], 5)
   assert.deepEqual(await readAll(client), [0, 1, 2, 3, 4, 5])
 })
+
+for (const [name, timestamp] of [
+  ['a timestamp', NOW_MS],
+  ['the largest timestamp', -3],
+] as const) {
+  test(`a search for ${name} finds a record whose local segment is being deleted`, async () => {
+    await using opened = await open()
+    const { fixture } = opened
+    await produce(opened.client, 3)
+    const client = await fixture.connect({ allowsDelay: true })
+    await untilSegmentIsRemoved(fixture)
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp, currentLeaderEpoch: -1 }] }]
+    const pending = client.request(ListOffsets, 11, { replicaId: -1, isolationLevel: 0, topics, timeoutMs: 5000 })
+    const { errorCode, offset } = (await fixture.time.until(pending)).topics[0]!.partitions[0]!
+    assert.deepEqual([errorName(errorCode), offset], ['NONE', 0])
+  })
+}

@@ -20,6 +20,7 @@ import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { LOST_MARKER } from '../partition/partition-transactions.ts'
 import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceError, produceRequest } from '../testing/broker-fixture.ts'
 import type { RawClient } from '../testing/raw-client.ts'
+import { openTieredBroker, untilSegmentIsRemoved } from '../testing/tiered-broker.ts'
 
 const ID = 'app'
 const GROUP = 'group'
@@ -459,3 +460,26 @@ test('an open transaction is aborted after a restart if its producer does not re
   assert.equal(await end(client, identity, true), 'PRODUCER_FENCED')
   await fixture[Symbol.asyncDispose]()
 })
+
+for (const [kind, configs, expected] of [
+  ['ordinary', { 'remote.storage.enable': 'false', 'retention.bytes': '1' }, ['OFFSET_OUT_OF_RANGE', false, []]],
+  ['tiered', { 'local.retention.bytes': '1' }, ['NONE', true, [0]]],
+  ['diskless', { 'diskless.enable': 'true' }, ['NONE', true, [0]]],
+] as const) {
+  test(`aborted records of ${kind} topics are not returned as committed while their segment is being deleted`, async () => {
+    const settings = { 'diskless.merge.interval.ms': '2000' }
+    const topic = { 'internal.segment.bytes': '1000', ...configs }
+    await using opened = await openTieredBroker({ configs: topic, settings, allowsDelay: true })
+    const { fixture, client } = opened
+    const { time } = fixture
+    const identity = await init(fixture, await fixture.connect())
+    assert.equal(await time.until(write(client, identity)), 'NONE')
+    assert.equal(await time.until(end(client, identity, false)), 'NONE')
+    await time.run(50)
+    assert.equal(await time.until(produceError(client, batchOf({ records: [{ value: 'v'.repeat(900) }] }))), 'NONE')
+    await untilSegmentIsRemoved(fixture)
+    const { errorCode, records, abortedTransactions } = await time.until(fetchOne(client, { isolationLevel: 1 }))
+    const aborted = (abortedTransactions ?? []).map(({ firstOffset }) => firstOffset)
+    assert.deepEqual([errorName(errorCode), (records?.length ?? 0) > 0, aborted], expected)
+  })
+}

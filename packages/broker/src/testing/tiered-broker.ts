@@ -1,4 +1,5 @@
 /** For tests: a broker with an in-memory object store and one tiered topic, `t`. */
+import { deferred } from '@ottla/base'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { BrokerFixture, type Settings } from './broker-fixture.ts'
 import type { RawClient } from './raw-client.ts'
@@ -34,6 +35,25 @@ export async function openTieredBroker({
   await fixture.createTopic(await fixture.connect(), 't', { configs: { 'remote.storage.enable': 'true', ...configs } })
   const client = await fixture.connect({ allowsDelay })
   return { fixture, client, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
+}
+
+/**
+ * Advances the clock until retention has removed the oldest segment of `t`. The directory fsync that completes the deletion, and so the new
+ * log start offset, are delayed by a second.
+ */
+export async function untilSegmentIsRemoved({ broker, disk, time }: BrokerFixture): Promise<void> {
+  const { log } = [...broker.partitions()].find(({ topicName }) => topicName === 't')!
+  const { syncNames } = disk
+  const removed = deferred<void>()
+  disk.syncNames = async (path) => {
+    if (path === log.directory && log.logStartOffset < log.retainedSegments[0]!.baseOffset) {
+      disk.syncNames = syncNames
+      removed.resolve()
+      await time.sleep(1000)
+    }
+    return syncNames.call(disk, path)
+  }
+  await time.until(removed.promise)
 }
 
 type Changes = { readonly [name: string]: string | null }

@@ -114,16 +114,30 @@ export class Tiers {
     return this.#remoteOrThrow().reader.abortedTransactions(from, to)
   }
 
-  async offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {
-    const hasRemote = this.isRemote(this.startOffset)
-    const found = hasRemote ? await this.#remoteOrThrow().reader.offsetForTimestamp(timestamp) : null
-    return found ?? (await this.#log.offsetForTimestamp(timestamp, this.#load))
+  offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {
+    return this.#retryIfLocalStartMoved(async () => {
+      const hasRemote = this.isRemote(this.startOffset)
+      const found = hasRemote ? await this.#remoteOrThrow().reader.offsetForTimestamp(timestamp) : null
+      return found ?? (await this.#log.offsetForTimestamp(timestamp, this.#load))
+    })
   }
 
-  async maxTimestampOffset(): Promise<TimestampOffset | null> {
-    const remote = this.isRemote(this.startOffset) ? await this.#remoteOrThrow().reader.maxTimestampOffset() : null
-    const local = await this.#log.maxTimestampOffset(this.#load)
-    return remote !== null && remote.timestamp >= (local?.timestamp ?? -1) ? remote : local
+  maxTimestampOffset(): Promise<TimestampOffset | null> {
+    return this.#retryIfLocalStartMoved(async () => {
+      const remote = this.isRemote(this.startOffset) ? await this.#remoteOrThrow().reader.maxTimestampOffset() : null
+      const local = await this.#log.maxTimestampOffset(this.#load)
+      return remote !== null && remote.timestamp >= (local?.timestamp ?? -1) ? remote : local
+    })
+  }
+
+  /** A search misses a segment in both tiers if local retention deletes that segment in the meantime. */
+  async #retryIfLocalStartMoved<Result>(search: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      const { logStartOffset } = this.#log
+      const result = await search()
+      await this.#log.changes.removal
+      if (this.#log.logStartOffset === logStartOffset) return result
+    }
   }
 
   /** Returns the leader epochs and producer state needed to start a local log at `offset`. */
