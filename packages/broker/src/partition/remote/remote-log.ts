@@ -198,7 +198,7 @@ export class RemoteLog implements RemoteRecords {
   async #takeOver(leaderEpoch: number): Promise<View> {
     const view = await this.#reconcile(await this.#find(), leaderEpoch)
     try {
-      if (view.version !== null || view.segments.length > 0) await this.update((all) => all)
+      if (view.version !== null || view.segments.length > 0) await this.update((all) => all, leaderEpoch)
     } catch (error) {
       this.#suspend(view, error)
       throw error
@@ -350,7 +350,7 @@ export class RemoteLog implements RemoteRecords {
     const { stored, isWhole } = await this.#find()
     this.assertLeads(leaderEpoch)
     const isIntact = stored === null ? this.#view?.version === null : isWhole && stored.version === this.#view?.version
-    if (!isIntact) await this.update((all) => all)
+    if (!isIntact) await this.update((all) => all, leaderEpoch)
   }
 
   /**
@@ -446,14 +446,18 @@ export class RemoteLog implements RemoteRecords {
 
   /**
    * On the leader, writes the manifest with a new segment list. Resolves when the write has definitely succeeded, after which no earlier
-   * write can take effect. Rejects with ObjectStoreError if the outcome is unknown, and with RemoteLogError if another broker leads.
+   * write can take effect. Rejects with ObjectStoreError if the outcome is unknown, and with RemoteLogError if this broker no longer leads
+   * in `leaderEpoch`, the epoch in which the caller decided on the change.
    */
-  async update(change: (segments: readonly RemoteSegment[]) => readonly RemoteSegment[]): Promise<void> {
+  async update(
+    change: (segments: readonly RemoteSegment[]) => readonly RemoteSegment[],
+    leaderEpoch: number,
+  ): Promise<void> {
     for (let attempt = 1; ; attempt++) {
+      this.assertLeads(leaderEpoch)
       const view = this.#view
       assert(view !== null, 'The manifest must be read before it is updated')
-      const { leaderEpoch, chapters } = view
-      this.assertLeads(leaderEpoch)
+      const { chapters } = view
       const write = `${this.#writerId}.${randomUuid(this.parts.random)}`
       const startOffset = this.partition.logStartOffset
       const manifest = { write, leaderEpoch, startOffset, chapters, segments: change(view.segments) }
@@ -464,8 +468,6 @@ export class RemoteLog implements RemoteRecords {
         if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
         this.parts.probes?.reach('manifest.write-failed')
         const found = await this.#find()
-        // If this broker was elected again in the meantime, a retry would apply the change to the view of the new leader epoch.
-        this.assertLeads(leaderEpoch)
         const { stored } = found
         if (found.isWhole && stored?.manifest.write === write) return this.#written(stored)
         if ((stored?.version ?? null) !== view.version) await this.#reconcile(found, leaderEpoch)
@@ -522,6 +524,8 @@ export class RemoteLog implements RemoteRecords {
       const { isLeader } = this.partition
       const listed = await this.segments({ ageMsMax })
       const segments = isLeader ? listed : await this.#matchingLog(listed)
+      // If tiering was disabled in the meantime, the segments may have been deleted, even if it is enabled again.
+      if (this.#isClosed) throw new RemoteLogError(`The tiering settings of "${nameOf(this.partition)}" have changed`)
       const { log, logStartOffset, knownStartOffset } = this.partition
       const covered = coveredEndOffset(segments, Math.max(log.logStartOffset, knownStartOffset ?? 0))
       return Math.min(covered, segments.at(-1)?.endOffset ?? logStartOffset)

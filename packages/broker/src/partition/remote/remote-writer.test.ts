@@ -642,7 +642,7 @@ test('a takeover lists only the newest objects of a long partition, even after a
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 520 })
   while ((await run()) !== null);
-  await remote.update((all) => all.slice(0, -1))
+  await remote.update((all) => all.slice(0, -1), remote.partition.leaderEpoch)
   const { segments } = await manifestIn(objects)
   const list = t.mock.method(objects, 'list')
   Object.assign(remote.partition, { leaderEpoch: 2 })
@@ -669,7 +669,7 @@ for (const space of ['full', 'not full'] as const) {
     const { remote, run } = await leader(objects, { leaderEpoch: 1, segments: 7, segmentBytes: 200 })
     const { partition } = remote
     await run()
-    await remote.update((segments) => segments.slice(0, 2))
+    await remote.update((segments) => segments.slice(0, 2), remote.partition.leaderEpoch)
     const { segments } = await manifestIn(objects)
     const startOffset = segments.at(-1)!.endOffset + 1
     if (space === 'full') room.bytesMax = 0
@@ -686,7 +686,7 @@ test('retention keeps an object that is listed twice until both entries have exp
   await run()
   const { segments } = await manifestIn(objects)
   const { name, endOffset } = segments[0]!
-  await remote.update((all) => [...segmentsBelow(all, 1), ...segmentsFrom(all, 1)])
+  await remote.update((all) => [...segmentsBelow(all, 1), ...segmentsFrom(all, 1)], remote.partition.leaderEpoch)
   const exists: boolean[] = []
   for (const logStartOffset of [1, endOffset]) {
     Object.assign(remote.partition, { logStartOffset })
@@ -701,7 +701,7 @@ for (const request of ['get', 'list'] as const) {
     const objects = new MemoryObjectStore()
     const earlier = await leader(objects, { leaderEpoch: 1, segments: 6 })
     await earlier.run()
-    if (request === 'list') await earlier.remote.update((all) => all.slice(0, 1))
+    if (request === 'list') await earlier.remote.update((all) => all.slice(0, 1), earlier.remote.partition.leaderEpoch)
     const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 1 })
     fixture.append(remote.partition.log, { leaderEpoch: 2 })
     const [sent, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
@@ -735,7 +735,7 @@ for (const manifest of ['empty', 'absent'] as const) {
     const objects = new MemoryObjectStore()
     const earlier = await leader(objects, { leaderEpoch: 1, segments: 7, segmentBytes: 400 })
     await earlier.run()
-    await earlier.remote.update(() => [])
+    await earlier.remote.update(() => [], earlier.remote.partition.leaderEpoch)
     if (manifest === 'absent') await objects.delete([PREFIX + MANIFEST_NAME])
     const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: 7, segmentBytes: 4000 })
     await run()
@@ -762,11 +762,39 @@ test('a manifest write from an earlier leader epoch is not retried after a takeo
   }
   t.mock.method(objects, 'put', () => Promise.reject(new ObjectStoreError('Timed out', 'unavailable')), { times: 1 })
   t.mock.method(objects, 'get', slow, { times: 1 })
-  const stale = remote.update(() => [])
+  const stale = remote.update(() => [], remote.partition.leaderEpoch)
   await sent.promise
   Object.assign(remote.partition, { leaderEpoch: 3 })
   const segments = await fixture.finished(remote.segments())
   released.resolve()
   await assert.rejects(stale, RemoteLogError)
   assert.deepEqual((await manifestIn(objects)).segments, segments)
+})
+
+test('a deletion that waited for free space does not apply its start offset in a later leader epoch', async (t) => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  await run()
+  Object.assign(remote.partition, { logStartOffset: 2, lowWatermark: 1 })
+  const remove = objects.delete.bind(objects)
+  const slow = async (keys: readonly string[]) => {
+    await remove(keys)
+    // An unclean election has lowered the start offset.
+    Object.assign(remote.partition, { leaderEpoch: 3, logStartOffset: 1, knownStartOffset: 1 })
+  }
+  t.mock.method(objects, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')), { times: 1 })
+  t.mock.method(objects, 'delete', slow, { times: 1 })
+  await assert.rejects(run(), RemoteLogError)
+  const segments = await fixture.finished(remote.segments())
+  assert.ok(segments.some(({ startOffset }) => startOffset === 1))
+})
+
+test('a manifest that a follower requested before tiering was disabled does not allow it to delete segments', async () => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
+  const { fixture, remote } = await leader(objects, { leaderEpoch: 1, segments: 2 })
+  Object.assign(remote.partition, { isLeader: false })
+  const copied = remote.copiedEndOffset()
+  remote.close()
+  await assert.rejects(fixture.finished(copied), RemoteLogError)
 })

@@ -226,7 +226,8 @@ export class RemoteWriter {
       const isValid = copied !== null && partition.log.truncations === upload.truncations
       // If the partition now starts after all listed segments, they are dropped from the list, so a scan for orphaned objects is scheduled.
       if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#cleaned = NEVER
-      if (isValid) await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset))
+      if (isValid)
+        await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset), leaderEpoch)
       this.#upload = null
       if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
         // The manifest does not list the uploaded object, for example because its records were deleted in the meantime, so a scan for
@@ -263,7 +264,7 @@ export class RemoteWriter {
     return await log.usingSegment(next.baseOffset, async (segment, logFiles) => {
       await segment.learnRetentionTime()
       await assertWhole(segment)
-      const merged = await this.#merge(segment)
+      const merged = await this.#merge(segment, naming.leaderEpoch)
       const { baseOffset, endOffset } = merged ?? next
       const end = { endOffset, isPartial: endOffset < next.endOffset, nowMs: parts.clock.wallMs() }
       using copy = await copySegment(segment, { logFiles, abortedLater, merged, ...end })
@@ -285,7 +286,7 @@ export class RemoteWriter {
   }
 
   /** Merges a diskless segment with the records that it references. Returns null for other partitions. */
-  async #merge(segment: Segment): Promise<MergedSegment | null> {
+  async #merge(segment: Segment, leaderEpoch: number): Promise<MergedSegment | null> {
     const { partition, parts } = this.#remote
     if (!partition.rules.isDiskless) return null
     parts.probes?.reach('diskless.merge-begun')
@@ -296,18 +297,18 @@ export class RemoteWriter {
       isCached: parts.isSharedCached,
       probes: parts.probes,
       clusterId: parts.clusterId(),
-      replace: this.#lacksRecords ? (batches) => this.#withoutLost(batches) : null,
+      replace: this.#lacksRecords ? (batches) => this.#withoutLost(batches, leaderEpoch) : null,
     })
   }
 
   /** See deleted-objects.ts. */
-  async #withoutLost(batches: readonly Buffer[]): Promise<readonly Buffer[]> {
+  async #withoutLost(batches: readonly Buffer[], leaderEpoch: number): Promise<readonly Buffer[]> {
     const { partition, parts } = this.#remote
     const left = await parts.deletedShared.emptied(batches)
     const lost = batches.filter((batch, at) => batch !== left[at])
     if (lost.length > 0) {
       // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have merged these records.
-      await this.#remote.update((segments) => segments)
+      await this.#remote.update((segments) => segments, leaderEpoch)
       const { topicName: topic, index } = partition
       const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
       const reason = "they were deleted from the object store because they were missing from a previous leader's log"
@@ -418,7 +419,8 @@ export class RemoteWriter {
     const expired = namesBelow(known, logStartOffset)
     const { chapterNames } = this.#remote
     // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start offset from it.
-    const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, logStartOffset))
+    const update = (): Promise<void> =>
+      this.#remote.update((segments) => segmentsFrom(segments, logStartOffset), leaderEpoch)
     try {
       await update()
     } catch (error) {
@@ -441,7 +443,7 @@ export class RemoteWriter {
     const startOffset = partition.logStartOffset
     const recorded = this.#recorded.leaderEpoch === leaderEpoch ? this.#recorded.startOffset : inheritedStartOffset
     if (startOffset <= recorded) return
-    await this.#remote.update((segments) => segments)
+    await this.#remote.update((segments) => segments, leaderEpoch)
     this.#recorded = { leaderEpoch, startOffset }
   }
 
@@ -484,7 +486,7 @@ export class RemoteWriter {
       if (this.#unlisted(page, leaderEpoch).some(isDue)) {
         probes?.reach('remote.orphans-listed')
         // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
-        if (!isFenced) await this.#remote.update((segments) => segments)
+        if (!isFenced) await this.#remote.update((segments) => segments, leaderEpoch)
         isFenced = true
       }
       const unlisted = this.#unlisted(page, leaderEpoch)
@@ -540,7 +542,7 @@ export class RemoteWriter {
     if (this.#emptiedIn === leaderEpoch) return
     this.#remote.parts.probes?.reach('remote.tiering-cleanup-begun')
     await this.#remote.segments()
-    if ((this.#remote.knownSegments ?? []).length > 0) await this.#remote.update(() => [])
+    if ((this.#remote.knownSegments ?? []).length > 0) await this.#remote.update(() => [], leaderEpoch)
     this.#cleaned = NEVER
     await this.#removeLeftovers(leaderEpoch)
     this.#emptiedIn = leaderEpoch
