@@ -1,4 +1,5 @@
 /** Definitions shared by the operators of a task: the records that flow between them, event time, and the task's scope. */
+import { inspect } from 'node:util'
 import type { RecordHeader } from '@ottla/protocol/records'
 import type { Store, TaskContext } from '../topology.ts'
 import { CombinedTime, type InputTime } from './combined-time.ts'
@@ -84,6 +85,12 @@ export function mergeInputs(
 
 export function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function'
+}
+
+/** Describes what the application's code has thrown, which may be any value. */
+export function reasonOf(thrown: unknown): string {
+  if (thrown instanceof Error) return thrown.message
+  return typeof thrown === 'string' ? thrown : `${inspect(thrown)} was thrown`
 }
 
 /** The services that a task provides to its operators. */

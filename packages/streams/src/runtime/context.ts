@@ -22,8 +22,12 @@ export class InstanceContext {
 
   emit(event: StreamsEvent): void {
     const { onEvent } = this.settings
-    if (onEvent !== undefined) onEvent(event)
-    else if (event.level === 'warn') console.warn(`${this.topology.applicationId}: ${event.message}`)
+    try {
+      if (onEvent !== undefined) onEvent(event)
+      else if (event.level === 'warn') console.warn(`${this.topology.applicationId}: ${event.message}`)
+    } catch (error) {
+      throw asError(error)
+    }
   }
 
   report(event: TaskEvent): void {

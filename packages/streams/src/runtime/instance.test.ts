@@ -189,6 +189,20 @@ for (const [what, handler, message] of [
     }))
 }
 
+for (const place of ['handler', 'time', 'onEvent']) {
+  test(`the failure shows a plain object that is thrown synchronously by ${place}`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      const callback = (name: string) => (): number => {
+        if (name === place) throw Object.assign(Object.create(null), { status: 500 })
+        return 0
+      }
+      const app = new StreamsApp({ id: 'app' })
+      app.stream(WORDS, { time: callback('time') }).forEach(callback('handler'))
+      await fixture.send(['a'])
+      await assert.rejects(app.run({ ...fixture.options(), until, onEvent: callback('onEvent') }), /status: 500/)
+    }))
+}
+
 test('a bounded run closes its windows after a repartition, and purges the repartition topic', () =>
   RuntimeFixture.run(async (fixture) => {
     const app = new StreamsApp({ id: 'app' })

@@ -9,7 +9,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
 import { canonicalKey, canonicalText } from '../encoding/keys.ts'
 import { isPlainObject } from '../encoding/values.ts'
-import { isPromise } from '../operators/operator.ts'
+import { isPromise, reasonOf } from '../operators/operator.ts'
 
 /** An error message shows this many bytes of a key. */
 const SHOWN_BYTES_MAX = 100
@@ -70,7 +70,7 @@ export function checkKeyBytes(
   const fail = (cause: unknown): never => {
     if (cause instanceof SchemaRegistryError) throw cause
     throw new Error(
-      `the key format of "${keyFormat.topic}" cannot encode it to find its partition (${String(cause)}). ` +
+      `the key format of "${keyFormat.topic}" cannot encode it to find its partition (${reasonOf(cause)}). ` +
         'Call keyBy() on the stream, which makes the next stateful operator repartition it without that format',
       { cause },
     )

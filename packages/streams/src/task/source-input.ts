@@ -8,7 +8,7 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey } from '@ottla/protocol/records'
 import { TIME_MS_MAX } from '../encoding/keys.ts'
-import { NOWHERE, type Receiver, type Scope } from '../operators/operator.ts'
+import { NOWHERE, type Receiver, reasonOf, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 import { Input, type InputOptions } from './input.ts'
 import { checkKeyBytes, isAsyncKeyFormat, type TopicKeyFormat } from './key-formats.ts'
@@ -256,7 +256,7 @@ function undecodable(
   { topic, partition, offset }: ConsumerRecord,
   { part, cause }: { part: string; cause: unknown },
 ): Error {
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = reasonOf(cause)
   const message = `Cannot decode the ${part} of the record at offset ${offset} of "${topic}-${partition}": ${reason}`
   return new DecodingError(message, { cause })
 }

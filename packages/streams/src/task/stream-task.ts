@@ -2,7 +2,7 @@
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { PAGE_ENTRIES } from '../encoding/keys.ts'
-import type { Scope } from '../operators/operator.ts'
+import { reasonOf, type Scope } from '../operators/operator.ts'
 import type { InputPosition, InputProgress, Task } from '../topology.ts'
 import type { Input } from './input.ts'
 import { RepartitionInput } from './repartition.ts'
@@ -132,7 +132,7 @@ export class StreamTask implements Task {
       return input.step()
     } catch (cause) {
       if (cause instanceof DecodingError) throw cause
-      const reason = cause instanceof Error ? cause.message : String(cause)
+      const reason = reasonOf(cause)
       throw new Error(`Cannot process the record at offset ${offset} of "${topic}-${partition}": ${reason}`, { cause })
     }
   }
