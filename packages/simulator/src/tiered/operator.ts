@@ -134,7 +134,7 @@ export class Operator {
       await this.#retry(async () => {
         const leader = topic.replica(topic.state.leader)
         // An unavailable partition rejects DeleteRecords. `ottla topic describe` shows this error, which explains how to recover.
-        if (leader?.remote?.lastError?.message.includes('ottla bucket rebuild --skip-lost')) {
+        if (leader?.remote?.lastError?.message.includes('ottla bucket rebuild')) {
           const { cluster, trial } = this.#options
           if (await new Bucket(cluster).rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
           return false
