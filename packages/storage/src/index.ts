@@ -45,6 +45,7 @@ export {
   type ReadLease,
   type ReadRequest,
   SKIPPED_LEASE,
+  THROTTLED_LEASE,
   type WhenFull,
 } from './read-lease.ts'
 export {

@@ -68,6 +68,9 @@ function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
 /** The result of a read that timed out. A retry may find the data in memory. */
 export const LATE_LEASE: ReadLease = emptyLease()
 
+/** The result of a read that a quota has prevented. The records may exist, but an immediate retry would be throttled too. */
+export const THROTTLED_LEASE: ReadLease = emptyLease()
+
 /** The result of a read that found nothing. It is a shared instance that holds no memory. */
 export const EMPTY_LEASE: ReadLease = emptyLease()
 /** The result of a read that was skipped because no memory is available. There may be data to read. */

@@ -175,6 +175,8 @@ async function listOne(
     request.replicaId === CONSUMER && (partition.leaderRole?.lagsBehindElection === true || partition.isEndUnknown)
   try {
     const found = isLagging && timestamp === LATEST ? NOT_FOUND : await find(partition, timestamp, bound)
+    // If the deletion of a segment has failed meanwhile, the search may have missed that segment in both tiers.
+    if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
     if (found !== NOT_FOUND || !isLagging || TIERED_ONLY_TIMESTAMPS.has(timestamp)) return found
     return context.apiVersion >= NOT_AVAILABLE_FROM ? 'OFFSET_NOT_AVAILABLE' : 'LEADER_NOT_AVAILABLE'
   } catch (error) {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
 import { ObjectStoreError } from '@ottla/base/objects'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
@@ -507,3 +508,21 @@ for (const [name, timestamp] of [
     assert.deepEqual([errorName(errorCode), offset], ['NONE', 0])
   })
 }
+
+test('a timestamp search fails instead of skipping a segment whose deletion has failed', async () => {
+  await using opened = await open()
+  const { fixture } = opened
+  await produce(opened.client, 3)
+  const client = await fixture.connect({ allowsDelay: true })
+  const { disk } = fixture
+  const { syncNames } = disk
+  let isFailing = false
+  disk.syncNames = (path) =>
+    isFailing && path.endsWith('/t-0') ? Promise.reject(new DiskError('I/O error', 'EIO')) : syncNames.call(disk, path)
+  await untilSegmentIsRemoved(fixture)
+  isFailing = true
+  const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp: NOW_MS, currentLeaderEpoch: -1 }] }]
+  const pending = client.request(ListOffsets, 11, { replicaId: -1, isolationLevel: 0, topics, timeoutMs: 5000 })
+  const { errorCode, offset } = (await fixture.time.until(pending)).topics[0]!.partitions[0]!
+  assert.deepEqual([errorName(errorCode), offset], ['KAFKA_STORAGE_ERROR', -1])
+})

@@ -4,7 +4,7 @@
  */
 import { nextTurn, type Timers } from '@ottla/base/time'
 import { batchesIn, batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
-import { LATE_LEASE } from '@ottla/storage'
+import { EMPTY_LEASE, LATE_LEASE, THROTTLED_LEASE } from '@ottla/storage'
 import type { Partition } from '../partition/partition.ts'
 
 export interface RecordCopy {
@@ -53,9 +53,17 @@ export class RecordCopier {
       if (offset < this.#partition.logStartOffset) return null
       // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
       if (offset >= this.#partition.highWatermark) throw new Error('The high watermark has not reached the record yet')
+      const { log } = this.#partition
+      const { logStartOffset } = log
       const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
       // The object store read timed out. The next read continues with the data received so far.
       if (lease === LATE_LEASE) continue
+      if (lease === THROTTLED_LEASE) throw new Error('Reads from the object store are throttled')
+      if (lease === EMPTY_LEASE) {
+        // A read finds nothing while its local segment is being deleted, but the object store may still have the record.
+        await log.changes.removal
+        if (log.logStartOffset !== logStartOffset || log.isOffline) continue
+      }
       try {
         return copyOf(lease.parts.flatMap((part) => [...batchesIn(part)])[0] ?? null)
       } finally {

@@ -12,6 +12,7 @@ import {
   type ReadRequest,
   RemoteLogError,
   readSegment,
+  THROTTLED_LEASE,
   type TimestampOffset,
 } from '@ottla/storage'
 import { type OpenedSegment, type RemoteSegment, segmentFrom } from '@ottla/storage/remote'
@@ -91,7 +92,7 @@ export class RemoteReader implements RemoteReads {
     const { clock, fetchQuota, probes } = this.#parts
     // If the quota is exhausted, return no records. The consumer then fetches again.
     if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
-      return EMPTY_LEASE
+      return THROTTLED_LEASE
     probes?.reach('remote.fetch')
     this.#host.traffic.fetches.add()
     const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
@@ -173,9 +174,12 @@ export class RemoteReader implements RemoteReads {
         for (const one of some) found.set(`${one.producerId} ${one.firstOffset}`, one)
       }
       for (let offset = from; offset < to; ) {
-        const segment = offset < this.#partition.log.logStartOffset ? await this.#segmentFrom(offset) : undefined
+        const { log } = this.#partition
+        const segment = offset < log.logStartOffset ? await this.#segmentFrom(offset) : undefined
+        // The leader may have deleted the segment since the read, before this follower has received the new start offset.
+        const next = Math.min(segment?.startOffset ?? Infinity, log.logStartOffset)
+        if (next > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from: next })
         if (segment === undefined || segment.startOffset >= to) {
-          const { log } = this.#partition
           const own =
             to <= log.logStartOffset ? [] : await log.abortedTransactions(Math.max(offset, log.logStartOffset), to)
           if (own === null) return null

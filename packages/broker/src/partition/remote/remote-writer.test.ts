@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
-import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { bytesSource, ObjectSourceError, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { systemTimers } from '@ottla/base/time'
@@ -797,4 +797,39 @@ test('a manifest that a follower requested before tiering was disabled does not 
   const copied = remote.copiedEndOffset()
   remote.close()
   await assert.rejects(fixture.finished(copied), RemoteLogError)
+})
+
+test('a leader searches for merged copies of missing records again in each leader epoch', async (t) => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const cause = new ObjectStoreError('The shared object does not exist', 'absent')
+  t.mock.method(remote.partition.log, 'usingSegment', () =>
+    Promise.reject(new ObjectSourceError('Cannot read', { cause })),
+  )
+  const search = t.mock.method(remote, 'recoverMerged')
+  const searches: number[] = []
+  for (const leaderEpoch of [1, 1, 3]) {
+    Object.assign(remote.partition, { leaderEpoch })
+    await fixture.finished(remote.segments())
+    await assert.rejects(run(), ObjectSourceError)
+    searches.push(search.mock.callCount())
+  }
+  assert.deepEqual(searches, [1, 1, 2])
+})
+
+test('a follower does not omit the aborted transactions of a segment that the leader has deleted since the read', async () => {
+  const objects = new MemoryObjectStore()
+  const first = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  await first.run()
+  const { fixture, remote } = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  Object.assign(remote.partition, { isLeader: false })
+  remote.partition.log.changes.advanceLogStartOffset(3)
+  const lease = await fixture.finished(remote.reader.read({ offset: 0, maxOffset: 3, maxBytes: 1, minOneBatch: true }))
+  assert.ok(lease.bytes > 0)
+  lease.release()
+  Object.assign(first.remote.partition, { logStartOffset: 1 })
+  await first.run()
+  await fixture.time.run(1)
+  assert.equal((await fixture.finished(remote.segments({ ageMsMax: 0 })))[0]!.startOffset, 1)
+  await assert.rejects(fixture.finished(remote.reader.abortedTransactions(0, 1)), /does not list offset 0/)
 })

@@ -87,8 +87,11 @@ export class RemoteWriter {
   #active: { readonly baseOffset: number; readonly sinceMs: number }
   /** The leader epoch in which the object store was emptied for a topic that is no longer tiered. */
   #emptiedIn = -1
-  /** Whether the last upload failed because the object store lacks records of a diskless partition. */
-  #lacksRecords = false
+  /**
+   * The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. Records are
+   * given up only after a search for merged copies in the same epoch, because another leader may have merged them in between.
+   */
+  #lacksRecordsIn = -1
   /** The start offset that `#recordStart` wrote last, and the leader epoch in which it did. */
   #recorded = { leaderEpoch: -1, startOffset: 0 }
 
@@ -235,7 +238,7 @@ export class RemoteWriter {
         this.#cleaned = NEVER
         return false
       }
-      this.#lacksRecords = false
+      this.#lacksRecordsIn = -1
       traffic.copiedBytes.add(copied.sizes.log)
       const { topicName: topic, index } = partition
       const { startOffset, endOffset, sizes } = copied
@@ -244,8 +247,8 @@ export class RemoteWriter {
       return true
     } catch (error) {
       const cause = error instanceof ObjectSourceError ? error.cause : null
-      if (hasFailed(cause, 'absent') && !this.#lacksRecords) this.#remote.recoverMerged()
-      this.#lacksRecords = hasFailed(cause, 'absent')
+      if (hasFailed(cause, 'absent') && this.#lacksRecordsIn !== leaderEpoch) this.#remote.recoverMerged()
+      this.#lacksRecordsIn = hasFailed(cause, 'absent') ? leaderEpoch : -1
       if (cause instanceof CorruptLogError) parts.distrustShared()
       traffic.failedCopies.add()
       if (!(error instanceof RemoteLogError))
@@ -297,7 +300,7 @@ export class RemoteWriter {
       isCached: parts.isSharedCached,
       probes: parts.probes,
       clusterId: parts.clusterId(),
-      replace: this.#lacksRecords ? (batches) => this.#withoutLost(batches, leaderEpoch) : null,
+      replace: this.#lacksRecordsIn === leaderEpoch ? (batches) => this.#withoutLost(batches, leaderEpoch) : null,
     })
   }
 
