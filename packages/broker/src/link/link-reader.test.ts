@@ -118,8 +118,8 @@ test('a new leader distinguishes the mirror’s own end-of-mirroring record from
     const client = await open()
     const deleteRecords = async () => undefined
     await using reader = new LinkReader({ client, link: 'old', logger: new MemoryLogger(), deleteRecords })
-    const read = async () => ({ parts: [buildMirrorEndBatch({ topicId, timestampMs: 1 })], release: () => undefined })
-    const led = { topicName: 't', topicId: 'this topic', reads: { read } }
+    const batchAt = async () => buildMirrorEndBatch({ topicId, timestampMs: 1 })
+    const led = { topicName: 't', topicId: 'this topic', reads: { batchAt } }
     const { partition, steps } = ledMirror({ ...led, logEndOffset: 1, highWatermark: 1 })
     reader.publish([{ partition, sourceId: ZERO_UUID, promotion: 'now' }])
     await time.run(2000)

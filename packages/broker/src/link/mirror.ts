@@ -14,14 +14,12 @@ import {
   buildEndTransactionBatch,
   endedMirrorOf,
   isControl,
-  nextBatchAt,
 } from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
 
 /** The promotion mode that an operator has requested (`mirror.promote`). */
 export type Promotion = 'caught-up' | 'now' | null
 
-const LAST_BATCH_BYTES_MAX = 1
 /** The time without a response after which the source is considered unresponsive. A healthy source responds at least every 500 ms. */
 const UNRESPONSIVE_MS = 15_000
 
@@ -153,17 +151,10 @@ export class Mirror {
     return ended === null || ended === this.partition.topicId
   }
 
-  /** Returns the last batch of the log, or null if the log is empty. */
+  /** Returns the last batch of the log, or null if the log is empty. Rejects if the batch cannot be read now. */
   async lastBatch(): Promise<Buffer | null> {
     const { logStartOffset, logEndOffset } = this.partition
     if (logEndOffset === logStartOffset) return null
-    const request = { offset: logEndOffset - 1, maxBytes: LAST_BATCH_BYTES_MAX, minOneBatch: true }
-    const lease = await this.partition.reads.read(request, 'follower')
-    try {
-      const bytes = Buffer.concat(lease.parts)
-      return nextBatchAt(bytes, 0) < 0 ? null : bytes
-    } finally {
-      lease.release()
-    }
+    return await this.partition.reads.batchAt(logEndOffset - 1, 'follower')
   }
 }

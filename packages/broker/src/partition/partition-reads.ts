@@ -4,7 +4,16 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
-import type { AbortedTransaction, Log, ReadLease, TimestampOffset } from '@ottla/storage'
+import { batchesIn } from '@ottla/protocol/records'
+import {
+  type AbortedTransaction,
+  EMPTY_LEASE,
+  LATE_LEASE,
+  type Log,
+  type ReadLease,
+  THROTTLED_LEASE,
+  type TimestampOffset,
+} from '@ottla/storage'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
 
@@ -18,6 +27,7 @@ interface ReadablePartition {
   readonly topicName: string
   readonly index: number
   readonly log: Log
+  readonly logStartOffset: number
   readonly highWatermark: number
   readonly lastStableOffset: number
   readonly isTiered: boolean
@@ -32,6 +42,11 @@ interface TimestampLookup {
 
 /** The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the broker's log. */
 const FAILURE_INTERVAL_MS = 60_000
+
+/**
+ * The maximum number of attempts for a read from the object store. Each waits up to `remote.fetch.max.wait.ms`, half a second by default.
+ */
+const READ_RETRIES_MAX = 20
 
 export class PartitionReads {
   readonly #partition: ReadablePartition
@@ -60,6 +75,36 @@ export class PartitionReads {
     const { tiers } = this.#partition.logStart
     const isOwn = tiers === null || (reader === 'follower' && !tiers.isRemote(request.offset))
     return isOwn ? this.#partition.log.read(read) : tiers.read(read)
+  }
+
+  /**
+   * Returns a copy of the first batch that ends at or after the offset, or null if the offset was deleted or no such batch exists. Unlike
+   * `read`, it rejects if the records are only temporarily unavailable.
+   */
+  async batchAt(offset: number, reader: Reader = 'consumer'): Promise<Buffer | null> {
+    for (let retries = 0; retries <= READ_RETRIES_MAX; retries++) {
+      if (offset < this.#partition.logStartOffset) return null
+      // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
+      if (offset >= this.readableEnd(reader)) throw new Error(`Offset ${offset} is not readable yet`)
+      const { log } = this.#partition
+      const { logStartOffset } = log
+      const lease = await this.read({ offset, maxBytes: 1, minOneBatch: true }, reader)
+      // The object store read timed out. The next read continues with the data received so far.
+      if (lease === LATE_LEASE) continue
+      if (lease === THROTTLED_LEASE) throw new Error('Reads from the object store are throttled')
+      if (lease === EMPTY_LEASE) {
+        // A read finds nothing while its local segment is being deleted, but the object store may still have the record.
+        await log.changes.removal
+        if (log.logStartOffset !== logStartOffset || log.isOffline) continue
+      }
+      try {
+        const [batch] = lease.parts.flatMap((part) => [...batchesIn(part)])
+        return batch === undefined ? null : Buffer.from(batch)
+      } finally {
+        lease.release()
+      }
+    }
+    throw new Error('The read from the object store timed out')
   }
 
   /** See `Log.abortedTransactions`. */

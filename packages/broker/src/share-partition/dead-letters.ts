@@ -224,12 +224,18 @@ export class DeadLetters {
 
 async function* inBatches(letters: AsyncIterable<Letter>): AsyncGenerator<readonly Letter[]> {
   let [batch, bytes]: [Letter[], number] = [[], 0]
-  for await (const letter of letters) {
-    batch.push(letter)
-    bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
-    if (bytes < BATCH_BYTES && batch.length < BATCH_LETTERS) continue
-    yield batch
-    ;[batch, bytes] = [[], 0]
+  try {
+    for await (const letter of letters) {
+      batch.push(letter)
+      bytes += (letter.copied?.key?.length ?? 0) + (letter.copied?.value?.length ?? 0)
+      if (bytes < BATCH_BYTES && batch.length < BATCH_LETTERS) continue
+      yield batch
+      ;[batch, bytes] = [[], 0]
+    }
+  } catch (error) {
+    // Store the records that were read before the failure. Otherwise each retry could exhaust the read quota on the same records.
+    if (batch.length > 0) yield batch
+    throw error
   }
   if (batch.length > 0) yield batch
 }

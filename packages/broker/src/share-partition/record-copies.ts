@@ -3,8 +3,7 @@
  * each batch is read only once, even if it produces many dead letters.
  */
 import { nextTurn, type Timers } from '@ottla/base/time'
-import { batchesIn, batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
-import { EMPTY_LEASE, LATE_LEASE, THROTTLED_LEASE } from '@ottla/storage'
+import { batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
 
 export interface RecordCopy {
@@ -12,11 +11,6 @@ export interface RecordCopy {
   readonly value: Buffer | null
   readonly headers: readonly RecordHeader[]
 }
-
-/**
- * The maximum number of attempts for a read from the object store. Each waits up to `remote.fetch.max.wait.ms`, half a second by default.
- */
-const READ_RETRIES_MAX = 20
 
 export class RecordCopier {
   readonly #partition: Partition
@@ -33,7 +27,9 @@ export class RecordCopier {
    */
   async at(offset: number): Promise<RecordCopy | null> {
     if (this.#batch === null || this.#batch.lastOffset < offset) {
-      const batch = await this.#read(offset)
+      // Yield to the event loop explicitly, because a read that is served from memory never yields.
+      await nextTurn(this.#timers)
+      const batch = await this.#partition.reads.batchAt(offset)
       this.#batch = batch && { reader: new RecordReader(batch), lastOffset: batchLastOffset(batch, 0) }
     }
     if (this.#batch === null) return null
@@ -44,33 +40,6 @@ export class RecordCopier {
       this.#batch = null
       throw error
     }
-  }
-
-  async #read(offset: number): Promise<Buffer | null> {
-    // Yield to the event loop explicitly, because a read that is served from memory never yields.
-    await nextTurn(this.#timers)
-    for (let retries = 0; retries <= READ_RETRIES_MAX; retries++) {
-      if (offset < this.#partition.logStartOffset) return null
-      // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
-      if (offset >= this.#partition.highWatermark) throw new Error('The high watermark has not reached the record yet')
-      const { log } = this.#partition
-      const { logStartOffset } = log
-      const lease = await this.#partition.reads.read({ offset, maxBytes: 1, minOneBatch: true })
-      // The object store read timed out. The next read continues with the data received so far.
-      if (lease === LATE_LEASE) continue
-      if (lease === THROTTLED_LEASE) throw new Error('Reads from the object store are throttled')
-      if (lease === EMPTY_LEASE) {
-        // A read finds nothing while its local segment is being deleted, but the object store may still have the record.
-        await log.changes.removal
-        if (log.logStartOffset !== logStartOffset || log.isOffline) continue
-      }
-      try {
-        return copyOf(lease.parts.flatMap((part) => [...batchesIn(part)])[0] ?? null)
-      } finally {
-        lease.release()
-      }
-    }
-    throw new Error('The read from the object store timed out')
   }
 }
 

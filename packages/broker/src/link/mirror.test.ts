@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ZERO_UUID } from '@ottla/protocol'
+import { batchLastOffset } from '@ottla/protocol/records'
+import { type BrokerFixture, batchOf, produceError, type Settings } from '../testing/broker-fixture.ts'
+import { openTieredBroker, untilSegmentIsRemoved } from '../testing/tiered-broker.ts'
+import { Mirror } from './mirror.ts'
+
+/** Opens a tiered partition with one batch, which local retention deletes after a few seconds. */
+async function open(settings: Settings = {}) {
+  const opened = await openTieredBroker({
+    configs: { 'local.retention.ms': '3000', 'segment.ms': '2000' },
+    settings,
+    allowsDelay: true,
+  })
+  const batch = batchOf({ records: [{ value: 'v'.repeat(900) }] })
+  assert.equal(await opened.fixture.time.until(produceError(opened.client, batch)), 'NONE')
+  return opened
+}
+
+function mirrorIn({ broker, time }: BrokerFixture): Mirror {
+  const partition = [...broker.partitions()].find(({ topicName }) => topicName === 't')!
+  return new Mirror(partition, { sourceId: ZERO_UUID, clock: time })
+}
+
+test('a tiered mirror is not treated as empty while reads from the object store are throttled', async () => {
+  await using opened = await open({ 'remote.log.manager.fetch.max.bytes.per.second': '50' })
+  const { time } = opened.fixture
+  const mirror = mirrorIn(opened.fixture)
+  await time.run(20_000)
+  assert.equal(mirror.partition.log.logStartOffset, 1)
+  assert.notEqual(await time.until(mirror.lastBatch()), null)
+  await assert.rejects(time.until(mirror.lastBatch()), /throttled/)
+})
+
+test('a tiered mirror is not treated as empty if the object store is slow', async (t) => {
+  await using opened = await open()
+  const { time } = opened.fixture
+  const mirror = mirrorIn(opened.fixture)
+  await time.run(20_000)
+  const { remote } = mirror.partition.logStart.tiers!
+  const host = remote as unknown as { readable(): Promise<unknown> }
+  const readable = host.readable.bind(host)
+  const slow = time.sleep(800)
+  t.mock.method(host, 'readable', () => slow.then(readable))
+  const last = await time.until(mirror.lastBatch())
+  assert.equal(last && batchLastOffset(last, 0), 0)
+})
+
+test('a tiered mirror is not treated as empty while its last local segment is being deleted', async () => {
+  // A restart empties the in-memory tail, which would otherwise serve the read.
+  await using fixture = await (await open()).fixture.restart()
+  await untilSegmentIsRemoved(fixture)
+  const last = await fixture.time.until(mirrorIn(fixture).lastBatch())
+  assert.equal(last && batchLastOffset(last, 0), 0)
+})
