@@ -44,13 +44,12 @@ function checkOutcome(history: JobHistory, job: Job, state: FinalState): string 
     return checkLetter(history, { job, letter, deliveriesMax, name })
   if (hasOutcome(job, 'accepted')) return null
   const isArchived = hasOutcome(job, 'rejected') || job.attempts.length >= deliveriesMax
-  if (isArchived && letters === null) return null
+  if (letters === null && (isArchived || mayHaveLostDeliveries(history, job, Infinity))) return null
   if (!isArchived && isDeleted) {
     return `expired: ${name} was deleted from the log without a dead letter`
   }
   if (job.isFar) return null
   if (isArchived) return `no dead letter: ${name} was archived without a dead letter`
-  if (letters === null && mayHaveLostDeliveries(history, job, Infinity)) return null
   return `lost: ${name} is finished for the group, but was neither accepted nor dead-lettered`
 }
 

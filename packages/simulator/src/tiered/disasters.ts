@@ -132,7 +132,10 @@ export class Disasters {
   /** Records the restore in the topic's history: records that are in the backup or in the bucket must survive. */
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
-    const isHindered = (): boolean => HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
+    // Disabling tiering deletes the uploaded records, so the log does not continue after them.
+    const isUntiered = (): boolean =>
+      this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false'
+    const isHindered = (): boolean => isUntiered() || HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
       'backup restored',
