@@ -2,6 +2,7 @@
 import {
   BATCH_OVERHEAD,
   batchAttributes,
+  batchesIn,
   batchLeaderEpoch,
   batchSize,
   isControl,
@@ -24,6 +25,8 @@ export interface ReadRequest {
   readonly minOneBatch: boolean
   /** Defaults to `exceed`, which internal reads and follower fetches use. */
   readonly whenFull?: WhenFull
+  /** Whether a read from the object store proceeds even if the quota is exhausted. Its bytes still count against the quota. */
+  readonly exceedsQuota?: boolean
 }
 
 /** Complete batches, in order. The reader owns the buffers until it calls `release`, which it must do exactly once. */
@@ -34,7 +37,7 @@ export interface ReadLease {
   readonly isCounted: boolean
   /** An upper bound on the leader epochs of the batches. */
   readonly epochMax?: number | undefined
-  /** Whether the lease holds only the empty batch that marks the end of mirroring. */
+  /** Whether the lease holds only empty batches, at least one of which marks the end of mirroring. */
   readonly isMirrorEnd?: boolean
   release(): void
 }
@@ -47,7 +50,8 @@ export function forClients(lease: ReadLease): ReadLease {
   const parts = lease.parts.map(withoutMirrorEnds)
   const bytes = parts.reduce((sum, { length }) => sum + length, 0)
   const { isCounted } = lease
-  return { parts, bytes, isCounted, isMirrorEnd: bytes === BATCH_OVERHEAD, release: () => lease.release() }
+  const isMirrorEnd = parts.every((part) => batchesIn(part).every(({ length }) => length === BATCH_OVERHEAD))
+  return { parts, bytes, isCounted, isMirrorEnd, release: () => lease.release() }
 }
 
 /**

@@ -23,14 +23,16 @@ function mirrorIn({ broker, time }: BrokerFixture): Mirror {
   return new Mirror(partition, { sourceId: ZERO_UUID, clock: time })
 }
 
-test('a tiered mirror is not treated as empty while reads from the object store are throttled', async () => {
+test('a tiered mirror reads its last batch even if the quota for remote reads is exhausted', async () => {
   await using opened = await open({ 'remote.log.manager.fetch.max.bytes.per.second': '50' })
   const { time } = opened.fixture
   const mirror = mirrorIn(opened.fixture)
   await time.run(20_000)
   assert.equal(mirror.partition.log.logStartOffset, 1)
-  assert.notEqual(await time.until(mirror.lastBatch()), null)
-  await assert.rejects(time.until(mirror.lastBatch()), /throttled/)
+  const { reads } = mirror.partition
+  const batch = await time.until(reads.batchAt(0))
+  await assert.rejects(time.until(reads.batchAt(0)), /throttled/)
+  assert.deepEqual(await time.until(mirror.lastBatch()), batch)
 })
 
 test('a tiered mirror is not treated as empty if the object store is slow', async (t) => {

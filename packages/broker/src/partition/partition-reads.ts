@@ -79,7 +79,8 @@ export class PartitionReads {
 
   /**
    * Returns a copy of the first batch that ends at or after the offset, or null if the offset was deleted or no such batch exists. Unlike
-   * `read`, it rejects if the records are only temporarily unavailable.
+   * `read`, it rejects if the records are only temporarily unavailable. The quota for remote reads does not throttle the `follower` reader,
+   * because consumers could otherwise block a mirror indefinitely.
    */
   async batchAt(offset: number, reader: Reader = 'consumer'): Promise<Buffer | null> {
     for (let retries = 0; retries <= READ_RETRIES_MAX; retries++) {
@@ -88,7 +89,10 @@ export class PartitionReads {
       if (offset >= this.readableEnd(reader)) throw new Error(`Offset ${offset} is not readable yet`)
       const { log } = this.#partition
       const { logStartOffset } = log
-      const lease = await this.read({ offset, maxBytes: 1, minOneBatch: true }, reader)
+      const lease = await this.read(
+        { offset, maxBytes: 1, minOneBatch: true, exceedsQuota: reader === 'follower' },
+        reader,
+      )
       // The object store read timed out. The next read continues with the data received so far.
       if (lease === LATE_LEASE) continue
       if (lease === THROTTLED_LEASE) throw new Error('Reads from the object store are throttled')

@@ -72,6 +72,7 @@ export interface ReadRequest {
   readonly maxBytes: number
   readonly minOneBatch: boolean
   readonly whenFull?: WhenFull
+  readonly exceedsQuota?: boolean
 }
 
 /**

@@ -91,8 +91,8 @@ export class RemoteReader implements RemoteReads {
   async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
     const { clock, fetchQuota, probes } = this.#parts
     // If the quota is exhausted, return no records. The consumer then fetches again.
-    if (fetchQuota.availableBytes(clock.monotonicMs()) <= 0 || probes?.buggify('remote.fetch-throttled'))
-      return THROTTLED_LEASE
+    const isThrottled = request.exceedsQuota !== true && fetchQuota.availableBytes(clock.monotonicMs()) <= 0
+    if (isThrottled || probes?.buggify('remote.fetch-throttled')) return THROTTLED_LEASE
     probes?.reach('remote.fetch')
     this.#host.traffic.fetches.add()
     const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
