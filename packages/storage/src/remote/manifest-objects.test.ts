@@ -121,3 +121,19 @@ test('a manifest read is retried if pages are deleted concurrently, and fails if
   await store.delete(await names())
   await assert.rejects(objects.read([]), /Cannot read "manifest.ndjson": a manifest page is missing: .*\.chapter/)
 })
+
+test('retries of a failed manifest write add no page objects, unless the segments or the leader epoch change', async () => {
+  const { objects, names } = fixture(1)
+  const segments = [0, 1, 2].map((offset) => segmentAt(offset, 1))
+  const manifest = { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments }
+  const fail = async (changes = {}) => {
+    await assert.rejects(objects.write({ ...manifest, ...changes }, { ifMatch: 'stale' }))
+    return (await names()).length
+  }
+  assert.deepEqual([await fail(), await fail(), await fail({ leaderEpoch: 2 })], [2, 2, 4])
+  const changed = { leaderEpoch: 2, segments: segments.with(1, segmentAt(1, 1, 2)) }
+  assert.equal(await fail(changed), 5)
+  const written = await objects.write({ ...manifest, ...changed }, { onlyIfAbsent: true })
+  assert.deepEqual(await objects.read([]), written)
+  assert.equal((await names()).length, 5)
+})

@@ -16,7 +16,7 @@ import {
   reusablePages,
   segmentsAfterPages,
 } from './manifest.ts'
-import { objectName } from './object-names.ts'
+import { objectName, parseObjectName } from './object-names.ts'
 import type { RemoteSegment } from './remote-segments.ts'
 import type { TimedStore } from './timed-store.ts'
 
@@ -56,6 +56,11 @@ export interface ManifestObjectsOptions {
 export class ManifestObjects {
   readonly #options: ManifestObjectsOptions
   readonly #turn = (): Promise<void> => nextTurn(this.#options.timers)
+  /**
+   * The pages that the last write has added, until a write succeeds. A retry uploads the same pages under the same names, so that failed
+   * writes do not fill the object store.
+   */
+  #attempted: readonly ManifestPage[] = []
 
   constructor(options: ManifestObjectsOptions) {
     this.#options = options
@@ -109,12 +114,17 @@ export class ManifestObjects {
   ): Promise<StoredManifest> {
     const { store, keyOf } = this.#options
     const reused = reusablePages(manifest.segments, manifest.chapters)
-    const added = await inGroups(this.#full(segmentsAfterPages(reused, manifest.segments)), async (segments) => {
-      return await this.#writePage(segments, manifest.leaderEpoch)
+    const full = this.#full(segmentsAfterPages(reused, manifest.segments))
+    const added = full.map((segments) => this.#pageOf(segments, manifest.leaderEpoch))
+    this.#attempted = added
+    await inGroups(added, async ({ name, segments }) => {
+      await store.put(keyOf(name), bytesSource(await formatPage(segments, this.#turn)))
     })
     const written = { ...manifest, chapters: [...reused, ...added] }
     const content = await formatManifest(written, this.#turn)
-    return { manifest: written, version: await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition) }
+    const version = await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition)
+    this.#attempted = []
+    return { manifest: written, version }
   }
 
   /** Stores a manifest of these segments under a new name, and resolves with that name. Rejects with ObjectStoreError. */
@@ -137,12 +147,15 @@ export class ManifestObjects {
     return Array.from({ length: Math.max(0, count) }, (_, at) => segments.slice(at * length, (at + 1) * length))
   }
 
-  async #writePage(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<ManifestPage> {
-    const { store, keyOf, random } = this.#options
-    const firstOffset = segments[0]!.startOffset
-    const name = objectName({ firstOffset, leaderEpoch, random: randomUuid(random), kind: 'chapter' })
-    await store.put(keyOf(name), bytesSource(await formatPage(segments, this.#turn)))
-    return { name, segments }
+  #pageOf(segments: readonly RemoteSegment[], leaderEpoch: number): ManifestPage {
+    const retried = this.#attempted.find(
+      (page) =>
+        parseObjectName(page.name)?.leaderEpoch === leaderEpoch &&
+        JSON.stringify(page.segments) === JSON.stringify(segments),
+    )
+    if (retried !== undefined) return retried
+    const [firstOffset, random] = [segments[0]!.startOffset, randomUuid(this.#options.random)]
+    return { name: objectName({ firstOffset, leaderEpoch, random, kind: 'chapter' }), segments }
   }
 }
 
