@@ -45,6 +45,12 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     edits: [NO_QUARANTINE],
   },
   {
+    name: 'full-store-blocks-sweep',
+    focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
+    what: 'A sweep deletes nothing until it has written its ledger, so a store that is full of shared objects stays full',
+    edits: [{ file: SWEEP, from: "!hasFailed(error, 'full') || own === null", to: 'true' }],
+  },
+  {
     name: 'merge-never-ends',
     focus: 'tiered',
     what: 'A merge reads its objects sequentially within the timeout of its upload, so every retry times out',

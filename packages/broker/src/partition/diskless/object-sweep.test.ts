@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import { bytesSource } from '@ottla/base/objects'
+import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
@@ -104,6 +104,36 @@ test('defers an object to the next sweep if its upload completes while the leade
   assert.deepEqual(await w.left(), [OBJECT(0)])
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual(await w.left(), [])
+})
+
+test('frees space in a store that is too full for the ledger', async (t) => {
+  const w = await fixture()
+  for (const number of [0, 1, 2]) await w.put(number)
+  w.writer.completedNumber = 2
+  const put = w.store.put.bind(w.store)
+  const limited: ObjectStore['put'] = async (key, source, options) => {
+    if ((await w.left()).length === 3) throw new ObjectStoreError('There is no space', 'full')
+    return await put(key, source, options)
+  }
+  t.mock.method(w.store, 'put', limited)
+  assert.equal(await w.sweep.run(), true)
+  assert.deepEqual(await w.left(), [OBJECT(2)])
+})
+
+test('the next process records the deletions that a full store had no space to record', async (t) => {
+  const w = await fixture()
+  for (const number of [0, 1, 2]) await w.put(number)
+  w.writer.completedNumber = 5
+  const full = t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')))
+  await assert.rejects(w.sweep.run(), { failure: 'full' })
+  assert.deepEqual(await w.left(), [OBJECT(2)])
+  full.mock.restore()
+  w.now.hasWriter = false
+  await w.start().run()
+  w.time.jumpWall(QUARANTINE_MS)
+  await w.start().run()
+  const { deleted } = await new DeletedObjects({ store: w.store, clusterId: () => 'c' }).read(OWN)
+  assert.deepEqual([...deleted], [[WRITER, 3]])
 })
 
 test('a local out-of-sync replica blocks the sweep, because it may have records that the leader lacks', async () => {

@@ -14,6 +14,7 @@
  */
 
 import { type Logger, taskFields } from '@ottla/base/logging'
+import { hasFailed } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import { isDiskless } from '@ottla/config'
@@ -235,7 +236,12 @@ export class ObjectSweep {
     const { brokerId, own, others } = candidates
     // A removed broker may have registered again.
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
-    const { before, after } = await deleted.update(brokerId, (ledger) => this.#decide(ledger, candidates))
+    const update = () => deleted.update(brokerId, (ledger) => this.#decide(ledger, candidates))
+    const { before, after } = await update().catch(async (error: unknown) => {
+      if (!hasFailed(error, 'full') || own === null) throw error
+      await this.#freeSpace(this.#listing.keysBelow({ brokerId, writer: own.id, number: own.belowNumber }))
+      return await update()
+    })
     for (const writer of others) this.#logChange(writer, { brokerId, before, after })
     for (const { id, belowNumber } of own === null ? others : [own, ...others]) {
       const number = Math.min(belowNumber, after.deleted.get(id) ?? 0)
@@ -245,6 +251,19 @@ export class ObjectSweep {
       }
     }
     return others.filter(({ id }) => after.quarantined.has(id))
+  }
+
+  /**
+   * Deletes this process's unreferenced objects before the ledger lists them, because a full store has no space for the ledger. The last
+   * object is retained, so that a later round or process still finds the writer, and records the deletion.
+   */
+  async #freeSpace(pages: AsyncIterable<readonly string[]>): Promise<void> {
+    let retained: string[] = []
+    for await (const page of pages) {
+      const keys = [...retained, ...page]
+      retained = keys.splice(-1)
+      if (keys.length > 0) await this.#options.store.delete(keys)
+    }
   }
 
   #decide(ledger: Ledger, { own, others }: Candidates): Ledger {
