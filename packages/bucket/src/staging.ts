@@ -25,11 +25,13 @@ export interface StagedTopic {
   readonly origin: string
   /** Whether the topic may already have been created, in which case its id must not be reused. */
   readonly isClaimed: boolean
+  /** The sum of the end offsets that the source's partitions had when they were copied. It is recorded with the claim. */
+  readonly endOffsetSum?: number
 }
 
 const CONCURRENT_COPIES_MAX = 8
 const ORIGIN_BYTES_MAX = 1024 * 1024
-/** Appended to the origin when the id is claimed. */
+/** Appended to the origin when the id is claimed, and followed by `endOffsetSum`. */
 const CLAIM = '{"claimed":true}\n'
 /** The prefix of the `write` field in a manifest that no leader has taken over yet. */
 const WRITER = 'attach.'
@@ -52,7 +54,8 @@ async function readOrigin(
     const range = { position: 0, bytesMax: ORIGIN_BYTES_MAX, signal }
     const { content, version } = await store.get(originKey({ clusterId, topicId }), range)
     const [origin, rest] = `${content}`.split(CLAIM)
-    return { clusterId, topicId, origin: origin!, isClaimed: rest !== undefined, version }
+    const recorded = rest ? { endOffsetSum: Number(rest) } : {}
+    return { clusterId, topicId, origin: origin!, isClaimed: rest !== undefined, ...recorded, version }
   } catch (error) {
     if (hasFailed(error, 'absent')) return null
     throw error
@@ -81,7 +84,8 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
   if (found === null)
     throw new BucketError('the staged copy expired after three days and was deleted by the controller. Retry')
   if (found.isClaimed) throw new BucketError('another "ottla bucket attach" is creating it')
-  await target.store.put(originKey(topic), bytesSource(Buffer.from(found.origin + CLAIM)), { ifMatch: found.version })
+  const content = Buffer.from(`${found.origin}${CLAIM}${topic.endOffsetSum ?? ''}`)
+  await target.store.put(originKey(topic), bytesSource(content), { ifMatch: found.version })
 }
 
 /**

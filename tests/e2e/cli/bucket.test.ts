@@ -110,10 +110,15 @@ test('retrying bucket attach restores the start offset of an empty partition, an
   const attach = ['bucket', 'attach', ...stores, '--topic', 'A'.repeat(22), '--as', 'empty', '--partitions', '1']
   await ottla(['acl', 'add', 'User:ANONYMOUS', '--topic', 'empty', '--allow', 'create,describe'])
   assert.match(await ottla(attach, { code: 6 }), /Cannot delete records of "empty-0"/)
+  assert.match(await ottla([...attach, '--dry-run']), /already attached/)
   await ottla(['acl', 'remove', 'User:ANONYMOUS'])
   assert.match(await ottla(attach), /already attached.*\n.*no records, next offset 4/)
   const [start] = await listOffsets(client, [{ topic: 'empty', partition: 0, at: 'beginning' }])
   assert.equal(start!.offset, 4)
+
+  // A topic that is left over from a recovery drill lacks the offsets that the source has added since.
+  writeFileSync(`${folder}/manifest.ndjson`, `${JSON.stringify({ ...manifest, startOffset: 9 })}\n`)
+  assert.match(await ottla(attach, { code: 1 }), /the source has since grown by 5 offsets/)
 
   // Simulate a topic that was deleted before the controller wrote its descriptor, and whose objects have not been swept yet.
   const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]

@@ -179,7 +179,7 @@ async function executePlan(
   // Validate again, because another topic may have taken the name in the meantime. If creation failed after the topic id was claimed, the
   // records would have to be copied again.
   await create(true)
-  await claimTopic(target, staged)
+  await claimTopic(target, { ...staged, endOffsetSum: copied.reduce((sum, { endOffset }) => sum + endOffset, 0) })
   await create(false)
   await awaitLeaders({ topic: topic.name, copied }, options)
   await assertNotSwept(target, staged)
@@ -191,7 +191,7 @@ async function executePlan(
 /**
  * Verifies a topic that an earlier run created. That run may have been interrupted, or have timed out, before the leaders served the topic.
  */
-async function confirm({ topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
+async function confirm({ attachment, topic, staged }: Plan, options: AttachmentOptions): Promise<Copied[]> {
   const [copied, withPlaceholder]: [Copied[], Copied[]] = [[], []]
   for (const partition of await readPartitions(options.target, staged!)) {
     const { manifest, corruption } = await readPartition(options.target, { ...staged!, partition })
@@ -206,8 +206,20 @@ async function confirm({ topic, staged }: Plan, options: AttachmentOptions): Pro
     if (placeholder !== undefined) withPlaceholder.push(copied.at(-1)!)
   }
   await awaitLeaders({ topic: topic.name, copied }, options)
-  await deletePlaceholders({ topic: topic.name, partitions: withPlaceholder }, options)
+  if (options.dryRun !== true) await deletePlaceholders({ topic: topic.name, partitions: withPlaceholder }, options)
+  await assertCurrent(attachment, staged!)
   return copied
+}
+
+/** Throws if the source has grown since it was copied, because operators delete the source once the command has succeeded. */
+async function assertCurrent(attachment: Attachment, { endOffsetSum }: StagedTopic): Promise<void> {
+  if (endOffsetSum === undefined) return
+  let missing = -endOffsetSum
+  for (const partition of attachment.partitions) missing += (await attachment.recover(partition)).endOffset
+  if (missing <= 0) return
+  throw new CommandError(
+    `an earlier run attached it, but the source has since grown by ${countOf(missing, 'offset')}. To recover the newer records, attach it under another name with --topic and --as`,
+  )
 }
 
 function bytesOf(segments: RecoveredPartition['segments']): number {
