@@ -49,12 +49,14 @@ async function filled({
   configs = TIERED,
   count = 7,
   bytes = 600,
+  settings = {},
 }: {
   configs?: Settings
   count?: number
   bytes?: number
+  settings?: Settings
 } = {}) {
-  const opened = await openTieredBroker({ configs })
+  const opened = await openTieredBroker({ configs, settings })
   const { fixture, client } = opened
   const { objects: store, time } = fixture
   for (let at = 0; at < count; at++) {
@@ -260,6 +262,32 @@ test('a rebuilt manifest excludes quarantined records, which can still be restor
   await attach(bucket, await quarantinedRecords(access, { folder: now, names: [name] }))
   assert.deepEqual(await readAll(bucket.client, { topic: 'copy', offset: 3 }), [3, 4, 5])
 })
+
+test('a lost last segment is reported even if a manifest page is also lost', async () => {
+  await using bucket = await filled({ count: 8, settings: { 'internal.remote.log.chapter.segments': '2' } })
+  const { prefix, objects } = bucket.folder
+  const page = objects.keys().find((name) => name.endsWith('.chapter'))
+  assert.ok(page !== undefined)
+  await bucket.store.delete([prefix + page, bucket.keyOf(6)])
+  assert.deepEqual((await bucket.recover()).lost, [{ startOffset: 6, endOffset: 7 }])
+})
+
+for (const epoch of [0, 2]) {
+  test(`overlapping objects are ${epoch === 0 ? 'restored together if their leader epochs match' : 'rejected if their leader epochs differ'}`, async () => {
+    await using bucket = await filled()
+    const { access, store, listed, place } = bucket
+    const entry = { ...listed[2]!, epochs: [{ epoch, startOffset: 2 }] }
+    const name = segmentName(entry, { leaderEpoch: 2, random: 'r'.repeat(22) })
+    const content = await bucket.content(bucket.keyOf(2))
+    // Set the batch's leader epoch.
+    content.writeInt32BE(epoch, 12)
+    await store.put(bucket.folder.prefix + name, bytesSource(content))
+    const names = [listed[2]!.name, listed[3]!.name, name]
+    const restored = quarantinedRecords(access, { folder: await readPartition(access, place), names })
+    if (epoch === 0) assert.equal((await restored).endOffset, 4)
+    else await assert.rejects(restored, /Restore each key into its own topic/)
+  })
+}
 
 test('an interrupted copy resumes without modifying the source, and does not carry over producer state', async (t) => {
   await using bucket = await filled()

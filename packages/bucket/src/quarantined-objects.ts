@@ -89,6 +89,14 @@ export async function quarantinedRecords(
   if (chain.length === 0) throw new BucketError('The quarantined segments have been deleted')
   const known = [...conflicts.values()].flat()
   const segments = await withEpochs(access, { folder, segments: chain, known })
+  if (names.length > 1 && !present.every((one) => hasLastRecordOf(segments, one)))
+    throw new BucketError('the objects belong to divergent logs. Restore each key into its own topic')
   const range = { startOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset }
   return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: [] }
+}
+
+/** Whether the segments contain the last offset of the other segment, with the same leader epoch. */
+function hasLastRecordOf(segments: readonly RemoteSegment[], { endOffset, epochs }: RemoteSegment): boolean {
+  const covering = segments.find((one) => one.startOffset < endOffset && one.endOffset >= endOffset)
+  return covering?.epochs.findLast((one) => one.startOffset < endOffset)?.epoch === epochs.at(-1)?.epoch
 }

@@ -34,7 +34,8 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
   const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
   const startOffset = starts.length === 0 ? floor : Math.min(...starts)
   const isCurrent = isTrusted(folder) && added.length === 0
-  const endOffset = (isCurrent ? listed : segments).at(-1)?.endOffset ?? startOffset
+  const last = (isCurrent ? listed : segments).at(-1)
+  const endOffset = last === undefined ? startOffset : Math.max(last.endOffset, listedEndOffset(folder))
   const range = { startOffset, endOffset }
   // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already reported as a gap.
   const atTheEnds = corrupt.filter((name) => {
@@ -42,6 +43,13 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
     return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset
   })
   return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: atTheEnds }
+}
+
+/** The end offset in the manifest, which is known even if a page is missing. Returns 0 if a later leader may have truncated the list. */
+function listedEndOffset({ manifest, objects }: PartitionFolder): number {
+  const last = manifest?.segments.at(-1)
+  if (last === undefined) return 0
+  return objects.keys().some((name) => writerEpochOf({ name }) > writerEpochOf(last)) ? 0 : last.endOffset
 }
 
 function isTrusted({ manifest, corruption }: PartitionFolder): boolean {
