@@ -56,3 +56,21 @@ test('a tiered mirror is not treated as empty while its last local segment is be
   const last = await fixture.time.until(mirrorIn(fixture).lastBatch())
   assert.equal(last && batchLastOffset(last, 0), 0)
 })
+
+test('a tiered mirror is not treated as empty while its start offset is unknown', async () => {
+  const { fixture: before } = await open()
+  await before.time.run(20_000)
+  const { directory } = mirrorIn(before).partition.log
+  await before[Symbol.asyncDispose]()
+  before.disk.remove(directory.replace(/t-0$/, 'remote-start-offset-checkpoint'))
+  const get = before.objects.get.bind(before.objects)
+  before.objects.get = async (key, range) => {
+    if (key.includes('manifest')) await before.time.sleep(100)
+    return await get(key, range)
+  }
+  await using fixture = await before.restart()
+  const mirror = mirrorIn(fixture)
+  assert.equal(mirror.partition.knownStartOffset, null)
+  const last = await fixture.time.until(mirror.lastBatch())
+  assert.equal(last && batchLastOffset(last, 0), 0)
+})

@@ -153,8 +153,20 @@ export class Mirror {
 
   /** Returns the last batch of the log, or null if the log is empty. Rejects if the batch cannot be read now. */
   async lastBatch(): Promise<Buffer | null> {
+    if (this.#awaitsManifest) {
+      await this.partition.remote!.copiedEndOffset().catch((error: unknown) => {
+        // The leader may have read the manifest although it cannot write it yet.
+        if (this.#awaitsManifest) throw error
+      })
+    }
     const { logStartOffset, logEndOffset } = this.partition
     if (logEndOffset === logStartOffset) return null
     return await this.partition.reads.batchAt(logEndOffset - 1, 'follower')
+  }
+
+  /** Whether the local log is empty, and this leader does not know yet whether the object store has records. */
+  get #awaitsManifest(): boolean {
+    const { logStartOffset, logEndOffset, logStart, isEndUnknown } = this.partition
+    return logStartOffset === logEndOffset && (logStart.isUnknown || isEndUnknown)
   }
 }
