@@ -81,7 +81,13 @@ export {
   writerPrefix,
 } from './segment/diskless-reference.ts'
 export { OFFSET_ENTRY_BYTES, OffsetIndex } from './segment/offset-index.ts'
-export { LARGE_BLOCK_BYTES, OPEN_SEGMENTS_MAX, OpenSegments, SMALL_BLOCK_BYTES } from './segment/open-segments.ts'
+export {
+  type BlockPool,
+  LARGE_BLOCK_BYTES,
+  OPEN_SEGMENTS_MAX,
+  OpenSegments,
+  SMALL_BLOCK_BYTES,
+} from './segment/open-segments.ts'
 export type { Segment } from './segment/segment.ts'
 export { BlockLease, readSegment } from './segment/segment-read.ts'
 export { TIME_ENTRY_BYTES, TimeIndex } from './segment/time-index.ts'

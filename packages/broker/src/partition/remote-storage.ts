@@ -10,7 +10,13 @@ import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type 
 import type { Timer } from '@ottla/base/time'
 import { hasManifestPages, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, type ReadRequest, RemoteLogError } from '@ottla/storage'
-import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
+import {
+  type HedgedRequestsOptions,
+  ObjectChunks,
+  probeAtStartup,
+  RemoteBlocks,
+  TimedStore,
+} from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { DeletedTopics } from './remote/deleted-topics.ts'
@@ -103,6 +109,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ...options,
       store: this.#store,
       chunks,
+      openSegments: new RemoteBlocks(options.openSegments),
       opened: new OpenedSegments(chunks),
       readShared: (object, into, position) => this.#shared.read(object.key, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),

@@ -4,6 +4,7 @@ export { MANIFEST_NAME, type Manifest, ManifestError, type ManifestPage, parseMa
 export { ManifestObjects, MissingPageError, type StoredManifest } from './manifest-objects.ts'
 export { CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 export { chainFrom, LEASE_PREFIX, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
+export { RemoteBlocks } from './remote-blocks.ts'
 export {
   coveredEndOffset,
   epochsBelow,

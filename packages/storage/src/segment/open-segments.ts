@@ -66,7 +66,13 @@ export interface OpenSegmentsOptions extends OpenSegmentsLimits {
   readonly replyBytes: ByteBudget
 }
 
-export class OpenSegments {
+/** The source of the memory blocks for reads. See `OpenSegments.takeBlock`. */
+export interface BlockPool {
+  takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer | null>
+  giveBlock(block: Buffer): void
+}
+
+export class OpenSegments implements BlockPool {
   readonly #limits: OpenSegmentsLimits
   readonly #replyBytes: ByteBudget
   readonly #freeBlockBytesMax: number
@@ -84,6 +90,10 @@ export class OpenSegments {
     assert(this.#limits.filesMax >= 1, 'The limit must allow at least one open segment')
   }
 
+  /** The size of the response memory budget. */
+  get blockBytesMax(): number {
+    return this.#replyBytes.bytesMax
+  }
   get fileCount(): number {
     return this.#open.size
   }
@@ -252,7 +262,7 @@ export class OpenSegments {
   }
 }
 
-function blockBytes(wantedBytes: number): number {
+export function blockBytes(wantedBytes: number): number {
   if (wantedBytes > LARGE_BLOCK_BYTES) return wantedBytes
   return wantedBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
 }

@@ -14,7 +14,7 @@ import {
 import { CorruptLogError } from '../log-errors.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE } from '../read-lease.ts'
 import type { OffsetIndex } from './offset-index.ts'
-import { LARGE_BLOCK_BYTES, type OpenSegments, SMALL_BLOCK_BYTES } from './open-segments.ts'
+import { type BlockPool, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from './open-segments.ts'
 import { ReadEnds } from './read-ends.ts'
 
 /** The requested batch usually starts within this distance of the indexed batch, so a single read covers both. */
@@ -35,7 +35,7 @@ export interface ReadableSegment {
 export async function readSegment(
   segment: ReadableSegment,
   request: ReadRequest,
-  shared: OpenSegments,
+  shared: BlockPool,
 ): Promise<ReadLease | null> {
   segment.readEnds ??= new ReadEnds()
   const { readEnds } = segment
@@ -169,10 +169,10 @@ export class BlockLease implements ReadLease {
   readonly bytes: number
   readonly isCounted = true
   readonly epochMax: number | undefined
-  readonly #shared: OpenSegments
+  readonly #shared: BlockPool
   #block: Buffer | null
 
-  constructor(shared: OpenSegments, block: Buffer, part: Buffer, epochMax: number | undefined) {
+  constructor(shared: BlockPool, block: Buffer, part: Buffer, epochMax: number | undefined) {
     this.parts = [part]
     this.epochMax = epochMax
     this.bytes = part.length

@@ -10,6 +10,7 @@ import {
   CorruptLogError,
   EMPTY_LEASE,
   formatReference,
+  LATE_LEASE,
   type ReadLease,
   type ReadRequest,
   RemoteLogError,
@@ -18,7 +19,8 @@ import {
 } from '@ottla/storage'
 import { type ObjectWriter, ReferencedBatches } from '@ottla/storage/diskless'
 import type { RemoteLog } from '../remote/remote-log.ts'
-import { inTime, type RemoteParts } from '../remote/remote-parts.ts'
+import type { RemoteParts } from '../remote/remote-parts.ts'
+import { TimedReads } from '../remote/timed-reads.ts'
 import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
 
 /** The maximum number of bytes per read from the local log, which is enough for a few hundred object references. */
@@ -34,6 +36,7 @@ export class DisklessLog implements DisklessRecords {
   readonly #partition: DisklessPartition
   readonly #parts: DisklessParts
   readonly #remote: MergedLog
+  readonly #timed: TimedReads
   readonly #id: string
 
   /** `remote` holds the records that were merged from shared objects into tiered storage. Those objects are deleted later. */
@@ -41,6 +44,7 @@ export class DisklessLog implements DisklessRecords {
     this.#partition = partition
     this.#parts = parts
     this.#remote = remote
+    this.#timed = new TimedReads(parts)
     this.#id = `${partition.topicId} ${partition.index}`
   }
 
@@ -58,7 +62,14 @@ export class DisklessLog implements DisklessRecords {
   }
 
   read(request: ReadRequest): Promise<ReadLease> {
-    return inTime(this.#readOrCopy(request), this.#parts)
+    const { log } = this.#partition
+    const { truncations, isUsable } = log
+    return this.#timed.run(request.offset, async () => {
+      // The log may have changed during the wait for an earlier read. The caller must then validate its offset again.
+      const isStale =
+        request.offset < log.logStartOffset || log.truncations !== truncations || log.isUsable !== isUsable
+      return isStale ? LATE_LEASE : await this.#readOrCopy(request)
+    })
   }
 
   async #readOrCopy(request: ReadRequest): Promise<ReadLease> {
@@ -73,23 +84,21 @@ export class DisklessLog implements DisklessRecords {
 
   async #read(request: ReadRequest): Promise<ReadLease> {
     const lease = await this.#partition.log.read({ ...request, maxBytes: REFERENCES_BYTES_MAX, minOneBatch: true })
+    const { epochMax } = lease
+    // Release the references' block first. Reads that hold one block while they wait for another can deadlock the response budget.
+    const source = this.#sourceOf(copyAndRelease(lease, request))
+    if (source.size === 0) return lease === SKIPPED_LEASE ? lease : EMPTY_LEASE
+    const { openSegments, clock, fetchWaitMs } = this.#parts
+    const block = await openSegments.takeBlock(source.size, request.whenFull ?? 'exceed')
+    if (block === null) return SKIPPED_LEASE
     try {
-      const source = this.#sourceOf(within(lease, request))
-      if (source.size === 0) return lease === SKIPPED_LEASE ? lease : EMPTY_LEASE
-      const { openSegments, clock, fetchWaitMs } = this.#parts
-      const block = await openSegments.takeBlock(source.size, request.whenFull ?? 'exceed')
-      if (block === null) return SKIPPED_LEASE
-      try {
-        // Data that arrives after `fetchWaitMs` is too late for this request, and may be evicted from the cache before the next request.
-        const endMs = clock.monotonicMs() + fetchWaitMs() / 2
-        const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
-        return new BlockLease(openSegments, block, block.subarray(0, bytes), lease.epochMax)
-      } catch (error) {
-        openSegments.giveBlock(block)
-        throw error
-      }
-    } finally {
-      lease.release()
+      // Data that arrives after `fetchWaitMs` is too late for this request, and may be evicted from the cache before the next request.
+      const endMs = clock.monotonicMs() + fetchWaitMs() / 2
+      const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
+      return new BlockLease(openSegments, block, block.subarray(0, bytes), epochMax)
+    } catch (error) {
+      openSegments.giveBlock(block)
+      throw error
     }
   }
 
@@ -143,6 +152,15 @@ export class DisklessLog implements DisklessRecords {
     this.#remote.errors.log(error)
     const reason = `Cannot read the records of "${topicName}-${index}" from the object store: ${error.message}`
     return new RemoteLogError(reason, { cause: error })
+  }
+}
+
+/** Like `within`, but returns copies and releases the lease. */
+function copyAndRelease(lease: ReadLease, request: ReadRequest): Buffer[] {
+  try {
+    return within(lease, request).map((batch) => Buffer.from(batch))
+  } finally {
+    lease.release()
   }
 }
 

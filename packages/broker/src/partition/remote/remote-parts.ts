@@ -1,9 +1,9 @@
 /** The dependencies that all tiered partitions of one broker share. */
-import { deferred, type Random } from '@ottla/base'
+import type { Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
-import { LATE_LEASE, type OpenSegments, type ReadLease } from '@ottla/storage'
+import type { BlockPool } from '@ottla/storage'
 import type { DeletedObjects, PrefetchOptions, ReadObject } from '@ottla/storage/diskless'
 import { type ObjectChunks, OpenedSegment, type RemoteSegment, type TimedStore } from '@ottla/storage/remote'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
@@ -19,7 +19,8 @@ export interface RemoteParts extends WithProbes {
   readonly random: Random
   readonly logger: Logger
   /** Provides the buffers for records that are read. */
-  readonly openSegments: OpenSegments
+  /** The memory for reads: see `RemoteBlocks`. */
+  readonly openSegments: BlockPool
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
   /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */
@@ -40,32 +41,6 @@ export interface RemoteParts extends WithProbes {
   readonly runSoon: (partition: TieredPartition) => void
   /** Durably advances the partition's start offset. */
   readonly advanceLogStart: (partition: TieredPartition, offset: number) => Promise<void>
-}
-
-/**
- * Resolves to the result of the read, or to LATE_LEASE after `remote.fetch.max.wait.ms`; in that case the records stay in memory for the
- * next request. An error is also delayed by that time, because a client would otherwise retry without backoff.
- */
-export async function inTime(
-  reading: Promise<ReadLease>,
-  { timers, fetchWaitMs }: Pick<RemoteParts, 'timers' | 'fetchWaitMs'>,
-): Promise<ReadLease> {
-  const late = deferred<ReadLease>()
-  const timer = timers.after(fetchWaitMs(), () => late.resolve(LATE_LEASE))
-  const first = await Promise.race([reading.catch(() => null), late.promise])
-  if (first === LATE_LEASE) {
-    reading.then(
-      (lease) => lease.release(),
-      () => undefined,
-    )
-    return first
-  }
-  if (first === null) {
-    await late.promise
-    return reading
-  }
-  timer.cancel()
-  return first
 }
 
 /** The maximum number of open segments in the cache. Each has up to 80 KB of indexes. */

@@ -17,9 +17,10 @@ import {
 } from '@ottla/storage'
 import { type OpenedSegment, type RemoteSegment, segmentFrom } from '@ottla/storage/remote'
 import { nameOf, type RemoteErrors } from './remote-errors.ts'
-import { inTime, type RemoteParts } from './remote-parts.ts'
+import type { RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'
 import type { RemoteTraffic } from './remote-stats.ts'
+import { TimedReads } from './timed-reads.ts'
 
 /** The maximum age of a follower's cached manifest. */
 export const FOLLOWER_AGE_MS_MAX = 5000
@@ -43,6 +44,7 @@ export class RemoteReader implements RemoteReads {
   readonly #host: ReaderHost
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
+  readonly #timed: TimedReads
   readonly #readOwn: Log['read']
   /** Caches the largest timestamp of each segment, in the cases where the segment had to be read to find it. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
@@ -55,6 +57,7 @@ export class RemoteReader implements RemoteReads {
     this.#host = host
     this.#partition = host.partition
     this.#parts = host.parts
+    this.#timed = new TimedReads(host.parts)
     this.#readOwn = readOwn
   }
 
@@ -95,9 +98,11 @@ export class RemoteReader implements RemoteReads {
     if (isThrottled || probes?.buggify('remote.fetch-throttled')) return THROTTLED_LEASE
     probes?.reach('remote.fetch')
     this.#host.traffic.fetches.add()
-    const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
-    reading.catch(() => this.#host.traffic.failedFetches.add())
-    const lease = await inTime(reading, this.#parts)
+    const lease = await this.#timed.run(request.offset, () => {
+      const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
+      reading.catch(() => this.#host.traffic.failedFetches.add())
+      return reading
+    })
     this.#host.traffic.fetchedBytes.add(lease.bytes)
     if (lease.bytes > 0) fetchQuota.record(lease.bytes, clock.monotonicMs())
     return lease
