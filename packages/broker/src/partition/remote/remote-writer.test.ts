@@ -833,3 +833,30 @@ test('a follower does not omit the aborted transactions of a segment that the le
   assert.equal((await fixture.finished(remote.segments({ ageMsMax: 0 })))[0]!.startOffset, 1)
   await assert.rejects(fixture.finished(remote.reader.abortedTransactions(0, 1)), /does not list offset 0/)
 })
+
+test('retention does not expire the records after a gap together with the last segment before it', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: -1 })
+  const { partition, parts } = remote
+  const { log } = partition
+  const nowMs = fixture.time.wallMs()
+  for (const laterMs of [0, 9000, 9000, 9000, 9000])
+    fixture.append(log, { leaderEpoch: 1, timestampsMs: [nowMs + laterMs] })
+  await fixture.finished(log.whenSynced())
+  Object.assign(partition, { lastStableOffset: 5, highWatermark: 5 })
+  await run()
+  while (log.logStartOffset < 4) await fixture.finished(log.changes.removeOldest(4))
+  await objects.delete([PREFIX + MANIFEST_NAME, PREFIX + (await manifestIn(objects)).segments[1]!.name])
+  const advanceLogStart: RemoteParts['advanceLogStart'] = async (_, offset) => {
+    Object.assign(partition, { logStartOffset: offset, knownStartOffset: offset })
+  }
+  Object.assign(parts, { advanceLogStart })
+  Object.assign(partition, { leaderEpoch: 2, rules: { ...RULES, retention: { ...ENDLESS, retentionMs: 5000 } } })
+  const starts: number[] = []
+  for (const elapsedMs of [9000, 0, 9000]) {
+    fixture.time.jumpWall(elapsedMs)
+    await run().catch((error) => assert.match(error.message, /covers offsets 1 to 3/))
+    starts.push(partition.logStartOffset)
+  }
+  assert.deepEqual(starts, [1, 1, 5])
+})

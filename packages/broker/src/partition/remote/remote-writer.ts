@@ -363,7 +363,7 @@ export class RemoteWriter {
     const { partition, parts } = this.#remote
     const { log } = partition
     for (let lookedUp = -1; this.#remote.leads(leaderEpoch); ) {
-      const { segments, localFrom } = this.#allSegments()
+      const { segments, localFrom, copied } = this.#allSegments()
       const { logStartOffset, highWatermark } = partition
       const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
       const verdict = decideRetention(now, this.#retention, parts.clock.wallMs())
@@ -374,7 +374,10 @@ export class RemoteWriter {
         await log.learnRetentionTime(lookedUp - localFrom)
         continue
       }
-      const endOffset = verdict.deletions.at(-1)?.endOffset ?? 0
+      const nextOffset = verdict.deletions.at(-1)?.endOffset ?? 0
+      // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the segment after it.
+      const endOffset =
+        copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
       if (endOffset <= logStartOffset) return
       if (verdict.rolls) log.roll()
       parts.probes?.reach('remote.retention')
@@ -393,7 +396,7 @@ export class RemoteWriter {
   }
 
   /** The uploaded segments, followed by those that are only local. `localFrom` is the index that the log's first segment would have. */
-  #allSegments(): { segments: readonly RetainedSegment[]; localFrom: number } {
+  #allSegments(): { segments: readonly RetainedSegment[]; localFrom: number; copied: readonly RemoteSegment[] } {
     const { log, logStartOffset } = this.#remote.partition
     const copied = (this.#remote.foundSegments ?? []).filter(({ endOffset }) => endOffset > logStartOffset)
     const copiedEnd = copied.at(-1)?.endOffset ?? 0
@@ -410,7 +413,7 @@ export class RemoteWriter {
       const endOffset = onlyHere[1]?.baseOffset ?? log.logEndOffset
       onlyHere[0] = { ...first, baseOffset: copiedEnd, bytes: bytesFrom(copiedEnd, { ...first, endOffset }) }
     }
-    return { segments: [...remote, ...onlyHere], localFrom: remote.length - firstOwn }
+    return { segments: [...remote, ...onlyHere], localFrom: remote.length - firstOwn, copied }
   }
 
   async #deleteBelowStart(leaderEpoch: number): Promise<void> {
