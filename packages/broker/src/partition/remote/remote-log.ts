@@ -55,6 +55,8 @@ interface View {
   /** The leader epoch in which the view is valid. */
   readonly leaderEpoch: number
   readonly readMs: number
+  /** Whether the leader has yet to write this view, which may differ from the stored manifest. */
+  readonly isDirty?: boolean
 }
 
 export class RemoteLog implements RemoteRecords {
@@ -189,7 +191,7 @@ export class RemoteLog implements RemoteRecords {
     return view
   }
 
-  #viewOf(stored: StoredManifest | null, own: Pick<View, 'segments' | 'leaderEpoch'>): View {
+  #viewOf(stored: StoredManifest | null, own: Pick<View, 'segments' | 'leaderEpoch' | 'isDirty'>): View {
     const readMs = this.parts.clock.monotonicMs()
     return { ...own, chapters: stored?.manifest.chapters ?? [], version: stored?.version ?? null, readMs }
   }
@@ -198,7 +200,7 @@ export class RemoteLog implements RemoteRecords {
   async #takeOver(leaderEpoch: number): Promise<View> {
     const view = await this.#reconcile(await this.#find(), leaderEpoch)
     try {
-      if (view.version !== null || view.segments.length > 0) await this.update((all) => all, leaderEpoch)
+      if (view.isDirty) await this.update((all) => all, leaderEpoch)
     } catch (error) {
       this.#suspend(view, error)
       throw error
@@ -250,7 +252,7 @@ export class RemoteLog implements RemoteRecords {
     let segments = await this.#repair.withRecovered(isWhole ? listed : [], { startOffset, compared: shared })
     this.assertLeads(leaderEpoch)
     if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, uploaded)
-    const view = this.#viewOf(stored, { segments, leaderEpoch })
+    const view = this.#viewOf(stored, { segments, leaderEpoch, isDirty: stored !== null || segments.length > 0 })
     // Apply the start offset even if the store currently rejects writes; retention continues from that offset. An earlier leader may have
     // deleted records that the local log still has. The partition then includes those records only until local retention removes them.
     if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
@@ -350,7 +352,7 @@ export class RemoteLog implements RemoteRecords {
     const { stored, isWhole } = await this.#find()
     this.assertLeads(leaderEpoch)
     const isIntact = stored === null ? this.#view?.version === null : isWhole && stored.version === this.#view?.version
-    if (!isIntact) await this.update((all) => all, leaderEpoch)
+    if (!isIntact || this.#view?.isDirty) await this.update((all) => all, leaderEpoch)
   }
 
   /**

@@ -860,3 +860,19 @@ test('retention does not expire the records after a gap together with the last s
   }
   assert.deepEqual(starts, [1, 1, 5])
 })
+
+for (const damage of ['lost', 'outdated'] as const) {
+  test(`an idle leader retries the rebuild of a manifest that is ${damage}`, async (t) => {
+    const objects = new MemoryObjectStore()
+    const { fixture, run, older } = await uploaded(objects)
+    const { segments } = await manifestIn(objects)
+    if (damage === 'lost') await objects.delete([PREFIX + MANIFEST_NAME])
+    else await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
+    await fixture.time.run(600_000)
+    const put = t.mock.method(objects, 'put', () => Promise.reject(new ObjectStoreError('Slow down', 'unavailable')))
+    await assert.rejects(run(), { failure: 'unavailable' })
+    put.mock.restore()
+    await run()
+    assert.deepEqual((await manifestIn(objects)).segments, segments)
+  })
+}
