@@ -61,6 +61,8 @@ export class ManifestObjects {
    * writes do not fill the object store.
    */
   #attempted: readonly ManifestPage[] = []
+  /** Likewise for the last quarantine object: its serialized arguments, and the random part of its name. */
+  #quarantined: { readonly identity: string; readonly write: string } | null = null
 
   constructor(options: ManifestObjectsOptions) {
     this.#options = options
@@ -124,13 +126,16 @@ export class ManifestObjects {
     const content = await formatManifest(written, this.#turn)
     const version = await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition)
     this.#attempted = []
+    this.#quarantined = null
     return { manifest: written, version }
   }
 
-  /** Stores a manifest of these segments under a new name, and resolves with that name. Rejects with ObjectStoreError. */
+  /** Stores a manifest of these segments as a quarantine object, and resolves with its name. Rejects with ObjectStoreError. */
   async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
     const { store, keyOf, random } = this.#options
-    const [write, { startOffset }] = [randomUuid(random), segments[0]!]
+    const identity = JSON.stringify([leaderEpoch, segments])
+    if (this.#quarantined?.identity !== identity) this.#quarantined = { identity, write: randomUuid(random) }
+    const [{ write }, { startOffset }] = [this.#quarantined, segments[0]!]
     const name = objectName({ firstOffset: startOffset, leaderEpoch, random: write, kind: 'quarantine' })
     const content = await formatManifest({ write, leaderEpoch, startOffset, chapters: [], segments }, this.#turn)
     await store.put(keyOf(name), bytesSource(content))

@@ -876,3 +876,17 @@ for (const damage of ['lost', 'outdated'] as const) {
     assert.deepEqual((await manifestIn(objects)).segments, segments)
   })
 }
+
+test('retries of a takeover store one quarantine object', async () => {
+  const objects = new MemoryObjectStore()
+  await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
+  fixture.append(remote.partition.log, { leaderEpoch: 2 })
+  const put = objects.put.bind(objects)
+  objects.put = async (key, source, options) => {
+    if (key.endsWith(MANIFEST_NAME)) throw new ObjectStoreError('Access denied', 'denied')
+    return await put(key, source, options)
+  }
+  for (let count = 0; count < 5; count++) await assert.rejects(run(), { failure: 'denied' })
+  assert.equal((await namesIn(objects)).filter((name) => name.endsWith('.quarantine')).length, 1)
+})
