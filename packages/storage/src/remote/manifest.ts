@@ -21,7 +21,7 @@
  * - Records below `startOffset` are deleted, even if a page still lists their segments.
  */
 import { assert } from '@ottla/base'
-import { type RemoteSegment, segmentFrom, segmentsFrom } from './remote-segments.ts'
+import { type RemoteSegment, segmentsFrom } from './remote-segments.ts'
 
 export interface ManifestPage {
   readonly name: string
@@ -61,18 +61,25 @@ export class ManifestError extends Error {
 /** Yields to the event loop between two slices. */
 export type Turn = () => Promise<void>
 
-/** Returns the known pages that list a prefix of these segments. The other pages list truncated or expired segments. */
+/** Returns the known pages that list a prefix of these segments. */
 export function reusablePages(
   segments: readonly RemoteSegment[],
   known: readonly ManifestPage[],
 ): readonly ManifestPage[] {
-  return known.filter((page) => {
-    const last = page.segments.at(-1)!
-    const found = segmentFrom(segments, last.endOffset - 1)
-    // Segment lists are trimmed only at their ends. So if the page's last segment is still complete, its earlier segments from
-    // `startOffset` on are present too.
-    return found?.name === last.name && found.endOffset === last.endOffset
-  })
+  const reused: ManifestPage[] = []
+  let count = 0
+  for (const page of known) {
+    const live = segmentsFrom(page.segments, segments[0]?.startOffset ?? Infinity)
+    // Compare every entry, because a repair can replace segments in the middle of the list.
+    if (!live.every((one, at) => isSameEntry(one, segments[count + at]))) break
+    if (live.length > 0) reused.push(page)
+    count += live.length
+  }
+  return reused
+}
+
+function isSameEntry(left: RemoteSegment, right: RemoteSegment | undefined): boolean {
+  return left.name === right?.name && left.startOffset === right.startOffset && left.endOffset === right.endOffset
 }
 
 /** The segments that the manifest lists directly. */

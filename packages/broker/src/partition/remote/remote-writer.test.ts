@@ -890,3 +890,22 @@ test('retries of a takeover store one quarantine object', async () => {
   for (let count = 0; count < 5; count++) await assert.rejects(run(), { failure: 'denied' })
   assert.equal((await namesIn(objects)).filter((name) => name.endsWith('.quarantine')).length, 1)
 })
+
+test('no segment is lost if a manifest with pages is restored after a leader has uploaded some records again', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 6 })
+  await run()
+  const backup = new Map<string, Buffer>()
+  for (const { key } of await objects.list(PREFIX)) {
+    backup.set(key, (await objects.get(key, { position: 0, bytesMax: 10_000 })).content)
+  }
+  await objects.delete([PREFIX + MANIFEST_NAME])
+  Object.assign(remote.partition, { leaderEpoch: 2, lastStableOffset: 2 })
+  await run()
+  for (const [key, content] of backup) await objects.put(key, bytesSource(content))
+  await fixture.time.run(600_000)
+  await run()
+  const { segments } = await manifestIn(objects)
+  assert.equal(segments[0]!.startOffset, 0)
+  assert.deepEqual(segments, remote.knownSegments)
+})
