@@ -909,3 +909,14 @@ test('no segment is lost if a manifest with pages is restored after a leader has
   assert.equal(segments[0]!.startOffset, 0)
   assert.deepEqual(segments, remote.knownSegments)
 })
+
+test('a corrupt local segment does not block the deletion of expired objects', async (t) => {
+  const objects = new MemoryObjectStore()
+  const current = await uploaded(objects)
+  const { partition } = current.remote
+  await appendOne(current)
+  t.mock.method(partition.log, 'usingSegment', () => Promise.reject(new CorruptLogError('Cannot upload')))
+  Object.assign(partition, { logStartOffset: 3, knownStartOffset: 3 })
+  await assert.rejects(current.run(), CorruptLogError)
+  assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
+})

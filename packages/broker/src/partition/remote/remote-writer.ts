@@ -11,6 +11,7 @@
  * leader.
  */
 import { assert, randomUuid } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
 import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
 import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records'
 import {
@@ -115,7 +116,7 @@ export class RemoteWriter {
     }
     this.#emptiedIn = -1
     let waitMs: number | null = null
-    let full: unknown = null
+    let failure: unknown = null
     try {
       await this.#remote.segments()
       await this.#verifyIfDue(leaderEpoch)
@@ -124,9 +125,11 @@ export class RemoteWriter {
       this.#rollIfOld()
       waitMs = await this.#copy(leaderEpoch)
     } catch (error) {
-      // If the store is full, continue with the deletions, because they free space.
-      if (!hasFailed(error, 'full') || this.#remote.foundSegments === null) throw error
-      full = error
+      // If the store is full, continue with the deletions, because they free space. An unreadable segment must not block them either.
+      const isUnreadable =
+        error instanceof CorruptLogError || error instanceof DiskError || error instanceof ObjectSourceError
+      if (!(isUnreadable || hasFailed(error, 'full')) || this.#remote.foundSegments === null) throw error
+      failure = error
     } finally {
       // Apply retention even while the store is unavailable, because the local disk would otherwise fill up.
       if (this.#remote.leads(leaderEpoch)) await this.#expire(leaderEpoch)
@@ -134,7 +137,7 @@ export class RemoteWriter {
     await this.#deleteBelowStart(leaderEpoch)
     await this.#removeLeftovers(leaderEpoch)
     await this.#recordStart(leaderEpoch)
-    if (full !== null) throw full
+    if (failure !== null) throw failure
     this.#remote.lastError = null
     return waitMs
   }
