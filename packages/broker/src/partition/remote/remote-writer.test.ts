@@ -920,3 +920,13 @@ test('a corrupt local segment does not block the deletion of expired objects', a
   await assert.rejects(current.run(), CorruptLogError)
   assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
 })
+
+test('disabling tiering frees space even if the object store is too full to write a new manifest', async () => {
+  const { objects, room } = smallStore(10_000)
+  const { remote, run } = await uploaded(objects)
+  room.bytesMax = (await objects.list(PREFIX)).reduce((sum, { size }) => sum + size, -1)
+  const rules = { ...RULES, remote: null, deletesRemote: true }
+  Object.assign(remote.partition, { leaderEpoch: 2, logStartOffset: 3, knownStartOffset: 3, rules })
+  await run()
+  assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
+})

@@ -550,7 +550,13 @@ export class RemoteWriter {
   async #deleteAll(leaderEpoch: number): Promise<void> {
     if (this.#emptiedIn === leaderEpoch) return
     this.#remote.parts.probes?.reach('remote.tiering-cleanup-begun')
-    await this.#remote.segments()
+    try {
+      await this.#remote.segments()
+    } catch (error) {
+      if (!hasFailed(error, 'full')) throw error
+      this.#remote.assertLeads(leaderEpoch)
+      await this.#freeSpace()
+    }
     if ((this.#remote.knownSegments ?? []).length > 0) await this.#remote.update(() => [], leaderEpoch)
     this.#cleaned = NEVER
     await this.#removeLeftovers(leaderEpoch)
