@@ -355,6 +355,16 @@ export class RemoteLog implements RemoteRecords {
     if (!isIntact || this.#view?.isDirty) await this.update((all) => all, leaderEpoch)
   }
 
+  /** On the leader, rewrites the manifest if it uses any of these lost pages. Rejects like `update`. */
+  async replacePages(lost: ReadonlySet<string>, leaderEpoch: number): Promise<void> {
+    this.assertLeads(leaderEpoch)
+    const view = this.#view
+    if (view === null || !view.chapters.some(({ name }) => lost.has(name))) return
+    this.#repair.reportRecovered(view.chapters.flatMap(({ name, segments }) => (lost.has(name) ? segments : [])))
+    this.#view = { ...view, chapters: view.chapters.filter(({ name }) => !lost.has(name)), isDirty: true }
+    await this.update((all) => all, leaderEpoch)
+  }
+
   /**
    * Called when the log references deleted shared objects. A stale manifest may not list the merged segments with their records, so the
    * leader searches for those segments.

@@ -930,3 +930,14 @@ test('disabling tiering frees space even if the object store is too full to writ
   await run()
   assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
 })
+
+test('a leader replaces a lost manifest page, without which other replicas cannot read the manifest', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, run } = await leader(objects, { leaderEpoch: 1, segments: 8 })
+  await run()
+  const { segments, chapters } = await manifestIn(objects)
+  await objects.delete([PREFIX + chapters[1]!.name])
+  await fixture.time.run(3_600_000)
+  await run()
+  assert.deepEqual((await manifestIn(objects)).segments, segments)
+})

@@ -491,7 +491,10 @@ export class RemoteWriter {
     const isDue = ({ key }: NamedObject): boolean => this.#isDeleted(key) || quarantine.hasExpired(key)
     const held: NamedObject[] = []
     let isFenced = false
+    // The leader caches the manifest pages, so only a listing shows that one is lost.
+    const unseen = new Set(this.#remote.chapterNames)
     for await (const page of this.#remote.list()) {
+      for (const { key } of page) unseen.delete(key)
       if (this.#unlisted(page, leaderEpoch).some(isDue)) {
         probes?.reach('remote.orphans-listed')
         // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
@@ -513,6 +516,7 @@ export class RemoteWriter {
     }
     this.#remote.assertLeads(leaderEpoch)
     quarantine.hold(held)
+    await this.#remote.replacePages(unseen, leaderEpoch)
     this.#cleaned = { leaderEpoch, atMs: nowMs }
   }
 
