@@ -148,6 +148,8 @@ static void accept_client(int listener, int epoll, SSL_CTX *tls) {
   if (tls != NULL) {
     client->ssl = SSL_new(tls);
     if (SSL_set_fd(client->ssl, client->fd) != 1 || SSL_accept(client->ssl) != 1) fail("The TLS handshake failed");
+    /* Read-ahead during the handshake could buffer the first requests, and epoll would never report them. */
+    SSL_set_read_ahead(client->ssl, 1);
   }
   fcntl(client->fd, F_SETFL, O_NONBLOCK);
   epoll_ctl(epoll, EPOLL_CTL_ADD, client->fd, &(struct epoll_event){.events = EPOLLIN, .data.ptr = client});
@@ -186,7 +188,6 @@ static void open_journal(const char *directory) {
 
 static SSL_CTX *open_tls(const char *pem) {
   SSL_CTX *tls = SSL_CTX_new(TLS_server_method());
-  SSL_CTX_set_read_ahead(tls, 1);
   SSL_CTX_set_default_read_buffer_len(tls, MEBIBYTE / 4);
   if (SSL_CTX_use_certificate_chain_file(tls, pem) != 1 || SSL_CTX_use_PrivateKey_file(tls, pem, SSL_FILETYPE_PEM) != 1) {
     fail("Cannot load \"%s\"", pem);
