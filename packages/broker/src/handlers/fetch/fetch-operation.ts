@@ -303,6 +303,10 @@ export class FetchOperation implements PartitionFetch {
     this.#foundBytes = this.#readBytes
   }
 
+  get isHalfFull(): boolean {
+    return this.#readBytes > this.#limitBytes / 2
+  }
+
   /** The bytes remaining under the limit, assuming that every pending read returns its maximum size. */
   get #leftBytes(): number {
     return this.#limitBytes - this.#readBytes - this.#readingBytes

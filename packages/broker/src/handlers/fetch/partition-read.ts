@@ -50,6 +50,8 @@ export interface PartitionFetch {
   readonly isObserved: boolean
   /** Whether to read the first batch regardless of its size. True if no earlier partition has records. */
   readonly isEmpty: boolean
+  /** Whether the completed reads fill more than half of the response. */
+  readonly isHalfFull: boolean
   readonly whenFull: WhenFull
 }
 
@@ -156,7 +158,13 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   // If the quota allows less than one batch, a whole batch is still read, and charged to the quota afterwards.
   const isThrottled = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
-  if (nothingToRead) return resultOf(fetch, target, found, EMPTY_LEASE)
+  // A remote read downloads a whole chunk even if no batch fits, so the last bytes of a response are left to local logs.
+  const isWasteful =
+    !minOneBatch &&
+    wantedBytes < requested.maxBytes &&
+    fetch.isHalfFull &&
+    requested.fetchOffset < found.log.logStartOffset
+  if (nothingToRead || isWasteful) return resultOf(fetch, target, found, EMPTY_LEASE)
   const read = { offset: requested.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
   return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })
 }

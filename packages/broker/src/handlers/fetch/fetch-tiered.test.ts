@@ -1,0 +1,35 @@
+/** Tests how a fetch divides its byte limit among partitions whose records are in the object store. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { BrokerFixture, batchOf, produceError } from '../../testing/broker-fixture.ts'
+import { TIERED_BROKER } from '../../testing/tiered-broker.ts'
+
+const PARTITIONS = [0, 1, 2, 3, 4, 5]
+const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.retention.ms': '1000' }
+
+test('a nearly full response does not download the segments of its remaining partitions', async () => {
+  await using fixture = await BrokerFixture.start({ settings: TIERED_BROKER })
+  const { time, objects } = fixture
+  await fixture.createTopic(await fixture.connect(), 't', { partitions: PARTITIONS.length, configs: TIERED })
+  const client = await fixture.connect({ allowsDelay: true })
+  const batch = batchOf({ records: [{ value: 'v'.repeat(100_000) }] })
+  for (const partition of PARTITIONS) assert.equal(await time.until(produceError(client, batch, { partition })), 'NONE')
+  await time.run(20_000)
+  const downloaded = new Set<string>()
+  const get = objects.get.bind(objects)
+  objects.get = (key, range) => {
+    if (key.endsWith('segment')) downloaded.add(key)
+    return get(key, range)
+  }
+  const served = async (indexes: number[]) => {
+    const partitions = indexes.map((partition) => ({ partition, fetchOffset: 0, partitionMaxBytes: 1_000_000 }))
+    const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 250_000, topics: [{ topic: 't', partitions }] }
+    const { responses } = await time.until(client.request(Fetch, 12, request))
+    return responses[0]!.partitions.filter(({ records }) => records?.length).map((one) => one.partitionIndex)
+  }
+
+  assert.deepEqual(await served(PARTITIONS), [0, 1])
+  assert.equal(downloaded.size, 2)
+  assert.deepEqual(await served([2, 3, 4, 5, 0, 1]), [2, 3])
+})
