@@ -204,6 +204,25 @@ test('a broker restarted without an object store neither loses remote records no
   assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
 })
 
+test('a broker with neither an object store nor a checkpoint of the start offset does not report its local start offset', async () => {
+  const opened = await open()
+  await produce(opened.client, 4)
+  await opened.fixture.time.run(10_000)
+  const { directory } = [...opened.fixture.broker.partitions()].find(({ topicName }) => topicName === 't')!.log
+  await opened.fixture[Symbol.asyncDispose]()
+  const { disk, time, content, network, objects } = opened.fixture
+  const same = { disk, time, content, network, objects }
+  disk.remove(directory.replace(/t-0$/, 'remote-start-offset-checkpoint'))
+  const without = await BrokerFixture.start({ ...same, settings: { 'log.retention.check.interval.ms': '1000' } })
+  await time.run(60_000)
+  assert.equal(errorName((await fetchOne(await without.connect())).errorCode), 'NOT_LEADER_OR_FOLLOWER')
+  assert.ok(without.logger.lines.some(({ fields }) => fields?.['event'] === 'retention.object-store-missing'))
+  await without[Symbol.asyncDispose]()
+  await using again = await BrokerFixture.start({ ...same, settings: TIERED_BROKER })
+  await time.run(10_000)
+  assert.deepEqual(await readAll(await again.connect()), [0, 1, 2, 3])
+})
+
 test('disabling tiered storage deletes records that exist only remotely, and re-enabling tiered storage deletes nothing', async () => {
   await using opened = await open({ 'local.retention.bytes': '1500' })
   const { fixture, client } = opened

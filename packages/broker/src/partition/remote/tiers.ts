@@ -54,8 +54,8 @@ export class Tiers {
    * load the manifest.
    */
   get isStartUnknown(): boolean {
-    if (this.#startOffset !== null || this.#log.logStartOffset === 0 || this.remote === null) return false
-    if (this.#partition.isLeader) this.remote.copiedEndOffset().catch(() => undefined)
+    if (this.#startOffset !== null || this.#log.logStartOffset === 0) return false
+    if (this.#partition.isLeader) this.remote?.copiedEndOffset().catch(() => undefined)
     return true
   }
 
