@@ -2,7 +2,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
-import { BrokerFixture, batchOf, fetchOne, produceError, type Settings } from '../testing/broker-fixture.ts'
+import { ObjectStoreError } from '@ottla/base/objects'
+import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import {
+  BrokerFixture,
+  batchOf,
+  fetchOne,
+  fetchRequest,
+  produceError,
+  type Settings,
+} from '../testing/broker-fixture.ts'
 import { TIERED_BROKER } from '../testing/tiered-broker.ts'
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5, 6, 7]
@@ -20,7 +29,7 @@ async function open(configs: Settings, delay: (fixture: BrokerFixture) => Promis
   await first.createTopic(await first.connect(), 't', { partitions: PARTITIONS.length, configs })
   await first.createTopic(await first.connect(), 'local')
   const client = await first.connect({ allowsDelay: true })
-  const batch = batchOf({ records: [{ value: 'v'.repeat(100_000) }] })
+  const batch = batchOf({ records: [{ value: 'v'.repeat(600_000) }] })
   for (const place of [{ topic: 'local' }, ...PARTITIONS.map((partition) => ({ partition }))]) {
     assert.equal(await time.until(produceError(client, batch, place)), 'NONE')
   }
@@ -78,4 +87,36 @@ test('a consumer makes progress even if the chunks of its timed-out reads are ev
     if ((await fixture.time.until(fetchOne(client, { partition }))).records?.length) served.add(partition)
   }
   assert.equal(served.size, PARTITIONS.length)
+})
+
+for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLESS })) {
+  test(`clients that do not read their responses do not block other consumers of a ${kind} topic`, async () => {
+    await using fixture = await open(configs, () => Promise.resolve())
+    for (let clients = 0; clients < 4; clients++) {
+      const client = await fixture.connect({ allowsDelay: true })
+      client.pause()
+      for (let requests = 0; requests < 3; requests++) client.send(Fetch, 12, fetchRequest())
+      await fixture.time.run(100)
+    }
+    const consumer = await consume(fixture, { partition: 1 })
+    await fixture.time.run(30_000)
+    assert.equal(consumer.hasRecords, true)
+  })
+}
+
+test('after a retry with the longer timeout has failed, the next fetch has the usual timeout', async () => {
+  let isDown = false
+  await using fixture = await open(TIERED, async ({ time }) => {
+    await time.sleep(isDown ? 3000 : 600)
+    if (isDown) throw new ObjectStoreError('The store is down', 'unavailable')
+  })
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  for (const partition of PARTITIONS) await time.until(fetchOne(client, { partition }))
+  await time.run(5000)
+  isDown = true
+  await time.until(fetchOne(client))
+  const startMs = time.monotonicMs()
+  await time.until(fetchOne(client))
+  assert.equal(time.monotonicMs() - startMs, 500)
 })

@@ -1,6 +1,9 @@
 /**
  * Limits the part of the response memory that reads from the object store may hold. A read holds its block until the store responds, so an
  * unresponsive store would otherwise block the consumers of local logs too.
+ *
+ * A filled block counts only against the response budget, because a listener closes connections with unread responses only if a reader is
+ * waiting for that budget.
  */
 import { ByteBudget, deferred } from '@ottla/base'
 import type { WhenFull } from '../read-lease.ts'
@@ -11,6 +14,7 @@ const REMOTE_SHARE_MAX = 3 / 4
 export class RemoteBlocks implements BlockPool {
   readonly #pool: BlockPool
   readonly #budget: ByteBudget
+  readonly #unfilled = new Set<Buffer>()
 
   constructor(pool: OpenSegments) {
     this.#pool = pool
@@ -28,11 +32,16 @@ export class RemoteBlocks implements BlockPool {
     }
     const block = await this.#pool.takeBlock(size, whenFull)
     if (block === null) this.#budget.give(size)
+    else this.#unfilled.add(block)
     return block
   }
 
+  markFilled(block: Buffer): void {
+    if (this.#unfilled.delete(block)) this.#budget.give(block.length)
+  }
+
   giveBlock(block: Buffer): void {
-    this.#budget.give(block.length)
+    this.markFilled(block)
     this.#pool.giveBlock(block)
   }
 }

@@ -69,6 +69,8 @@ export interface OpenSegmentsOptions extends OpenSegmentsLimits {
 /** The source of the memory blocks for reads. See `OpenSegments.takeBlock`. */
 export interface BlockPool {
   takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer | null>
+  /** Called when the read into the block has completed. The block stays in use until `giveBlock`. */
+  markFilled?(block: Buffer): void
   giveBlock(block: Buffer): void
 }
 

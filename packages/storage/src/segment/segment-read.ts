@@ -178,6 +178,7 @@ export class BlockLease implements ReadLease {
     this.bytes = part.length
     this.#shared = shared
     this.#block = block
+    shared.markFilled?.(block)
   }
 
   release(): void {

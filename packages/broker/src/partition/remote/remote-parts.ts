@@ -18,7 +18,6 @@ export interface RemoteParts extends WithProbes {
   readonly timers: Timers
   readonly random: Random
   readonly logger: Logger
-  /** Provides the buffers for records that are read. */
   /** The memory for reads: see `RemoteBlocks`. */
   readonly openSegments: BlockPool
   readonly chunks: ObjectChunks

@@ -44,6 +44,7 @@ export class TimedReads {
       if (lease === null) this.#continueInBackground(offset, reading)
       return lease ?? LATE_LEASE
     } catch (error) {
+      this.#downloaded.delete(offset)
       await timeout.expired
       throw error
     }
