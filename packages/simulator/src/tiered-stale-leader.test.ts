@@ -46,7 +46,8 @@ for (const hasRead of [false, true]) {
     await cluster.startBroker(3)
     await w.put(2)
     await cluster.time.untilTrue(() => w.state().isr.length === 2)
-    await cluster.time.run(3000)
+    // If broker 3 were unverified, it would take over the manifest immediately, and broker 2 would detect that during its next upload.
+    await cluster.time.untilTrue(() => w.held(3).remote!.comparison.isVerified)
     const partition = w.held(2)
     const update = partition.update.bind(partition)
     t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))

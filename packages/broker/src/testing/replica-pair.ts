@@ -10,7 +10,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { PartitionImage } from '@ottla/metadata'
 import { batchBaseOffset, batchLeaderEpoch, Scratch } from '@ottla/protocol/records'
 import { RemoteLogError } from '@ottla/storage'
-import { ObjectChunks, TimedStore } from '@ottla/storage/remote'
+import { MANIFEST_NAME, ObjectChunks, TimedStore } from '@ottla/storage/remote'
 import { LogFixture, NOW_MS, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { Partition } from '../partition/partition.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
@@ -240,6 +240,10 @@ export class ReplicaPair {
       await remote.segments({ ageMsMax: -1 })
       if (isLeader) await remote.verify(leaderEpoch)
     })
+  }
+
+  async loseManifest(): Promise<void> {
+    await this.#parts.finished(this.#objects.delete([`cluster/topic/0/${MANIFEST_NAME}`]))
   }
 
   /** Lets the leader take over the manifest, commit two records, and upload its closed segments. */

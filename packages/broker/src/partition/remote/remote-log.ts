@@ -177,7 +177,6 @@ export class RemoteLog implements RemoteRecords {
 
   async #follow(leaderEpoch: number): Promise<View> {
     const stored = await this.#get()
-    // If there is no manifest, nothing was ever uploaded.
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
         `The leader of "${nameOf(this.partition)}" has not yet taken ownership of the manifest in the object store`,
@@ -186,7 +185,8 @@ export class RemoteLog implements RemoteRecords {
     const segments = stored?.manifest.segments ?? []
     const view = this.#viewOf(stored, { segments, leaderEpoch })
     if (this.partition.leaderEpoch !== leaderEpoch) return view
-    this.comparison.follow(segments)
+    // A missing manifest may have been lost, so it does not prove that the log has all uploaded records.
+    if (stored !== null) this.comparison.follow(segments)
     this.#view = view
     return view
   }

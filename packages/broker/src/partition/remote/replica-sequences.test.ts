@@ -79,3 +79,13 @@ for (const start of STARTS) {
 test('no uploaded record is lost in any event sequence if tiering was enabled while the replica missed metadata updates', async () => {
   assert.deepEqual(await explore(['stale', 'follows', 'tier', 'upload'], { isTiered: false }), [])
 })
+
+test('a restored follower that finds no manifest does not reuse uploaded offsets after a clean election', async () => {
+  const pair = await ReplicaPair.open({ isTiered: true })
+  assert.ok(await pair.upload())
+  await pair.restoreCluster()
+  pair.elect(2)
+  await pair.loseManifest()
+  await pair.readManifest(1)
+  await pair.check()
+})
