@@ -139,8 +139,11 @@ export class Operator {
           if (await new Bucket(cluster).rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
           return false
         }
-        const endOffset = leader?.logEndOffset
-        return endOffset !== undefined && (await this.#deleteRecords(topic, Math.min(topic.damagedTo, endOffset)))
+        if (!leader) return false
+        const endOffset = Math.min(topic.damagedTo, leader.logEndOffset)
+        // DeleteRecords cannot pass the high watermark, which may not advance until the gap is deleted and the followers catch up.
+        const offset = Math.min(endOffset, leader.highWatermark)
+        return (await this.#deleteRecords(topic, offset)) && offset === endOffset
       })
     }
   }
