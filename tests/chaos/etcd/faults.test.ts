@@ -191,10 +191,12 @@ test('a lease that cannot be renewed is reported as lost before etcd deletes its
   await using other = await openStore({ addresses: [etcd.address] })
   const lease = await store.lease(2_000)
   await store.commit({ ...put('controller', 'one'), lease })
-  const hasVanished = async () => (await other.read('controller')).entries.length === 0 && { found: lease.lost.aborted }
+  // Only `isLive` is exact. Without that call, `lost` aborts at the next tick, which may come after the deletion.
+  const hasVanished = async () => (await other.read('controller')).entries.length === 0 && { found: !lease.isLive() }
   const vanished = waitUntil('the key to vanish', hasVanished, { intervalMs: 20 })
   proxy.stall()
   assert.equal(await vanished, true)
+  assert.equal(lease.lost.aborted, true)
   proxy.heal()
 })
 
