@@ -130,15 +130,20 @@ export class Operator {
     for (const topic of this.topics) {
       await this.#retry(async () => topic.passForgottenEpoch())
       await this.#retry(() => this.#configure(topic.name, FINAL))
-      if (topic.damagedTo === 0) continue
       await this.#retry(async () => {
         const leader = topic.replica(topic.state.leader)
         // An unavailable partition rejects DeleteRecords. `ottla topic describe` shows this error, which explains how to recover.
-        if (leader?.remote?.lastError?.message.includes('ottla bucket rebuild')) {
+        // If no segment was lost, only a missing manifest page may need a rebuild.
+        const advice = topic.damagedTo === 0 ? 'page is missing; run "ottla bucket rebuild"' : 'ottla bucket rebuild'
+        if (leader?.remote?.lastError?.message.includes(advice)) {
           const { cluster, trial } = this.#options
-          if (await new Bucket(cluster).rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
+          const bucket = new Bucket(cluster)
+          if (await bucket.rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
+          // The command saves a copy of a damaged manifest for the operator, and brokers do not delete it.
+          await bucket.delete((await bucket.keys(bucket.prefixOf(topic.id))).filter((key) => key.endsWith('.damaged')))
           return false
         }
+        if (topic.damagedTo === 0) return true
         if (!leader) return false
         const endOffset = Math.min(topic.damagedTo, leader.logEndOffset)
         // DeleteRecords cannot pass the high watermark, which may not advance until the gap is deleted and the followers catch up.
