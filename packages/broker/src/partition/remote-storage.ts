@@ -109,7 +109,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ...options,
       store: this.#store,
       chunks,
-      openSegments: new RemoteBlocks(options.openSegments),
+      readBlocks: new RemoteBlocks(options.openSegments),
       opened: new OpenedSegments(chunks),
       readShared: (object, into, position) => this.#shared.read(object.key, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),

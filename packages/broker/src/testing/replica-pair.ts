@@ -98,7 +98,7 @@ export class ReplicaPair {
   }
 
   #remoteParts(id: number): RemoteParts {
-    const { time: clock, time: timers, logger, openSegments } = this.#parts
+    const { time: clock, time: timers, logger, openSegments: readBlocks } = this.#parts
     const get: ObjectStore['get'] = async (...args) => {
       if (this.#connectedId !== id) throw new ObjectStoreError('Unreachable', 'unavailable')
       return this.#objects.get(...args)
@@ -109,7 +109,7 @@ export class ReplicaPair {
     const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
     const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
     return {
-      ...{ store, clock, timers, logger, openSegments, chunks, opened: new OpenedSegments(chunks) },
+      ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks) },
       ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },

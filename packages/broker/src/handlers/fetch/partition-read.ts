@@ -163,7 +163,7 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
     !minOneBatch &&
     wantedBytes < requested.maxBytes &&
     fetch.isHalfFull &&
-    requested.fetchOffset < found.log.logStartOffset
+    found.logStart.tiers?.isRemote(requested.fetchOffset) === true
   if (nothingToRead || isWasteful) return resultOf(fetch, target, found, EMPTY_LEASE)
   const read = { offset: requested.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
   return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })

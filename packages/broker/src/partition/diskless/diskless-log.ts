@@ -88,16 +88,16 @@ export class DisklessLog implements DisklessRecords {
     // Release the references' block first. Reads that hold one block while they wait for another can deadlock the response budget.
     const source = this.#sourceOf(copyAndRelease(lease, request))
     if (source.size === 0) return lease === SKIPPED_LEASE ? lease : EMPTY_LEASE
-    const { openSegments, clock, fetchWaitMs } = this.#parts
-    const block = await openSegments.takeBlock(source.size, request.whenFull ?? 'exceed')
+    const { readBlocks, clock, fetchWaitMs } = this.#parts
+    const block = await readBlocks.takeBlock(source.size, request.whenFull ?? 'exceed')
     if (block === null) return SKIPPED_LEASE
     try {
       // Data that arrives after `fetchWaitMs` is too late for this request, and may be evicted from the cache before the next request.
       const endMs = clock.monotonicMs() + fetchWaitMs() / 2
       const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
-      return new BlockLease(openSegments, block, block.subarray(0, bytes), epochMax)
+      return new BlockLease(readBlocks, block, block.subarray(0, bytes), epochMax)
     } catch (error) {
-      openSegments.giveBlock(block)
+      readBlocks.giveBlock(block)
       throw error
     }
   }

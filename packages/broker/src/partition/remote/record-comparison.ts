@@ -66,7 +66,7 @@ export async function uploadedHeader(
   { segment, offset }: { readonly segment: RemoteSegment; readonly offset: number },
 ): Promise<BatchHeader | null> {
   const opened = await host.parts.opened.open(host.keyOf(segment.name), segment)
-  return headerOf(await readSegment(opened, { ...ONE_BATCH, offset, maxOffset: Infinity }, host.parts.openSegments))
+  return headerOf(await readSegment(opened, { ...ONE_BATCH, offset, maxOffset: Infinity }, host.parts.readBlocks))
 }
 
 async function compareLastBatch(host: ComparisonHost, segment: RemoteSegment): Promise<Verdict> {

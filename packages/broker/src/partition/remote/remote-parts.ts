@@ -19,7 +19,7 @@ export interface RemoteParts extends WithProbes {
   readonly random: Random
   readonly logger: Logger
   /** The memory for reads: see `RemoteBlocks`. */
-  readonly openSegments: BlockPool
+  readonly readBlocks: BlockPool
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
   /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */

@@ -132,7 +132,7 @@ export class RemoteReader implements RemoteReads {
 
   async #readFrom(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
     try {
-      const lease = await readSegment(await this.#open(segment), request, this.#parts.openSegments)
+      const lease = await readSegment(await this.#open(segment), request, this.#parts.readBlocks)
       if (this.#missing?.segment.name === segment.name) this.#missing = null
       return lease
     } catch (error) {

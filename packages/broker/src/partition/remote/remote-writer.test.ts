@@ -43,11 +43,11 @@ async function leader(
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i <= segments; i++) fixture.append(log, { leaderEpoch: Math.min(leaderEpoch, 1) })
   await fixture.finished(log.whenSynced())
-  const { time: clock, time: timers, logger, openSegments } = fixture
+  const { time: clock, time: timers, logger, openSegments: readBlocks } = fixture
   const store = new TimedStore(objects, { clock, timers })
   const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
   const parts: RemoteParts = {
-    ...{ store, clock, timers, logger, openSegments, chunks },
+    ...{ store, clock, timers, logger, readBlocks, chunks },
     random: seededRandom(leaderEpoch),
     clusterId: () => 'cluster',
     segmentsPerPage: () => 2,
