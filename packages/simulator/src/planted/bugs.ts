@@ -973,7 +973,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A new leader deletes the objects of earlier leaders, although the manifest lists them',
     edits: [
       {
-        file: 'broker/src/partition/remote/remote-writer.ts',
+        file: 'broker/src/partition/remote/object-cleaner.ts',
         from: 'for (const { name } of known) left.delete(name)',
         to: 'for (const { name } of known) if (parseObjectName(name)?.leaderEpoch === leaderEpoch) left.delete(name)',
       },

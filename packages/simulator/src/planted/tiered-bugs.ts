@@ -2,13 +2,14 @@
 import type { Edit, PlantedBug } from './plant.ts'
 
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
+const RECONCILER = 'broker/src/partition/remote/manifest-reconciler.ts'
 const REPAIR = 'broker/src/partition/remote/manifest-repair.ts'
 const STORE_LEASE = 'broker/src/partition/remote/store-lease.ts'
-const REMOTE_WRITER = 'broker/src/partition/remote/remote-writer.ts'
+const UPLOADER = 'broker/src/partition/remote/segment-uploader.ts'
 const RECOVERY_CHECK = 'if (offset >= neededEndOffset ||'
 
 const NO_RECOVERY: Edit = { file: REPAIR, from: RECOVERY_CHECK, to: 'if (true ||' }
-const COPY_AFTER_GAP: Edit = { file: REMOTE_WRITER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
+const COPY_AFTER_GAP: Edit = { file: UPLOADER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
 
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
@@ -58,7 +59,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   if (hidden !== undefined && hidden.startOffset < logEndOffset) return hidden.startOffset
   for (let at = segments.length - 1;`,
       },
-      { file: REMOTE_LOG, from: 'segments = this.#repair.withCompacted(segments, uploaded)', to: '{}' },
+      { file: RECONCILER, from: 'segments = this.#repair.withCompacted(segments, uploaded)', to: '{}' },
       NO_RECOVERY,
     ],
   },
@@ -69,7 +70,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     edits: [
       { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
       {
-        file: REMOTE_LOG,
+        file: RECONCILER,
         from: 'if (latest >= leaderEpoch) {',
         to: 'if (latest > leaderEpoch) {',
       },
@@ -87,7 +88,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'While the manifest cannot be written, each retry uploads the segment under a new key',
     edits: [
       {
-        file: REMOTE_WRITER,
+        file: UPLOADER,
         from: 'this.#isPending(this.#upload)) return this.#upload',
         to: 'false) return this.#upload',
       },

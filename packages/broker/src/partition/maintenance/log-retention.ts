@@ -293,7 +293,7 @@ export class LogRetention implements AsyncDisposable {
 
   /**
    * Returns the offset below which local segments may be deleted. With tiered storage, only uploaded segments are deleted from the log.
-   * remote-writer.ts applies the partition's total retention.
+   * remote-retention.ts applies the partition's total retention.
    */
   async #copiedEnd({ partition, directory }: Check): Promise<number> {
     try {

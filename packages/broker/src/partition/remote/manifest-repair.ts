@@ -1,5 +1,5 @@
 /**
- * The repairs that a leader makes to the segment list of a manifest. remote-log.ts decides when to repair the list, and writes the result.
+ * The repairs that a leader makes to the segment list of a manifest. manifest-reconciler.ts decides when to repair the list.
  */
 import { hasFailed } from '@ottla/base/objects'
 import {

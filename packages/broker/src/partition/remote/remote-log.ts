@@ -7,44 +7,31 @@
  * leader's records. Each writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
  */
 import { assert, randomUuid } from '@ottla/base'
-import { DiskError } from '@ottla/base/disk'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
-import { CorruptLogError, type Log, RemoteLogError } from '@ottla/storage'
+import { type Log, RemoteLogError } from '@ottla/storage'
 import {
   coveredEndOffset,
-  epochsBelow,
-  MANIFEST_NAME,
-  ManifestError,
   ManifestObjects,
   type ManifestPage,
   MissingPageError,
-  producersOf,
   type RemoteSegment,
   type StoredManifest,
   segmentFrom,
   segmentsBelow,
-  segmentsFrom,
 } from '@ottla/storage/remote'
-import { type Comparison, LogComparison } from './log-comparison.ts'
+import { LogComparison } from './log-comparison.ts'
+import { historyAfter } from './log-restart.ts'
+import { type Found, ManifestReconciler } from './manifest-reconciler.ts'
 import { ManifestRepair } from './manifest-repair.ts'
 import { type NamedObject, Quarantine } from './quarantine.ts'
 import { firstDifferentOffset } from './record-comparison.ts'
-import { GapError, nameOf, placeOf, RemoteErrors } from './remote-errors.ts'
+import { GapError, nameOf, RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
 import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
-import { findUploaded, type Uploaded } from './unlisted-segments.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
-
-/** The result of a leader's attempt to read the manifest. */
-interface Found {
-  /** Null if there is no manifest. */
-  readonly stored: StoredManifest | null
-  /** False if the manifest or one of its pages is missing. */
-  readonly isWhole: boolean
-}
 
 /** This replica's view of the manifest. */
 interface View {
@@ -70,12 +57,10 @@ export class RemoteLog implements RemoteRecords {
   readonly #sizes = new RemoteSizes()
   readonly #manifests: ManifestObjects
   readonly #repair: ManifestRepair
+  readonly #reconciler: ManifestReconciler
   /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string
-  /** The last leader epoch that was higher than that of all objects when it began. Objects with this epoch are this instance's own. */
-  #ownEpoch = -1
   #isClosed = false
-  #missingOffsets = 0
   /**
    * The start offset of the segment list when this leader took it over. An earlier leader may only have inferred this offset, so it does
    * not prove that the records below it were deleted.
@@ -97,6 +82,7 @@ export class RemoteLog implements RemoteRecords {
     this.errors = new RemoteErrors(partition, parts)
     this.reader = new RemoteReader(this, { readOwn })
     this.#writerId = randomUuid(parts.random)
+    this.#reconciler = new ManifestReconciler(this, { repair: this.#repair, writerId: this.#writerId })
     this.comparison = new LogComparison(partition, parts)
     this.quarantine = new Quarantine(partition, parts)
   }
@@ -139,7 +125,7 @@ export class RemoteLog implements RemoteRecords {
       ...this.#sizes.of(partition, knownSegments),
       ...{ quarantinedObjects, quarantinedBytes },
       waitingForSpace: partition.isLeader && hasFailed(lastError, 'full') ? 1 : 0,
-      missingOffsets: partition.isLeader ? this.#missingOffsets + (this.reader.missing?.offsets ?? 0) : 0,
+      missingOffsets: partition.isLeader ? this.#reconciler.missingOffsets + (this.reader.missing?.offsets ?? 0) : 0,
     }
   }
 
@@ -228,40 +214,16 @@ export class RemoteLog implements RemoteRecords {
     }
   }
 
-  /** Reconciles the log with the segment list, from the partition's start offset on. The caller writes the list. */
+  /** Replaces the view with one that agrees with the log. The caller writes it. */
   async #reconcile(found: Found, leaderEpoch: number): Promise<View> {
-    const { partition } = this
-    const { log } = partition
     const { stored } = found
-    const { segments: uploaded, unlistedOffset, expired, comparison } = await this.#compare(found, leaderEpoch)
-    const shared = comparison.kind === 'conflict' ? segmentsBelow(uploaded, comparison.offset) : uploaded
-    const isBehind = comparison.kind === 'manifest ahead' && partition.rules.remote !== null
-    if (isBehind) {
-      this.#assertComplete(found, { uploaded, unlistedOffset })
-      await this.#restartAfter(uploaded, leaderEpoch)
-      this.#repair.reportRecovered(segmentsFrom(uploaded, unlistedOffset))
-    }
-    // An earlier leader may be deleting an unlisted object. So the leader uploads the records again if its log has them.
-    const listed = isBehind ? shared : [...expired, ...segmentsBelow(shared, unlistedOffset)]
-    const isDeleted = found.isWhole && comparison.kind === 'contained' && (await this.#repair.endsWithDeleted(listed))
-    const isWhole = isBehind || (found.isWhole && !isDeleted)
+    const { segments, conflicting } = await this.#reconciler.reconcile(found, leaderEpoch)
     this.assertLeads(leaderEpoch)
-    // This replica's start offset may lag behind retention.
-    if (isDeleted) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
-    const startOffset = stored?.manifest.startOffset ?? 0
-    let segments = await this.#repair.withRecovered(isWhole ? listed : [], { startOffset, compared: shared })
-    this.assertLeads(leaderEpoch)
-    if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, uploaded)
     const view = this.#viewOf(stored, { segments, leaderEpoch, isDirty: stored !== null || segments.length > 0 })
-    // Apply the start offset even if the store currently rejects writes; retention continues from that offset. An earlier leader may have
-    // deleted records that the local log still has. The partition then includes those records only until local retention removes them.
-    if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
-    else if (isWhole || partition.knownStartOffset === null) partition.logStart.remoteStartsAt(log.logStartOffset)
-    this.inheritedStartOffset = segments[0]?.startOffset ?? partition.logStartOffset
+    this.inheritedStartOffset = segments[0]?.startOffset ?? this.partition.logStartOffset
     try {
-      this.#assertNoGap(segments)
-      const removed = comparison.kind === 'conflict' ? segmentsFrom(uploaded, comparison.offset) : []
-      await this.#repair.quarantineRemoved(removed, { kept: segments, leaderEpoch })
+      this.#reconciler.assertNoGap(segments)
+      await this.#repair.quarantineRemoved(conflicting, { kept: segments, leaderEpoch })
     } catch (error) {
       this.#suspend(view, error)
       throw error
@@ -270,70 +232,6 @@ export class RemoteLog implements RemoteRecords {
     if (stored !== null) this.parts.probes?.reach('manifest.takeover')
     this.#view = view
     return view
-  }
-
-  /** Brings the manifest's segment list up to date, and compares the result with the log. */
-  async #compare({ stored }: Found, leaderEpoch: number): Promise<Uploaded & { readonly comparison: Comparison }> {
-    const { partition } = this
-    const found = await findUploaded(this, stored?.manifest ?? null, leaderEpoch)
-    const { segments, writerEpoch } = found
-    // If the log is older than the uploaded segments, its start offset is stale too.
-    const isCurrent = partition.log.logEndOffset >= (segments.at(-1)?.endOffset ?? 0)
-    const knowsStart = partition.knownStartOffset !== null && isCurrent
-    const uploaded = knowsStart ? segments : await this.#repair.withoutExpired(segments)
-    const endOffset = this.comparison.sameEpochsEndOffset(uploaded)
-    const differentOffset = await firstDifferentOffset(this, { segments: uploaded, endOffset })
-    this.assertLeads(leaderEpoch)
-    const comparison = this.comparison.compare(uploaded, differentOffset)
-    this.#assertLatest(stored, { leaderEpoch, writerEpoch })
-    return { ...found, segments: uploaded, comparison }
-  }
-
-  /**
-   * Throws if another writer has written the manifest or an object with this leader epoch or a higher one. That writer is either a later
-   * leader, or predates a metadata restore that reset the epochs. The controller determines which case applies, and bumps the epoch if this
-   * broker is still the leader.
-   */
-  #assertLatest(
-    stored: StoredManifest | null,
-    { leaderEpoch, writerEpoch }: { readonly leaderEpoch: number; readonly writerEpoch: number },
-  ): void {
-    const ofManifest =
-      stored === null || stored.manifest.write.startsWith(this.#writerId) ? -1 : stored.manifest.leaderEpoch
-    const latest = Math.max(ofManifest, writerEpoch === this.#ownEpoch ? -1 : writerEpoch)
-    if (latest >= leaderEpoch) {
-      this.partition.needsEpochAbove(latest)
-      throw new RemoteLogError(`Another broker leads "${nameOf(this.partition)}"`)
-    }
-    this.#ownEpoch = leaderEpoch
-  }
-
-  /** Throws unless the log can continue after these segments without hiding lost records. */
-  #assertComplete(
-    { stored, isWhole }: Found,
-    { uploaded, unlistedOffset }: { readonly uploaded: readonly RemoteSegment[]; readonly unlistedOffset: number },
-  ): void {
-    // The leader epochs in a missing manifest page are not recorded anywhere else.
-    if (stored !== null && !isWhole) {
-      const key = this.keyOf(MANIFEST_NAME)
-      throw new ManifestError(`Cannot read "${key}": a manifest page is missing; run "ottla bucket rebuild"`)
-    }
-    const beforeGap = uploaded.find(({ endOffset }, at) => {
-      const next = uploaded[at + 1]
-      return next !== undefined && next.startOffset >= unlistedOffset && next.startOffset > endOffset
-    })
-    if (beforeGap !== undefined) throw this.errors.needsRebuild({ firstOffset: beforeGap.endOffset })
-  }
-
-  /**
-   * Throws if there is a gap between the segments and the log. The leader then writes no manifest, because a manifest that started after
-   * the gap would hide the data loss.
-   */
-  #assertNoGap(segments: readonly RemoteSegment[]): void {
-    const { log, logStartOffset } = this.partition
-    const firstOffset = Math.max(segments.at(-1)?.endOffset ?? 0, logStartOffset)
-    this.#missingOffsets = Math.max(0, log.logStartOffset - firstOffset)
-    if (this.#missingOffsets > 0) throw this.errors.gap({ firstOffset, endOffset: log.logStartOffset })
   }
 
   /** Lists the partition's objects whose names come after `afterName`, one page at a time. */
@@ -372,88 +270,6 @@ export class RemoteLog implements RemoteRecords {
   recoverMerged(): void {
     this.#repair.neededEndOffset = this.partition.log.logEndOffset
     this.#view = null
-  }
-
-  /** Resets the log to the end of the uploaded records, because it lacks committed records. Appends are blocked in the meantime. */
-  async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {
-    const { partition, parts } = this
-    const last = segments.at(-1)!
-    const history = await this.#historyAt(segments, last)
-    this.assertLeads(leaderEpoch)
-    this.#missingOffsets = history === null ? last.endOffset - last.startOffset : 0
-    // Without the producer state, the log would accept duplicates. The object may be restorable, so the operator decides.
-    if (history === null) throw this.errors.lastMissing(last, this.keyOf(last.name))
-    const savedTo = await this.#saveUnverified(segments, leaderEpoch).catch((error) => this.#notSaved(error))
-    this.assertLeads(leaderEpoch)
-    if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
-      throw new RemoteLogError(
-        `Cannot reset the log of "${nameOf(this.partition)}" yet: producers are waiting for acknowledgements`,
-      )
-    }
-    parts.logger[savedTo === null || partition.rules.mayLoseRecords ? 'warn' : 'error'](
-      "A partition's local log is behind the object store, possibly due to a restore or a disk loss. The log will resume after the last remote record. Records that were not uploaded are lost",
-      {
-        event: 'tiering.log-restarted',
-        ...placeOf(partition),
-        localEndOffset: partition.log.logEndOffset,
-        logEndOffset: history.startOffset,
-        ...(savedTo !== null && { savedTo }),
-      },
-    )
-    parts.probes?.reach('remote.log-restored-from-bucket')
-    await partition.restartAfter(history)
-    this.assertLeads(leaderEpoch)
-    this.comparison.compare(segments)
-  }
-
-  /**
-   * Saves the records of the log that the manifest may lack, and returns the path of the copy. They are usually uncommitted or expired, but
-   * they may have been acknowledged after a restore.
-   */
-  async #saveUnverified(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string | null> {
-    const { partition } = this
-    const { log, topicId, topicName, index } = partition
-    const first = segments[0]!
-    const sharedEnd = this.comparison.sharedEndOffset(segments)
-    const unexpired = sharedEnd > first.startOffset ? sharedEnd : await this.#firstUnexpiredOffset(first)
-    const offset = Math.max(Math.min(unexpired, sharedEnd), log.logStartOffset)
-    const isWanted = (): boolean => this.leads(leaderEpoch)
-    if (offset >= log.logEndOffset || !isWanted()) return null
-    const reason = partition.rules.mayLoseRecords ? 'unclean-election' : 'possibly-committed'
-    return await partition.truncatedRecords.save(log, { topicId, topicName, index, offset, reason, isWanted })
-  }
-
-  /**
-   * Local records below the first uploaded segment cannot be compared. Such a record is considered expired if it may come from a backup
-   * and is not newer than that segment. A diskless log is short, and its timestamps are in the object store, so all of it is saved.
-   */
-  async #firstUnexpiredOffset(first: RemoteSegment): Promise<number> {
-    const { log, rules, recoveredEndOffset } = this.partition
-    if (rules.isDiskless) return log.logStartOffset
-    const newer = await log.offsetForTimestamp(first.maxTimestamp + 1)
-    return Math.min(newer?.offset ?? Infinity, recoveredEndOffset)
-  }
-
-  /** The partition is unavailable until its records are saved, unless the topic allows unclean elections and so prefers availability. */
-  #notSaved(error: unknown): null {
-    if (!(error instanceof DiskError || error instanceof CorruptLogError)) throw error
-    if (!this.partition.rules.mayLoseRecords) throw this.errors.unsaved(error)
-    this.parts.logger.warn(
-      'Cannot back up the local records that diverge from the object store. They will be discarded, because the topic allows unclean elections',
-      { event: 'tiering.tail-not-saved', ...placeOf(this.partition), error },
-    )
-    return null
-  }
-
-  /** Returns null if the object of `last` does not exist. */
-  async #historyAt(segments: readonly RemoteSegment[], last: RemoteSegment): Promise<History | null> {
-    try {
-      const producers = await producersOf(this.parts.chunks, this.keyOf(last.name), last)
-      return { startOffset: last.endOffset, epochs: epochsBelow(segments, last.endOffset), producers }
-    } catch (error) {
-      if (hasFailed(error, 'absent')) return null
-      throw error
-    }
   }
 
   /**
@@ -564,7 +380,7 @@ export class RemoteLog implements RemoteRecords {
       const segment = segmentFrom(segments, offset - 1)
       if (segment === undefined || segment.startOffset >= offset) return null
       this.parts.probes?.reach('remote.follower-starts-from-bucket')
-      const history = await this.#historyAt(segments, segment)
+      const history = await historyAfter(this, segments, segment)
       if (history !== null) return history
       // Retention may have deleted the segment since the manifest was read.
       const isListed = (await this.#get())?.manifest.segments.some(({ name }) => name === segment.name)

@@ -1,6 +1,6 @@
 /**
  * Manages the backup copies of records that replicas have truncated although they may have been committed. The replica decides what to save
- * (follower/lost-records.ts, remote/remote-log.ts). No broker reads or deletes the copies.
+ * (follower/lost-records.ts, remote/log-restart.ts). No broker reads or deletes the copies.
  *
  * Path: `<log directory>/.ottla_truncated/<reason>/<topic>-<partition>/<offset>-<end offset>-<last leader epoch>-<topic id>.log`. The
  * content has the format of a log segment, with diskless references replaced by their records. The name identifies the records, so a

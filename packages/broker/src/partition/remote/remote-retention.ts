@@ -1,0 +1,77 @@
+/** Applies a tiered partition's total retention on its leader. object-cleaner.ts then deletes the objects below the new start offset. */
+import { decideRetention, type RetainedSegment, type RetentionRules } from '@ottla/storage'
+import type { RemoteSegment } from '@ottla/storage/remote'
+import type { RemoteLog } from './remote-log.ts'
+
+/** Advances the partition's start offset past the segments that exceed `retention.ms` or `retention.bytes`, in either tier. */
+export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Promise<void> {
+  const { partition, parts } = remote
+  const { log } = partition
+  for (let lookedUp = -1; remote.leads(leaderEpoch); ) {
+    const { segments, localFrom, copied } = allSegments(remote)
+    const { logStartOffset, highWatermark } = partition
+    const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
+    const verdict = decideRetention(now, rulesOf(remote), parts.clock.wallMs())
+    if (verdict.kind === 'unknown time') {
+      // Records were appended to the segment in the meantime.
+      if (verdict.segment === lookedUp) return
+      lookedUp = verdict.segment
+      await log.learnRetentionTime(lookedUp - localFrom)
+      continue
+    }
+    const nextOffset = verdict.deletions.at(-1)?.endOffset ?? 0
+    // The records in a gap are newer than the segment before it, and their objects may exist. They expire with the segment after it.
+    const endOffset =
+      copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
+    if (endOffset <= logStartOffset) return
+    if (verdict.rolls) log.roll()
+    parts.probes?.reach('remote.retention')
+    return await parts.advanceLogStart(partition, endOffset)
+  }
+}
+
+/**
+ * Time-based retention is suspended until the manifest is known, because older remote records may have newer timestamps. The size limit
+ * still applies, because it is measured from the newest record.
+ */
+function rulesOf(remote: RemoteLog): RetentionRules {
+  const { rules, log, logStartOffset } = remote.partition
+  const isKnown = remote.foundSegments !== null || logStartOffset >= log.logStartOffset
+  return isKnown ? rules.retention : { ...rules.retention, retentionMs: -1 }
+}
+
+/** The uploaded segments, followed by those that are only local. `localFrom` is the index that the log's first segment would have. */
+function allSegments(remote: RemoteLog): {
+  segments: readonly RetainedSegment[]
+  localFrom: number
+  copied: readonly RemoteSegment[]
+} {
+  const { log, logStartOffset } = remote.partition
+  const copied = (remote.foundSegments ?? []).filter(({ endOffset }) => endOffset > logStartOffset)
+  const copiedEnd = copied.at(-1)?.endOffset ?? 0
+  const own = log.retainedSegments
+  const firstOwn = own.findIndex((_, at) => (own[at + 1]?.baseOffset ?? Number.POSITIVE_INFINITY) > copiedEnd)
+  const uploaded = copied.map(({ baseOffset, startOffset, endOffset, sizes, retentionTimeMs }) => ({
+    baseOffset: startOffset,
+    bytes: bytesFrom(startOffset, { baseOffset, endOffset, bytes: sizes.log }),
+    retentionTimeMs,
+  }))
+  const localOnly = own.slice(firstOwn)
+  const first = localOnly[0]!
+  if (first.baseOffset < copiedEnd) {
+    const endOffset = localOnly[1]?.baseOffset ?? log.logEndOffset
+    localOnly[0] = { ...first, baseOffset: copiedEnd, bytes: bytesFrom(copiedEnd, { ...first, endOffset }) }
+  }
+  return { segments: [...uploaded, ...localOnly], localFrom: uploaded.length - firstOwn, copied }
+}
+
+/**
+ * Estimates the segment's bytes from the offset on. Replicas roll segments at different offsets, so an earlier leader may already have
+ * uploaded the first records. Counting them twice would make `retention.bytes` delete too much.
+ */
+function bytesFrom(
+  offset: number,
+  { baseOffset, endOffset, bytes }: { readonly baseOffset: number; readonly endOffset: number; readonly bytes: number },
+): number {
+  return offset <= baseOffset ? bytes : Math.floor((bytes * (endOffset - offset)) / (endOffset - baseOffset))
+}

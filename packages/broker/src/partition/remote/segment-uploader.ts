@@ -1,0 +1,273 @@
+/**
+ * Uploads the closed segments of a partition's leader, oldest first, and adds them to the manifest.
+ *
+ * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt. The object is
+ * written before the manifest that lists it, so a crash between the two writes leaves at most an unlisted object.
+ */
+import { randomUuid } from '@ottla/base'
+import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
+import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records'
+import { CorruptLogError, datedByClosing, RemoteLogError, type Segment } from '@ottla/storage'
+import { type MergedSegment, mergeSegment } from '@ottla/storage/diskless'
+import { copySegment, epochsBetween, type RemoteSegment, segmentName, segmentsFrom } from '@ottla/storage/remote'
+import type { RemoteLog } from './remote-log.ts'
+
+/** The maximum number of uploads per run, so that other partitions and retention are not starved. */
+const UPLOADS_PER_RUN_MAX = 10
+
+/** After this many consecutive failed uploads, the writer backs off by skipping runs: first 1, then 2, then 4, and then the maximum. */
+const FAILURES_WITHOUT_BACKOFF = 3
+const SKIPPED_RUNS_MAX = 7
+
+/** A closed segment of the log. */
+interface Closed {
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly bytes: number
+  readonly index: number
+}
+
+/** The state of the attempts to upload one segment. All attempts use the same key, so that failed attempts do not fill the object store. */
+interface Upload {
+  readonly leaderEpoch: number
+  readonly truncations: number
+  readonly baseOffset: number
+  readonly random: string
+  /** Set once the object is stored. From then on, only the manifest write is retried. */
+  stored: RemoteSegment | null
+  failures: number
+  skippedRuns: number
+  error: unknown
+}
+
+export class SegmentUploader {
+  readonly #remote: RemoteLog
+  readonly #onOrphaned: () => void
+  #upload: Upload | null = null
+  /**
+   * The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. Records are
+   * given up only after a search for merged copies in the same epoch, because another leader may have merged them in between.
+   */
+  #lacksRecordsIn = -1
+
+  /** `onOrphaned` is called when an upload may have left objects that the manifest does not list. */
+  constructor(remote: RemoteLog, { onOrphaned }: { readonly onOrphaned: () => void }) {
+    this.#remote = remote
+    this.#onOrphaned = onOrphaned
+  }
+
+  /** Resolves to the delay until the next upload is due, or null if nothing is pending. */
+  async uploadDue(leaderEpoch: number): Promise<number | null> {
+    const { copyQuota, clock, probes } = this.#remote.parts
+    for (let count = 0; count < UPLOADS_PER_RUN_MAX; count++) {
+      const next = this.#nextClosed()
+      if (next === null || !this.#isDue(next)) return null
+      const waitMs = copyQuota.waitMs(clock.monotonicMs())
+      if (waitMs > 0) return waitMs
+      if (!(await this.#copySegment(next, leaderEpoch))) return null
+      this.#remote.assertLeads(leaderEpoch)
+      if (probes?.buggify('remote.upload-run-ends-early')) break
+    }
+    return 0
+  }
+
+  /**
+   * Returns the random part of the name that the next upload will reuse, or null. Any other failed upload is abandoned, so the caller may
+   * delete its object.
+   */
+  reserveRetry(): string | null {
+    if (this.#upload !== null && !this.#isPending(this.#upload)) this.#upload = null
+    return this.#upload?.random ?? null
+  }
+
+  #uploadOf({ baseOffset }: Closed, leaderEpoch: number): Upload {
+    const { partition, parts } = this.#remote
+    if (this.#upload !== null && this.#isPending(this.#upload)) return this.#upload
+    if (this.#upload !== null) this.#onOrphaned()
+    const { truncations } = partition.log
+    const untried = { stored: null, failures: 0, skippedRuns: 0, error: null }
+    this.#upload = { leaderEpoch, truncations, baseOffset, random: randomUuid(parts.random), ...untried }
+    return this.#upload
+  }
+
+  /** Whether the next upload is a retry of this one. */
+  #isPending({ leaderEpoch, truncations, baseOffset }: Upload): boolean {
+    const { partition } = this.#remote
+    const isSameLog = partition.leaderEpoch === leaderEpoch && partition.log.truncations === truncations
+    return isSameLog && this.#nextClosed()?.baseOffset === baseOffset
+  }
+
+  /** Returns false if the log has changed meanwhile. */
+  async #copySegment(next: Closed, leaderEpoch: number): Promise<boolean> {
+    const { partition, parts, traffic } = this.#remote
+    const upload = this.#uploadOf(next, leaderEpoch)
+    if (upload.skippedRuns++ < backoffRuns(upload.failures)) throw upload.error
+    traffic.copies.add()
+    try {
+      upload.stored ??= await this.#store(next, { leaderEpoch, random: upload.random })
+      const copied = upload.stored
+      // Check the leader epoch: another leader may have deleted the object as an orphan, even if this broker is the leader again.
+      this.#remote.assertLeads(leaderEpoch)
+      const isValid = copied !== null && partition.log.truncations === upload.truncations
+      // If the partition now starts after all listed segments, they are dropped from the list.
+      if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#onOrphaned()
+      if (isValid)
+        await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset), leaderEpoch)
+      this.#upload = null
+      if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
+        // The manifest does not list the uploaded object, for example because its records were deleted in the meantime.
+        this.#onOrphaned()
+        return false
+      }
+      this.#lacksRecordsIn = -1
+      traffic.copiedBytes.add(copied.sizes.log)
+      const { topicName: topic, index } = partition
+      const { startOffset, endOffset, sizes } = copied
+      const fields = { topic, partition: index, firstOffset: startOffset, endOffset, bytes: sizes.log }
+      parts.logger.info('Uploaded a segment to the object store', { event: 'tiering.segment-uploaded', ...fields })
+      return true
+    } catch (error) {
+      const cause = error instanceof ObjectSourceError ? error.cause : null
+      if (hasFailed(cause, 'absent') && this.#lacksRecordsIn !== leaderEpoch) this.#remote.recoverMerged()
+      this.#lacksRecordsIn = hasFailed(cause, 'absent') ? leaderEpoch : -1
+      if (cause instanceof CorruptLogError) parts.distrustShared()
+      traffic.failedCopies.add()
+      if (!(error instanceof RemoteLogError))
+        Object.assign(upload, { failures: upload.failures + 1, skippedRuns: 0, error })
+      throw error
+    }
+  }
+
+  /** Uploads the segment's object. Returns null if the log has changed meanwhile. */
+  async #store(next: Closed, naming: { leaderEpoch: number; random: string }): Promise<RemoteSegment | null> {
+    const { partition, parts } = this.#remote
+    const { log } = partition
+    const copiedEndOffset = this.#copiedEndOffset
+    const abortedLater = await log.abortedTransactions(next.endOffset, next.endOffset)
+    if (abortedLater === null) return null
+    return await log.usingSegment(next.baseOffset, async (segment, logFiles) => {
+      await segment.learnRetentionTime()
+      await assertIntact(segment)
+      const merged = await this.#merge(segment, naming.leaderEpoch)
+      const { baseOffset, endOffset } = merged ?? next
+      const end = { endOffset, isPartial: endOffset < next.endOffset, nowMs: parts.clock.wallMs() }
+      using copy = await copySegment(segment, { logFiles, abortedLater, merged, ...end })
+      this.#remote.assertLeads(naming.leaderEpoch)
+      const range = { startOffset: Math.max(baseOffset, Math.min(copiedEndOffset, endOffset - 1)), endOffset }
+      const entry = {
+        ...{ baseOffset, ...range, sizes: copy.sizes },
+        epochs: epochsBetween(log.leaderEpochs.entries, range),
+        maxTimestamp: merged?.maxTimestamp ?? segment.largestTimestamp ?? -1,
+        retentionTimeMs: segment.retentionTimeMs ?? segment.createdMs,
+      }
+      const name = segmentName(entry, naming)
+      parts.copyQuota.record(copy.sizes.log, parts.clock.monotonicMs())
+      parts.probes?.reach('remote.upload-begun')
+      await parts.store.put(this.#remote.keyOf(name), copy.source)
+      parts.probes?.reach('remote.upload-finished')
+      return { name, ...entry }
+    })
+  }
+
+  /** Merges a diskless segment with the records that it references. Returns null for other partitions. */
+  async #merge(segment: Segment, leaderEpoch: number): Promise<MergedSegment | null> {
+    const { partition, parts } = this.#remote
+    if (!partition.rules.isDiskless) return null
+    parts.probes?.reach('diskless.merge-begun')
+    return await mergeSegment(segment, {
+      startOffset: this.#copiedEndOffset,
+      bytesMax: partition.log.settings.segmentBytes,
+      read: parts.readShared,
+      isCached: parts.isSharedCached,
+      probes: parts.probes,
+      clusterId: parts.clusterId(),
+      replace: this.#lacksRecordsIn === leaderEpoch ? (batches) => this.#withoutLost(batches, leaderEpoch) : null,
+    })
+  }
+
+  /** See deleted-objects.ts. */
+  async #withoutLost(batches: readonly Buffer[], leaderEpoch: number): Promise<readonly Buffer[]> {
+    const { partition, parts } = this.#remote
+    const left = await parts.deletedShared.emptied(batches)
+    const lost = batches.filter((batch, at) => batch !== left[at])
+    if (lost.length > 0) {
+      // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have merged these records.
+      await this.#remote.update((segments) => segments, leaderEpoch)
+      const { topicName: topic, index } = partition
+      const fields = { firstOffset: batchBaseOffset(lost[0]!, 0), lastOffset: batchLastOffset(lost.at(-1)!, 0) }
+      const reason = "they were deleted from the object store because they were missing from a previous leader's log"
+      parts.logger.error(`A partition has lost records: ${reason}`, {
+        event: 'diskless.records-lost',
+        topic,
+        partition: index,
+        ...fields,
+      })
+    }
+    return left
+  }
+
+  get #copiedEndOffset(): number {
+    const { logStartOffset } = this.#remote.partition
+    return Math.max(this.#remote.knownSegments?.at(-1)?.endOffset ?? 0, logStartOffset)
+  }
+
+  /** The oldest closed segment with records that are not uploaded. */
+  #nextClosed(): Closed | null {
+    const { log, lastStableOffset } = this.#remote.partition
+    const segments = log.retainedSegments
+    const copiedEnd = this.#copiedEndOffset
+    const index = segments.findIndex((_, at) => (segments[at + 1]?.baseOffset ?? Number.POSITIVE_INFINITY) > copiedEnd)
+    const [segment, next] = [segments[index], segments[index + 1]]
+    if (segment === undefined || next === undefined) return null
+    if (next.baseOffset > Math.min(lastStableOffset, log.syncedOffset)) return null
+    return { baseOffset: segment.baseOffset, endOffset: next.baseOffset, bytes: segment.bytes, index }
+  }
+
+  /** Whether `remote.copy.lag.ms` or `remote.copy.lag.bytes` is reached. */
+  #isDue({ index }: Closed): boolean {
+    const { partition, parts } = this.#remote
+    const { copies, copyLagMs, copyLagBytes, local } = partition.rules.remote!
+    if (!copies) return false
+    if (copyLagMs === 0 || copyLagBytes === 0) return true
+    const lagMs = copyLagMs < 0 ? local.retentionMs : copyLagMs
+    const lagBytes = copyLagBytes < 0 ? local.retentionBytes : copyLagBytes
+    const nowMs = parts.clock.wallMs()
+    const segments = datedByClosing(partition.log.retainedSegments, nowMs)
+    const newerBytes = segments.slice(index + 1).reduce((sum, { bytes }) => sum + bytes, 0)
+    // A segment with an unknown timestamp is treated as old.
+    const ageMs = nowMs - (segments[index]!.retentionTimeMs ?? 0)
+    return (lagMs >= 0 && ageMs >= lagMs) || (lagBytes >= 0 && newerBytes >= lagBytes)
+  }
+}
+
+/**
+ * Verifies a segment before it is uploaded. All replicas later delete their local copies, so a corrupt segment from this disk must not
+ * become the only copy. Rejects with CorruptLogError.
+ */
+async function assertIntact(segment: Segment): Promise<void> {
+  const range = { from: 0, to: segment.writtenBytes, depth: 'whole' } as const
+  const position = await segment.scan(range, (buffer, at) => checkCrc(buffer, at))
+  if (position === range.to) return
+  throw new CorruptLogError(
+    `Cannot upload "${segment.file.path}": it is corrupt at position ${position}. If another replica is in sync, transfer leadership to that replica`,
+  )
+}
+
+/**
+ * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost its disk uses the
+ * start of the list as the partition's start offset.
+ */
+function withCopy(
+  segments: readonly RemoteSegment[],
+  copied: RemoteSegment,
+  logStartOffset: number,
+): readonly RemoteSegment[] {
+  const endOffset = segments.at(-1)?.endOffset ?? logStartOffset
+  // Another write by this leader may already have listed a copy of the segment.
+  if (copied.startOffset <= endOffset) return [...segments, ...segmentsFrom([copied], endOffset)]
+  return copied.startOffset <= logStartOffset ? segmentsFrom([copied], logStartOffset) : segments
+}
+
+function backoffRuns(failures: number): number {
+  return Math.min(SKIPPED_RUNS_MAX, Math.floor(2 ** (failures - FAILURES_WITHOUT_BACKOFF - 1)))
+}
