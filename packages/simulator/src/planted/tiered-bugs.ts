@@ -28,7 +28,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'older-manifest-loses-segments',
-    focus: 'packages/broker/src/partition/remote/remote-writer.test.ts',
+    focus: 'packages/broker/src/partition/remote/remote-log.test.ts',
     what: 'After a rollback of the manifest, the newer segments stay unlisted',
     edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length > 0 ||` }],
   },

@@ -1,0 +1,106 @@
+/** Tests reads from the object store while the partition changes. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { buildEndTransactionBatch } from '@ottla/protocol/records'
+import { leader } from '../../testing/tiered-leader.ts'
+
+test('a read continues in the local log if retention advances the log start offset while the manifest is being read', async () => {
+  const { fixture, remote, read } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 3 })
+  const startAt = (offset: number): void => {
+    remote.partition.log.changes.advanceLogStartOffset(offset)
+    Object.assign(remote.partition, { logStartOffset: offset, knownStartOffset: offset })
+  }
+  startAt(1)
+  const reading = read(0)
+  startAt(2)
+  const lease = await fixture.finished(reading)
+  assert.equal(Buffer.concat(lease.parts).readBigInt64BE(), 2n)
+  lease.release()
+})
+
+test('a fetch does not wait for a slow object store, and the next fetch returns the records', async () => {
+  const objects = new MemoryObjectStore()
+  const copying = await leader(objects, { leaderEpoch: 1, segments: 2 })
+  await copying.run()
+  const { fixture, remote, read } = copying
+  const { time } = fixture
+  const get = objects.get.bind(objects)
+  objects.get = async (key, range) => {
+    await time.sleep(800)
+    return get(key, range)
+  }
+  const { log } = remote.partition
+  await fixture.finished(log.changes.removeOldest(1))
+  const startMs = time.monotonicMs()
+  const first = await fixture.finished(read(0))
+  assert.deepEqual([first.bytes, time.monotonicMs() - startMs], [0, 500])
+  await time.run(2000)
+  const second = await fixture.finished(read(0))
+  assert.ok(second.bytes > 0)
+  second.release()
+})
+
+test('aborted transactions are found for records that span several objects and the log', async () => {
+  const { fixture, remote, run } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 0 })
+  const { log } = remote.partition
+  for (const producerId of [1, 2, 3]) {
+    fixture.append(log, { producerId, producerEpoch: 0, baseSequence: 0, transactional: true })
+    const marker = { commit: false, producerId, producerEpoch: 0, coordinatorEpoch: 3, timestampMs: 1 }
+    log.append(buildEndTransactionBatch(marker), 0, { leaderEpoch: 1, appendTimeMs: 1 })
+  }
+  await fixture.finished(log.whenSynced())
+  Object.assign(remote.partition, { lastStableOffset: 7, highWatermark: 7 })
+  await run()
+  await fixture.finished(log.changes.removeOldest(1))
+  while (log.logStartOffset < 5) await fixture.finished(log.changes.removeOldest(5))
+  const aborted = async (from: number, to: number) =>
+    (await fixture.finished(remote.reader.abortedTransactions(from, to)))!.map(({ producerId }) => producerId)
+  assert.deepEqual(await aborted(0, 7), [1, 2, 3])
+  assert.deepEqual(await aborted(2, 5), [1, 2])
+  assert.deepEqual(await aborted(0, 1), [])
+})
+
+test('the maximum timestamp is recomputed after an unclean election truncates the newest record, and after DeleteRecords', async () => {
+  const objects = new MemoryObjectStore()
+  const segmentBytes = 200
+  const first = await leader(objects, { leaderEpoch: 3, segments: -1, segmentBytes })
+  const next = await leader(objects, { leaderEpoch: 4, segments: -1, segmentBytes })
+  const append = async ({ fixture, remote: { partition } }: typeof first, timestamps: readonly number[], epoch = 1) => {
+    for (const timestampMs of timestamps)
+      fixture.append(partition.log, { leaderEpoch: epoch, timestampsMs: [timestampMs] })
+    await fixture.finished(partition.log.whenSynced())
+    const { logEndOffset: end } = partition.log
+    Object.assign(partition, { lastStableOffset: end, highWatermark: end })
+  }
+  await append(first, [100, 500, 300, 900, 100])
+  await first.run()
+  await append(next, [100, 500, 300])
+  await append(next, [200, 100, 100], 4)
+  await next.run()
+  const { log } = next.remote.partition
+  while (log.logStartOffset < 4) await next.fixture.finished(log.changes.removeOldest(4))
+  const newest = () => next.fixture.finished(next.remote.reader.maxTimestampOffset())
+  assert.deepEqual(await newest(), { offset: 1, timestamp: 500 })
+  Object.assign(next.remote.partition, { logStartOffset: 2 })
+  assert.deepEqual(await newest(), { offset: 2, timestamp: 300 })
+  Object.assign(next.remote.partition, { logStartOffset: 3 })
+  assert.deepEqual(await newest(), { offset: 3, timestamp: 200 })
+})
+
+test('a follower does not omit the aborted transactions of a segment that the leader has deleted since the read', async () => {
+  const objects = new MemoryObjectStore()
+  const first = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  await first.run()
+  const { fixture, remote } = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  Object.assign(remote.partition, { isLeader: false })
+  remote.partition.log.changes.advanceLogStartOffset(3)
+  const lease = await fixture.finished(remote.reader.read({ offset: 0, maxOffset: 3, maxBytes: 1, minOneBatch: true }))
+  assert.ok(lease.bytes > 0)
+  lease.release()
+  Object.assign(first.remote.partition, { logStartOffset: 1 })
+  await first.run()
+  await fixture.time.run(1)
+  assert.equal((await fixture.finished(remote.segments({ ageMsMax: 0 })))[0]!.startOffset, 1)
+  await assert.rejects(fixture.finished(remote.reader.abortedTransactions(0, 1)), /does not list offset 0/)
+})

@@ -1,0 +1,142 @@
+/** Tests uploads and their retries. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { ObjectSourceError, ObjectStoreError } from '@ottla/base/objects'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { CorruptLogError, RemoteLogError } from '@ottla/storage'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { DIRECTORY } from '@ottla/storage/testing/log-fixture.ts'
+import { appendOne, leader, manifestIn, namesIn, smallStore } from '../../testing/tiered-leader.ts'
+
+test('retries a failed manifest write with backoff, without uploading the segment again', async () => {
+  const objects = new MemoryObjectStore()
+  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const put = objects.put.bind(objects)
+  const puts = { segments: 0, manifests: 0 }
+  let isDenied = true
+  objects.put = async (key, source, options) => {
+    const kind = key.endsWith(MANIFEST_NAME) ? 'manifests' : 'segments'
+    puts[kind]++
+    if (kind === 'manifests' && isDenied) throw new ObjectStoreError('Access denied', 'denied')
+    return await put(key, source, options)
+  }
+  for (let count = 0; count < 21; count++) await assert.rejects(run(), { failure: 'denied' })
+  assert.deepEqual(puts, { segments: 1, manifests: 7 })
+  isDenied = false
+  await run()
+  assert.deepEqual([puts.segments, (await manifestIn(objects)).segments.length], [1, 1])
+})
+
+test('reuses the same object key when it retries an upload that timed out but succeeded', async () => {
+  const objects = new MemoryObjectStore()
+  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const put = objects.put.bind(objects)
+  objects.put = async (key, source) => {
+    await put(key, source)
+    throw new ObjectStoreError('No response', 'unavailable')
+  }
+  for (let count = 0; count < 3; count++) await assert.rejects(run(), ObjectStoreError)
+  assert.equal((await namesIn(objects)).length, 1)
+})
+
+test('an upload after DeleteRecords leaves no gap in the manifest', async () => {
+  const objects = new MemoryObjectStore()
+  const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await current.run()
+  for (let count = 0; count < 3; count++) await appendOne(current)
+  Object.assign(current.remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
+  const put = objects.put.bind(objects)
+  const listed: number[][] = []
+  objects.put = async (key, source, options) => {
+    const version = await put(key, source, options)
+    if (key.endsWith(MANIFEST_NAME)) listed.push((await manifestIn(objects)).segments.map((one) => one.startOffset))
+    return version
+  }
+  await current.run()
+  assert.deepEqual([listed[0], (await namesIn(objects)).length], [[3], 2])
+})
+
+test('does not add a segment uploaded in an earlier epoch to the manifest, because another leader may have deleted it', async () => {
+  const objects = new MemoryObjectStore()
+  const answer = deferred<void>()
+  const late = new Proxy(objects, {
+    get: (target, name) => {
+      const method = Reflect.get(target, name).bind(target)
+      if (name !== 'put') return method
+      return async (key: string, ...rest: unknown[]) => {
+        const version = await method(key, ...rest)
+        if (key.endsWith('.segment')) await answer.promise
+        return version
+      }
+    },
+  })
+  const first = await leader(late, { leaderEpoch: 5, segments: 1 })
+  const other = await leader(objects, { leaderEpoch: 6, segments: 1 })
+  Object.assign(other.remote.partition, { lastStableOffset: 0, highWatermark: 0 })
+  const running = first.run()
+  await first.fixture.time.run(10)
+  assert.equal((await namesIn(objects)).length, 1)
+  await other.run()
+  Object.assign(first.remote.partition, { leaderEpoch: 7 })
+  await first.fixture.finished(first.remote.segments())
+  answer.resolve()
+  await assert.rejects(running, RemoteLogError)
+  const names = await namesIn(objects)
+  assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the uploaded segment')
+})
+
+test('a segment that is corrupt on the leader’s disk is not uploaded in place of the intact replicas', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, run } = await leader(objects, { leaderEpoch: 3, segments: 3 })
+  const file = fixture.disk.open(`${DIRECTORY}/${'1'.padStart(20, '0')}.log`)
+  file.write(Buffer.from([0xff]), file.size() - 1)
+  file.close()
+  await assert.rejects(run(), CorruptLogError)
+  const { segments } = await manifestIn(objects)
+  assert.deepEqual(
+    segments.map(({ endOffset }) => endOffset),
+    [1],
+  )
+})
+
+test('a full object store stays readable, even for a new leader, and uploads resume once space is freed', async () => {
+  const { objects, room } = smallStore(1000)
+  const { fixture, remote, run, read } = await leader(objects, { leaderEpoch: 1, segments: 6 })
+  const full = { name: 'ObjectStoreError', failure: 'full' }
+  await assert.rejects(run(), full)
+  const copied = (await manifestIn(objects)).segments.length
+  assert.ok(copied > 0 && copied < 6, `${copied} are copied`)
+  const { log } = remote.partition
+  await fixture.finished(log.changes.removeOldest(1))
+  room.bytesMax = 0
+  Object.assign(remote.partition, { leaderEpoch: 2 })
+  for (let run = 0; run < 2; run++) {
+    const lease = await fixture.finished(read(0))
+    assert.ok(lease.bytes > 0)
+    lease.release()
+  }
+  await assert.rejects(run(), full)
+  room.bytesMax = 10_000
+  await run()
+  const { leaderEpoch, segments } = await manifestIn(objects)
+  assert.deepEqual([leaderEpoch, segments.length], [2, 6])
+})
+
+test('a leader searches for merged copies of missing records again in each leader epoch', async (t) => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const cause = new ObjectStoreError('The shared object does not exist', 'absent')
+  t.mock.method(remote.partition.log, 'usingSegment', () =>
+    Promise.reject(new ObjectSourceError('Cannot read', { cause })),
+  )
+  const search = t.mock.method(remote, 'recoverMerged')
+  const searches: number[] = []
+  for (const leaderEpoch of [1, 1, 3]) {
+    Object.assign(remote.partition, { leaderEpoch })
+    await fixture.finished(remote.segments())
+    await assert.rejects(run(), ObjectSourceError)
+    searches.push(search.mock.callCount())
+  }
+  assert.deepEqual(searches, [1, 1, 2])
+})

@@ -1,0 +1,124 @@
+/** The leader of a tiered partition, with a real log and without a broker. Several leaders can share one object store. */
+import assert from 'node:assert/strict'
+import { seededRandom } from '@ottla/base'
+import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { systemTimers } from '@ottla/base/time'
+import { MANIFEST_NAME, ManifestObjects, ObjectChunks, TimedStore } from '@ottla/storage/remote'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { RemoteLog } from '../partition/remote/remote-log.ts'
+import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
+import type { TieredPartition } from '../partition/remote/remote-records.ts'
+import { RemoteWriter } from '../partition/remote/remote-writer.ts'
+import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
+
+export const PREFIX = 'cluster/topic/0/'
+export const ENDLESS = { deletes: true, retentionMs: -1, retentionBytes: -1 }
+export const RULES = {
+  isDiskless: false,
+  remote: { local: ENDLESS, copies: true, copyLagMs: 0, copyLagBytes: 0 },
+  deletesRemote: false,
+  mayLoseRecords: false,
+  retention: ENDLESS,
+}
+
+/** A broker that considers itself the partition's leader, with its own log. */
+export async function leader(
+  objects: ObjectStore,
+  { leaderEpoch, segments, segmentBytes = 100 }: { leaderEpoch: number; segments: number; segmentBytes?: number },
+) {
+  const fixture = new LogFixture({ settings: { segmentBytes, segmentMs: Number.MAX_SAFE_INTEGER, isTiered: true } })
+  const log = await fixture.finished(fixture.open())
+  for (let i = 0; i <= segments; i++) fixture.append(log, { leaderEpoch: Math.min(leaderEpoch, 1) })
+  await fixture.finished(log.whenSynced())
+  const { time: clock, time: timers, logger, openSegments: readBlocks } = fixture
+  const store = new TimedStore(objects, { clock, timers })
+  const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
+  const parts: RemoteParts = {
+    ...{ store, clock, timers, logger, readBlocks, chunks },
+    random: seededRandom(leaderEpoch),
+    clusterId: () => 'cluster',
+    segmentsPerPage: () => 2,
+    opened: new OpenedSegments(chunks),
+    mergeIntervalMs: () => 600_000,
+    readShared: async () => assert.fail('no topic is diskless'),
+    isSharedCached: () => assert.fail('no topic is diskless'),
+    distrustShared: () => assert.fail('no topic is diskless'),
+    deletedShared: { emptied: async () => assert.fail('no topic is diskless') },
+    copyQuota: new ReplicationQuota(),
+    fetchQuota: new ReplicationQuota(),
+    fetchWaitMs: () => 500,
+    runSoon: () => {},
+    advanceLogStart: async () => assert.fail('nothing expires'),
+  }
+  const partition: TieredPartition = {
+    ...{ topicId: 'topic', topicName: 't', index: 0, log, leaderEpoch, rules: RULES, isLeader: true },
+    highWatermark: log.logEndOffset,
+    lastStableOffset: log.logEndOffset,
+    recoveredEndOffset: log.logEndOffset,
+    logStartOffset: 0,
+    knownStartOffset: 0,
+    lowWatermark: Number.POSITIVE_INFINITY,
+    leaderRole: null,
+    logStart: { remoteStartsAt: () => {} },
+    truncatedRecords: { save: async () => null },
+    reads: { failed: () => {} },
+    needsEpochAbove: () => {},
+    restartAfter: async () => assert.fail('the log must not be restarted'),
+  }
+  const remote = new RemoteLog(partition, parts, { readOwn: (request) => log.read(request) })
+  const writer = new RemoteWriter(remote)
+  return {
+    fixture,
+    remote,
+    run: () => fixture.finished(writer.run()),
+    read: (offset: number) => remote.reader.read({ offset, maxOffset: 99, maxBytes: 1000, minOneBatch: true }),
+  }
+}
+
+export async function manifestIn(store: ObjectStore) {
+  const keyOf = (name: string): string => `${PREFIX}${name}`
+  const ports = { random: seededRandom('reader'), timers: systemTimers, segmentsPerPage: () => 2 }
+  return (await new ManifestObjects({ store, keyOf, ...ports }).read([]))!.manifest
+}
+
+export async function namesIn(objects: ObjectStore): Promise<string[]> {
+  return (await objects.list(PREFIX)).map(({ key }) => key.slice(PREFIX.length))
+}
+
+/** Appends and commits a record, which closes a segment. */
+export async function appendOne({ fixture, remote: { partition } }: Awaited<ReturnType<typeof leader>>): Promise<void> {
+  fixture.append(partition.log, { leaderEpoch: 1 })
+  await fixture.finished(partition.log.whenSynced())
+  const { logEndOffset } = partition.log
+  Object.assign(partition, { lastStableOffset: logEndOffset, highWatermark: logEndOffset })
+}
+
+/**
+ * Creates a leader with three uploaded segments that are no longer in its log. `older` is the manifest that listed only the first segment.
+ */
+export async function uploaded(objects: ObjectStore) {
+  const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await current.run()
+  const { content: older } = await objects.get(PREFIX + MANIFEST_NAME, { position: 0, bytesMax: 10_000 })
+  for (let count = 0; count < 2; count++) await appendOne(current)
+  await current.run()
+  const { log } = current.remote.partition
+  while (log.logStartOffset < 3) await current.fixture.finished(log.changes.removeOldest(3))
+  return { ...current, older }
+}
+
+/** Rejects objects once the store has reached this size. */
+export function smallStore(bytesMax: number) {
+  const objects = new MemoryObjectStore()
+  const room = { bytesMax }
+  const put = objects.put.bind(objects)
+  objects.put = async (key, source, options) => {
+    const all = await objects.list('')
+    const replaced = all.find((one) => one.key === key)?.size ?? 0
+    const bytes = all.reduce((sum, { size }) => sum + size, source.size - replaced)
+    if (bytes > room.bytesMax) throw new ObjectStoreError(`There is no space for "${key}"`, 'full')
+    return await put(key, source, options)
+  }
+  return { objects, room }
+}
