@@ -425,7 +425,11 @@ export class Partition implements FollowedPartition, TieredPartition {
       advanceHighWatermark: (offset) => {
         if (highWatermark.advance(offset)) this.waiters.wake()
       },
-      truncated: () => this.#truncated(),
+      truncated: () => {
+        // A restored leader that has not read the manifest yet may have made this replica truncate uploaded records.
+        this.remote?.comparison.markUnverified()
+        this.#truncated()
+      },
       advanceLogStart: (offset) => this.#cluster.advanceLogStart(this, offset),
       get rules() {
         return rules()

@@ -154,11 +154,11 @@ export class ReplicaPair {
     this.isStale = false
   }
 
-  /** Restores both logs and the metadata from the backup, so leader epochs are reused. */
-  async restoreCluster(): Promise<void> {
+  /** Restores the metadata and these logs from the backup, so leader epochs are reused. */
+  async restoreCluster({ logs = FIRST.replicas } = {}): Promise<void> {
     this.image = { ...FIRST, leaderEpoch: 1 }
     this.isStale = false
-    for (const id of FIRST.replicas) await this.#reopen(id, true)
+    for (const id of FIRST.replicas) await this.#reopen(id, logs.includes(id))
   }
 
   async #reopen(id: number, fromBackup: boolean): Promise<void> {

@@ -89,3 +89,16 @@ test('a restored follower that finds no manifest does not reuse uploaded offsets
   await pair.readManifest(1)
   await pair.check()
 })
+
+test('a follower that truncates uploaded records for a restored leader does not reuse their offsets after a clean election', async () => {
+  const pair = await ReplicaPair.open({ isTiered: true })
+  pair.elect(1)
+  pair.elect(2)
+  assert.ok(await pair.upload())
+  await pair.restoreCluster({ logs: [2] })
+  // The manifest predates the restore, but has the current leader epoch.
+  pair.elect(2)
+  await pair.readManifest(1)
+  await pair.rejoin()
+  await pair.check()
+})
