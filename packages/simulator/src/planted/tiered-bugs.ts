@@ -10,6 +10,7 @@ const RECOVERY_CHECK = 'if (offset >= neededEndOffset ||'
 
 const NO_RECOVERY: Edit = { file: REPAIR, from: RECOVERY_CHECK, to: 'if (true ||' }
 const COPY_AFTER_GAP: Edit = { file: UPLOADER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
+const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordSkipped(naming.leaderEpoch)', to: '' }
 
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
@@ -80,6 +81,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
         to: '    this.#busy.delete(partition)\n    this.#works.set(',
       },
       COPY_AFTER_GAP,
+      DELETION_NOT_RECORDED,
     ],
   },
   {
@@ -95,9 +97,21 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'truncated-follower-stays-verified',
+    focus: 'packages/broker/src/partition/remote/replica-sequences.test.ts',
+    what: 'A follower truncates uploaded records for a restored leader, and reuses their offsets when it is elected',
+    edits: [
+      {
+        file: 'broker/src/partition/partition.ts',
+        from: 'this.remote?.comparison.markUnverified()\n        this.#truncated()',
+        to: 'this.#truncated()',
+      },
+    ],
+  },
+  {
     name: 'deleted-segment-returns',
     focus: 'tiered',
     what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',
-    edits: [COPY_AFTER_GAP],
+    edits: [COPY_AFTER_GAP, DELETION_NOT_RECORDED],
   },
 ]

@@ -23,8 +23,6 @@ export class ObjectCleaner {
   readonly #uploader: SegmentUploader
   /** The last complete scan for orphaned objects; null if a scan is due. */
   #scanned: { readonly leaderEpoch: number; readonly atMs: number } | null = null
-  /** The start offset that `#recordStart` wrote last, and the leader epoch in which it did. */
-  #recorded = { leaderEpoch: -1, startOffset: 0 }
 
   constructor(remote: RemoteLog, uploader: SegmentUploader) {
     this.#remote = remote
@@ -86,13 +84,10 @@ export class ObjectCleaner {
    */
   async #recordStart(leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
-    const { partition, knownSegments, quarantine, inheritedStartOffset } = this.#remote
+    const { partition, knownSegments, quarantine, inheritedStartOffset, recordedEndOffset } = this.#remote
     if (knownSegments?.length !== 0 || quarantine.size.objects === 0) return
-    const startOffset = partition.logStartOffset
-    const recorded = this.#recorded.leaderEpoch === leaderEpoch ? this.#recorded.startOffset : inheritedStartOffset
-    if (startOffset <= recorded) return
+    if (partition.logStartOffset <= Math.max(recordedEndOffset, inheritedStartOffset)) return
     await this.#remote.update((segments) => segments, leaderEpoch)
-    this.#recorded = { leaderEpoch, startOffset }
   }
 
   /**

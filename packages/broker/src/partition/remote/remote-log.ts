@@ -37,6 +37,8 @@ const WRITE_ATTEMPTS_MAX = 3
 interface View {
   readonly segments: readonly RemoteSegment[]
   readonly chapters: readonly ManifestPage[]
+  /** The start offset that a manifest without segments records. */
+  readonly startOffset: number
   /** The version of the manifest object; null if there is none. */
   readonly version: string | null
   /** The leader epoch in which the view is valid. */
@@ -106,6 +108,11 @@ export class RemoteLog implements RemoteRecords {
 
   get #unwrittenNow(): View | null {
     return this.#unwritten?.leaderEpoch === this.partition.leaderEpoch ? this.#unwritten : null
+  }
+
+  /** The offset below which the manifest accounts for every record, as either uploaded or deleted. */
+  get recordedEndOffset(): number {
+    return this.#view?.segments.at(-1)?.endOffset ?? this.#view?.startOffset ?? 0
   }
 
   /** The names of the manifest's page objects. */
@@ -179,7 +186,8 @@ export class RemoteLog implements RemoteRecords {
 
   #viewOf(stored: StoredManifest | null, own: Pick<View, 'segments' | 'leaderEpoch' | 'isDirty'>): View {
     const readMs = this.parts.clock.monotonicMs()
-    return { ...own, chapters: stored?.manifest.chapters ?? [], version: stored?.version ?? null, readMs }
+    const { chapters = [], startOffset = 0 } = stored?.manifest ?? {}
+    return { ...own, chapters, startOffset, version: stored?.version ?? null, readMs }
   }
 
   /** The new leader writes its epoch into the manifest, which fences all earlier leaders. */

@@ -54,7 +54,23 @@ test('an upload after DeleteRecords leaves no gap in the manifest', async () => 
     return version
   }
   await current.run()
-  assert.deepEqual([listed[0], (await namesIn(objects)).length], [[3], 2])
+  assert.deepEqual([listed.slice(0, 2), (await namesIn(objects)).length], [[[], [3]], 2])
+})
+
+test('an interrupted upload after DeleteRecords leaves no unexplained gap between the objects', async () => {
+  const objects = new MemoryObjectStore()
+  const current = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await current.run()
+  for (let count = 0; count < 3; count++) await appendOne(current)
+  Object.assign(current.remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
+  const put = objects.put.bind(objects)
+  objects.put = (key, source, options) => {
+    if (key.endsWith('.segment')) current.remote.close()
+    return put(key, source, options)
+  }
+  await assert.rejects(current.run(), /no longer the leader/)
+  const { startOffset, segments } = await manifestIn(objects)
+  assert.deepEqual({ startOffset, segments }, { startOffset: 3, segments: [] })
 })
 
 test('does not add a segment uploaded in an earlier epoch to the manifest, because another leader may have deleted it', async () => {

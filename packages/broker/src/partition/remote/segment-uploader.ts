@@ -143,6 +143,7 @@ export class SegmentUploader {
     const { partition, parts } = this.#remote
     const { log } = partition
     const copiedEndOffset = this.#copiedEndOffset
+    await this.#recordSkipped(naming.leaderEpoch)
     const abortedLater = await log.abortedTransactions(next.endOffset, next.endOffset)
     if (abortedLater === null) return null
     return await log.usingSegment(next.baseOffset, async (segment, logFiles) => {
@@ -167,6 +168,17 @@ export class SegmentUploader {
       parts.probes?.reach('remote.upload-finished')
       return { name, ...entry }
     })
+  }
+
+  /**
+   * Records in the manifest that the offsets before the next upload were deleted without being uploaded. If the upload were interrupted
+   * otherwise, a recovery from the object store could not distinguish them from lost offsets.
+   */
+  async #recordSkipped(leaderEpoch: number): Promise<void> {
+    const { logStartOffset } = this.#remote.partition
+    if (logStartOffset <= this.#remote.recordedEndOffset) return
+    this.#onOrphaned()
+    await this.#remote.update((segments) => segmentsFrom(segments, logStartOffset), leaderEpoch)
   }
 
   /** Merges a diskless segment with the records that it references. Returns null for other partitions. */
