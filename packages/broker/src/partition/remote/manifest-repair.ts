@@ -24,6 +24,8 @@ export class ManifestRepair {
   /** The offset below which the leader must read records from the object store, even though its local log starts earlier. */
   neededEndOffset = 0
   #reportedEndOffset = 0
+  /** The last quarantine object that was logged. Each retry of a takeover writes the same object. */
+  #reportedKey = ''
   readonly #host: RepairHost
   readonly #manifests: ManifestObjects
 
@@ -188,6 +190,8 @@ export class ManifestRepair {
     if (last === undefined || last.endOffset <= logStartOffset || rules.remote === null) return
     if (last.name === kept.at(-1)?.name && last.endOffset === kept.at(-1)?.endOffset) return
     const key = this.#host.keyOf(await this.#manifests.quarantine(removed, leaderEpoch))
+    if (key === this.#reportedKey) return
+    this.#reportedKey = key
     this.#host.parts.probes?.reach('manifest.truncated')
     this.#host.parts.logger.error(
       'The records in the object store differ from the leader\'s at these offsets, possibly due to an unclean election or a restore. The remote records are quarantined for three days: to read them, see "Quarantine" in the manual',

@@ -17,7 +17,7 @@ const UNUSABLE =
   'Cannot access the records of a partition in the object store; retrying. If this persists, check the store and its settings'
 
 const GAP =
-  'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. If the records are lost, delete the records below endOffset'
+  'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. The gap may contain intact objects, so run "ottla bucket verify" before you delete the records below endOffset'
 
 const MISSING =
   'A remote segment is missing from the object store: consumers stop at firstOffset, and replicas cannot bootstrap from endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'
@@ -49,7 +49,7 @@ export class RemoteErrors {
     const { firstOffset, endOffset } = range
     this.#report('error', GAP, { event: 'tiering.gap-found', ...range })
     return new GapError(
-      `The object store has no manifest for "${nameOf(this.#partition)}" that covers offsets ${firstOffset} to ${endOffset - 1}: check "object.store". If they are lost, delete the records below ${endOffset}`,
+      `The object store has no manifest for "${nameOf(this.#partition)}" that covers offsets ${firstOffset} to ${endOffset - 1}: check "object.store", and run "ottla bucket verify". If they are lost, delete the records below ${endOffset}`,
     )
   }
 

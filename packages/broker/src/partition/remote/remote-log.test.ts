@@ -288,7 +288,7 @@ for (const damage of ['lost', 'outdated'] as const) {
   })
 }
 
-test('retries of a takeover store one quarantine object', async () => {
+test('retries of a takeover store and log one quarantine object', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
@@ -300,6 +300,7 @@ test('retries of a takeover store one quarantine object', async () => {
   }
   for (let count = 0; count < 5; count++) await assert.rejects(run(), { failure: 'denied' })
   assert.equal((await namesIn(objects)).filter((name) => name.endsWith('.quarantine')).length, 1)
+  assert.equal(fixture.logger.lines.filter(({ fields }) => fields['event'] === 'manifest.diverged').length, 1)
 })
 
 test('no segment is lost if a manifest with pages is restored after a leader has uploaded some records again', async () => {
