@@ -38,6 +38,7 @@ const OLD_PROCESSES_MAX = 2
 const OUTAGE_AFTER_RESTORE_MS = 7000
 /** After a restore, the bucket's newer records survive only if the leader reads the bucket before it reuses their offsets. */
 const HINDER_RESTORE = ['remote.comparison-timed-out', 'bucket rolled back']
+const MANIFEST_LOSSES = ['manifest lost', 'manifest rolled back']
 
 export class Disasters {
   readonly #host: FaultHost
@@ -135,7 +136,10 @@ export class Disasters {
     // Disabling tiering deletes the uploaded records, so the log does not continue after them.
     const isUntiered = (): boolean =>
       this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false'
-    const isHindered = (): boolean => isUntiered() || HINDER_RESTORE.some((event) => this.#trial.counts.has(event))
+    const happened = (event: string): boolean => this.#trial.counts.has(event)
+    // If a newer segment is lost together with its manifest entry, nothing shows that its offsets were used.
+    const isErased = (): boolean => topic.damagedTo > backupEndOffset && MANIFEST_LOSSES.some(happened)
+    const isHindered = (): boolean => isUntiered() || isErased() || HINDER_RESTORE.some(happened)
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
       'backup restored',
