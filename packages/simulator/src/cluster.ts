@@ -80,6 +80,8 @@ export class SimulatedCluster implements AsyncDisposable {
   /** The object store that `object.store` refers to on all brokers. */
   readonly objects: FailingObjects
   readonly clients: ClientHosts
+  /** The partitions, as `topic-index`, in which a fault has changed a batch header field that no checksum covers. */
+  readonly corruptHeaders = new Set<string>()
   /** The brokers' probes, or null if the cluster runs without a trial. */
   readonly probes: ClusterProbes | null
   /** Called when a broker has exited because of an error. */

@@ -52,8 +52,11 @@ export class LogLines {
     // A lost marker is always an anomaly: topics with transactions never have unclean elections, and markers are durable even with
     // `write.caching`.
     if (line.message === LOST_MARKER) this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
-    const { topic, path } = line.fields
-    if (String(path).includes('/committed/') && this.#strictTopics.includes(String(topic))) {
+    const { topic, partition, path } = line.fields
+    // A corrupt base offset or leader epoch looks like a divergence, so a follower saves records that its leader still has.
+    const isStrict =
+      this.#strictTopics.includes(String(topic)) && !this.#cluster.corruptHeaders.has(`${topic}-${partition}`)
+    if (isStrict && String(path).includes('/committed/')) {
       this.#anomalies.push(`lost: broker ${id} reports that its leader lacks the committed records in ${path}`)
     }
     const mistake = mistakeIn(line)

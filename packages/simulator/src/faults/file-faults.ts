@@ -1,4 +1,6 @@
 /** Faults of individual files on one broker: persistent read errors, bit flips and missing files. */
+import { basename, dirname } from 'node:path'
+import { nextBatchAt } from '@ottla/protocol/records'
 import { JOURNAL_PREFIX } from '@ottla/storage'
 import { copyOf } from '../disk-copy.ts'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
@@ -13,6 +15,8 @@ const DERIVED = /\.(index|timeindex|snapshot)$/
 const LOG_FILES = [SEGMENT, DERIVED, /\.txnindex$/, /leader-epoch-checkpoint$/]
 const UNREADABLE_MS_MAX = 4_000
 const POLL_MS = 5
+/** The size of a batch's base offset, length and leader epoch. */
+const UNCHECKED_BYTES = 16
 
 export class FileFaults {
   readonly #host: FaultHost
@@ -69,6 +73,8 @@ export class FileFaults {
       const used = [...file.content.keys()].filter((index) => file.content[index] !== 0)
       const bit = 8 * this.#host.pick(used) + random.below(8)
       const restore = cluster.flipBit(id, file.path, bit)
+      if (paths === SEGMENT && precedesChecksum(Buffer.from(file.content), bit >> 3))
+        cluster.corruptHeaders.add(basename(dirname(file.path)))
       events.count('flipped bit')
       log(`bit ${bit} of ${file.path} on broker ${id} is flipped`)
       const poll = (): void => (cluster.serving(id) === null ? void cluster.time.after(POLL_MS, poll) : restore())
@@ -105,4 +111,11 @@ export class FileFaults {
       )
     return files.length === 0 ? null : this.#host.pick(files)
   }
+}
+
+function precedesChecksum(segment: Buffer, position: number): boolean {
+  for (let at = 0; at >= 0 && at <= position; at = nextBatchAt(segment, at)) {
+    if (position < at + UNCHECKED_BYTES) return true
+  }
+  return false
 }
