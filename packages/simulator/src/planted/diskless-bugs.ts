@@ -48,7 +48,13 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     name: 'full-store-blocks-sweep',
     focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
     what: 'A sweep deletes nothing until it has written its ledger, so a store that is full of shared objects stays full',
-    edits: [{ file: SWEEP, from: "!hasFailed(error, 'full') || own === null", to: 'true' }],
+    edits: [{ file: SWEEP, from: 'if (own === null) throw error', to: 'if (true) throw error' }],
+  },
+  {
+    name: 'full-store-repeats-round',
+    focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
+    what: 'A sweep round that frees too little space for the ledger is retried forever, so newer objects are never deleted',
+    edits: [{ file: SWEEP, from: 'this.#round = null\n      if (own === null)', to: 'if (own === null)' }],
   },
   {
     name: 'merge-never-ends',

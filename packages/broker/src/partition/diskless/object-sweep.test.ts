@@ -136,6 +136,44 @@ test('the next process records the deletions that a full store had no space to r
   assert.deepEqual([...deleted], [[WRITER, 3]])
 })
 
+for (const id of [WRITER, PREVIOUS]) {
+  const whose = id === WRITER ? 'this' : 'the previous'
+  test(`continues with newer objects if the store is still full after a round for the objects of ${whose} process`, async (t) => {
+    const w = await fixture()
+    await w.put(0, { id })
+    w.writer.completedNumber = 1
+    w.ends[0] = 1
+    assert.equal(await w.sweep.run(), false)
+    for (const number of [1, 2, 3]) await w.put(number)
+    w.writer.completedNumber = 4
+    t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')))
+    w.starts[0] = 1
+    await assert.rejects(w.sweep.run(), { failure: 'full' })
+    await assert.rejects(w.sweep.run(), { failure: 'full' })
+    assert.deepEqual(
+      (await w.left()).filter((key) => key.includes(WRITER)),
+      [OBJECT(3)],
+    )
+  })
+}
+
+test('records the deletions in a full store as soon as there is space, even if the next round is blocked', async (t) => {
+  const w = await fixture()
+  for (const number of [0, 1, 2]) await w.put(number)
+  w.writer.completedNumber = 3
+  const full = t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')))
+  await assert.rejects(w.sweep.run(), { failure: 'full' })
+  w.now.isLive = false
+  await w.sweep.run()
+  w.now.isLive = true
+  // An uncleanly elected leader references the deleted objects, and cannot merge until the ledger lists them.
+  w.ends[0] = 1
+  full.mock.restore()
+  assert.equal(await w.sweep.run(), false)
+  const { deleted } = await new DeletedObjects({ store: w.store, clusterId: () => 'c' }).read(OWN)
+  assert.deepEqual([...deleted], [[WRITER, 3]])
+})
+
 test('a local out-of-sync replica blocks the sweep, because it may have records that the leader lacks', async () => {
   const w = await fixture()
   await w.put(0)

@@ -105,6 +105,8 @@ export class ObjectSweep {
   readonly #listing: ObjectListing
   #round: Round | null = null
   #quarantined: readonly FoundWriter[] = []
+  /** The objects that were deleted from a full store, and that the ledger may not list yet. */
+  #unrecorded: Candidates['own'] = null
 
   constructor(options: ObjectSweepOptions) {
     this.#options = options
@@ -123,6 +125,7 @@ export class ObjectSweep {
   async run(): Promise<boolean> {
     const { session, probes } = this.#options
     if (!session.isLive()) return this.#abandon()
+    if (this.#unrecorded !== null) await this.#record(this.#unrecorded)
     if (this.#round === null) {
       const candidates = await this.#findCandidates()
       // The image must contain every topic that was created before these objects were written.
@@ -238,7 +241,11 @@ export class ObjectSweep {
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
     const update = () => deleted.update(brokerId, (ledger) => this.#decide(ledger, candidates))
     const { before, after } = await update().catch(async (error: unknown) => {
-      if (!hasFailed(error, 'full') || own === null) throw error
+      if (!hasFailed(error, 'full')) throw error
+      // This round's objects may not free enough space, so the next attempt must include newer objects.
+      this.#round = null
+      if (own === null) throw error
+      this.#unrecorded = own
       await this.#freeSpace(this.#listing.keysBelow({ brokerId, writer: own.id, number: own.belowNumber }))
       return await update()
     })
@@ -263,6 +270,17 @@ export class ObjectSweep {
       const keys = [...retained, ...page]
       retained = keys.splice(-1)
       if (keys.length > 0) await this.#options.store.delete(keys)
+    }
+  }
+
+  /** Does not wait for the next round, which a leader that references the deleted objects would block until the ledger lists them. */
+  async #record({ id, belowNumber }: NonNullable<Candidates['own']>): Promise<void> {
+    const { deleted, brokerId } = this.#options
+    try {
+      await deleted.update(brokerId, ({ quarantined }) => ({ deleted: new Map([[id, belowNumber]]), quarantined }))
+      this.#unrecorded = null
+    } catch (error) {
+      if (!hasFailed(error, 'full')) throw error
     }
   }
 
