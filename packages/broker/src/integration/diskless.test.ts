@@ -138,6 +138,20 @@ test('records are read from tiered storage if the log references deleted diskles
   assert.deepEqual(await offsetAt(again, NOW_MS + 1), ['NONE', 1])
 })
 
+test('a lookup by timestamp reads the merged copy of a deleted diskless object while consumers exhaust the fetch quota', async () => {
+  const opened = await open(
+    {},
+    { 'log.retention.check.interval.ms': '100000000', 'remote.log.manager.fetch.max.bytes.per.second': '1' },
+  )
+  await produce(opened, ['a', 'b'])
+  await opened.fixture.time.run(700_000)
+  await deleteShared(opened.fixture)
+  await using fixture = await opened.fixture.restart()
+  const again = { fixture, client: await fixture.connect({ allowsDelay: true }) }
+  assert.deepEqual(await readAll(again), ['a', 'b'])
+  assert.deepEqual(await offsetAt(again, NOW_MS + 1), ['NONE', 1])
+})
+
 test('reading records that are missing from the object store returns an error instead of retrying endlessly', async () => {
   const opened = await open()
   await produce(opened, ['a'])

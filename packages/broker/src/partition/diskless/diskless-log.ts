@@ -133,11 +133,12 @@ export class DisklessLog implements DisklessRecords {
     return batch
   }
 
-  /** Returns null if the batch has not been merged into tiered storage, or if the object store is too slow. */
+  /** Returns null if the batch has not been merged into tiered storage. Like other lookups by timestamp, the read is not throttled. */
   async #copyOf(reference: Buffer): Promise<Buffer | null> {
     const offset = batchBaseOffset(reference, 0)
     const readRequest = { offset, maxBytes: 1, minOneBatch: true, maxOffset: batchLastOffset(reference, 0) + 1 }
-    const lease = await this.#remote.reader.readCopy(readRequest)
+    const lease = await this.#remote.reader.readCopy({ ...readRequest, exceedsQuota: true })
+    if (lease === LATE_LEASE) throw new RemoteLogError(`Timed out reading offset ${offset} from the object store`)
     try {
       return lease === null || lease.bytes === 0 ? null : Buffer.concat(lease.parts)
     } finally {
