@@ -151,7 +151,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   /** Called when the broker has applied a new image. */
   publish(image: MetadataImage): void {
     // Schedule a sweep immediately, because a deleted topic may have had objects.
-    if (this.#deletedTopics.publish(image.topicsById)) this.#sweptMs = Number.NEGATIVE_INFINITY
+    if (this.#deletedTopics.publish(image)) this.#sweptMs = Number.NEGATIVE_INFINITY
     this.#schedulePoll(SOON_MS)
   }
 

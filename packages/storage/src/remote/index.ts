@@ -26,5 +26,6 @@ export {
   ORIGIN_NAME,
   readDescriptor,
   type TopicDescriptor,
+  topicIdsIn,
 } from './topic-descriptor.ts'
 export { latestWriter, rejectedFrom, uploadedHistory, writerOf } from './uploaded-history.ts'

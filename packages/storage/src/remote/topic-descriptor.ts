@@ -29,6 +29,7 @@ export interface TopicDescriptor {
 export const DESCRIPTOR_NAME = 'topic.json'
 /** The marker object in the folder of a topic that `ottla bucket attach` has copied (packages/bucket/src/staging.ts). */
 export const ORIGIN_NAME = 'attach.json'
+const TOPIC_ID = /^[\w-]{22}$/
 const VERSION = 1
 const BYTES_MAX = 4 * 1024 * 1024
 
@@ -67,6 +68,11 @@ function parseDescriptor(bytes: Buffer): TopicDescriptor | null {
 
 function areSettings(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.values(value).every((one) => typeof one === 'string')
+}
+
+/** Yields the ids of the cluster's topics that have objects. Ignores other folders, such as an operator's. Rejects with ObjectStoreError. */
+export async function* topicIdsIn(store: Pick<TimedStore, 'list'>, clusterId: string): AsyncGenerator<string> {
+  for await (const folder of foldersIn(store, `${clusterId}/`)) if (TOPIC_ID.test(folder)) yield folder
 }
 
 /** Yields the names of the folders directly below `prefix`, using one request per folder. Rejects with ObjectStoreError. */

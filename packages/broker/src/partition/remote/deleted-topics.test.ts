@@ -1,43 +1,74 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bytesSource } from '@ottla/base/objects'
+import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
-import type { TopicImage } from '@ottla/metadata'
+import type { BrokerRegistration, TopicImage } from '@ottla/metadata'
 import { DeletedTopics } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000
 
-test('deletes the objects of a deleted topic immediately, and those of an unknown topic after three days', async () => {
+const idOf = (name: string): string => name.padEnd(22, '_')
+
+async function fixture(folders: readonly string[]) {
   const objects = new MemoryObjectStore()
-  for (const id of ['deleted', 'kept', 'lost', 'new']) {
-    await objects.put(`cluster/${id}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
-  }
-  const topics = async () => (await objects.list('')).map(({ key }) => key.split('/')[1])
-  const named = (...names: string[]) => new Map(names.map((name) => [name, { name } as TopicImage]))
+  for (const folder of folders) await objects.put(`cluster/${folder}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
   const logger = new MemoryLogger()
-  let nowMs = 0
-  let topicsById = named('deleted', 'kept')
+  const now = { ms: 0, brokers: new Map([[1, {} as BrokerRegistration]]) }
+  let topicsById = new Map<string, TopicImage>()
   const deleted = new DeletedTopics({
     store: objects,
-    clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
+    clock: { monotonicMs: () => now.ms, wallMs: () => now.ms },
     logger,
     image: () => ({ clusterId: 'cluster', topicsById }),
-    hasTopic: async (id) => id === 'new',
+    hasTopic: async (id) => id === idOf('new'),
   })
-  assert.equal(deleted.publish(topicsById), false)
-  topicsById = named('kept')
-  assert.equal(deleted.publish(topicsById), true)
-  await deleted.sweep(() => false)
-  assert.deepEqual(await topics(), ['kept', 'lost', 'new'])
+  const publish = (...names: string[]): boolean => {
+    topicsById = new Map(names.map((name) => [idOf(name), { name } as TopicImage]))
+    return deleted.publish({ topicsById, brokers: now.brokers })
+  }
+  const left = async () => (await objects.list('')).map(({ key }) => key.split('/')[1]!.replaceAll('_', ''))
+  const sweep = () => deleted.sweep(() => false).then(left)
+  return { objects, logger, now, publish, left, sweep }
+}
+
+test('deletes the objects of a deleted topic immediately, and those of an unknown topic after three days', async () => {
+  const { logger, now, publish, sweep } = await fixture(['deleted', 'kept', 'lost', 'new'].map(idOf))
+  assert.equal(publish('deleted', 'kept'), false)
+  assert.equal(publish('kept'), true)
+  assert.deepEqual(await sweep(), ['kept', 'lost', 'new'])
   assert.deepEqual(
     logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields),
-    [{ event: 'tiering.unknown-topic-found', topicId: 'lost' }],
+    [{ event: 'tiering.unknown-topic-found', topicId: idOf('lost') }],
   )
-  nowMs = 3 * DAY_MS - 1
-  await deleted.sweep(() => false)
-  assert.deepEqual(await topics(), ['kept', 'lost', 'new'])
-  nowMs++
-  await deleted.sweep(() => false)
-  assert.deepEqual(await topics(), ['kept', 'new'])
+  now.ms = 3 * DAY_MS - 1
+  assert.deepEqual(await sweep(), ['kept', 'lost', 'new'])
+  now.ms++
+  assert.deepEqual(await sweep(), ['kept', 'new'])
+})
+
+test('retains the objects of a topic that is missing from reloaded metadata for three days', async () => {
+  const { now, publish, sweep } = await fixture([idOf('lost')])
+  publish('lost')
+  now.brokers = structuredClone(now.brokers)
+  publish()
+  assert.deepEqual(await sweep(), ['lost'])
+  now.ms = 3 * DAY_MS
+  assert.deepEqual(await sweep(), [])
+})
+
+test('never deletes a folder whose name is not a topic id', async () => {
+  const { now, sweep } = await fixture(['corrupt'])
+  await sweep()
+  now.ms = 3 * DAY_MS
+  assert.deepEqual(await sweep(), ['corrupt'])
+})
+
+test('an object that cannot be deleted does not block the deletion of other topics', async (t) => {
+  const { objects, publish, left, sweep } = await fixture(['locked', 'other'].map(idOf))
+  publish('locked', 'other')
+  publish()
+  t.mock.method(objects, 'delete', () => Promise.reject(new ObjectStoreError('Access denied', 'denied')), { times: 1 })
+  await assert.rejects(sweep(), { failure: 'denied' })
+  assert.deepEqual(await left(), ['locked'])
 })

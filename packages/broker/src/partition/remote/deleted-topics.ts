@@ -1,17 +1,18 @@
 /**
  * Deletes the objects of topics that no longer exist in the cluster.
  *
- * If this broker saw a topic disappear from the image, the topic was deleted by a request. Any other missing topic may be absent only
+ * If this broker's metadata watch reported a topic's removal, a request has deleted it. Any other missing topic may be absent only
  * because the metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the
  * topic. The logs on disk are also retained in this case. Each controller measures the three days from when it first finds the topic
  * missing.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import { hasFailed } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
-import { foldersIn, ORIGIN_NAME, type TimedStore } from '@ottla/storage/remote'
+import { ORIGIN_NAME, type TimedStore, topicIdsIn } from '@ottla/storage/remote'
 
 export interface DeletedTopicsOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>
@@ -22,13 +23,15 @@ export interface DeletedTopicsOptions extends WithProbes {
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
 }
 
+type Published = Pick<MetadataImage, 'brokers' | 'topicsById'>
+
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
-  #topics: MetadataImage['topicsById'] | null = null
+  #published: Published | null = null
   /**
    * The topics that were deleted while this broker was running. They stay in this set after their objects were swept, because an upload may
    * still be in flight.
@@ -41,11 +44,12 @@ export class DeletedTopics {
     this.#options = options
   }
 
-  /** Called with the topics of the latest image. Returns whether any was deleted since the last call. */
-  publish(topics: MetadataImage['topicsById']): boolean {
-    const gone = LayeredMap.changedKeys(this.#topics ?? topics, topics).filter((id) => !topics.has(id))
-    this.#topics = topics
-    for (const id of gone) this.#seen.add(id)
+  /** Called with each image. Returns whether any topic has disappeared since the last call. */
+  publish(image: Published): boolean {
+    const before = this.#published ?? image
+    this.#published = image
+    const gone = LayeredMap.changedKeys(before.topicsById, image.topicsById).filter((id) => !image.topicsById.has(id))
+    if (isDerivedFrom(image, before)) for (const id of gone) this.#seen.add(id)
     for (const id of this.#seen) {
       if (this.#seen.size <= SEEN_MAX) break
       this.#seen.delete(id)
@@ -57,14 +61,21 @@ export class DeletedTopics {
   async sweep(isOver: () => boolean): Promise<void> {
     const { store, image, hasTopic } = this.#options
     const prefix = `${image().clusterId}/`
-    for await (const topicId of foldersIn(store, prefix)) {
+    let failure: unknown = null
+    // An object that cannot be deleted must not block the deletion of other topics.
+    const postpone = (error: unknown): void => {
+      if (hasFailed(error, 'unavailable')) throw error
+      failure ??= error
+    }
+    for await (const topicId of topicIdsIn(store, image().clusterId)) {
       // Topic ids are never reused, and a topic is created before its objects. But the image may not contain a new topic yet, so `hasTopic`
       // is checked too.
       const isThere = image().topicsById.has(topicId) || (await hasTopic(topicId))
       if (isThere) this.#missing.delete(topicId)
-      else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`)
+      else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`).catch(postpone)
       if (isOver()) return
     }
+    if (failure !== null) throw failure
   }
 
   #isDue(topicId: Uuid): boolean {
@@ -104,4 +115,12 @@ export class DeletedTopics {
       objects: count,
     })
   }
+}
+
+/**
+ * Whether the image results from applying watched changes to `before`, in which case they share the unchanged documents. A reloaded image
+ * shares none. It may come from a restored etcd snapshot, which looks like a compaction if its revision was bumped.
+ */
+function isDerivedFrom(image: Published, before: Published): boolean {
+  return image.brokers.entries().some(([id, registration]) => registration === before.brokers.get(id))
 }

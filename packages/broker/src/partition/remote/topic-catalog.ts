@@ -13,11 +13,11 @@ import { type BrokerConfig, isTieringWanted, TopicConfig } from '@ottla/config'
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
 import {
   DESCRIPTOR_NAME,
-  foldersIn,
   formatDescriptor,
   readDescriptor,
   type TimedStore,
   type TopicDescriptor,
+  topicIdsIn,
 } from '@ottla/storage/remote'
 
 export interface TopicCatalogOptions {
@@ -91,7 +91,7 @@ export class TopicCatalog {
   async #listStored(): Promise<void> {
     const { store, image } = this.#options
     this.#stored.clear()
-    for await (const topicId of foldersIn(store, `${image().clusterId}/`)) this.#stored.set(topicId, null)
+    for await (const topicId of topicIdsIn(store, image().clusterId)) this.#stored.set(topicId, null)
   }
 
   /** Returns false if a descriptor is still outdated. */
@@ -101,16 +101,24 @@ export class TopicCatalog {
     const defaults = JSON.stringify(this.#defaults)
     const tiered = image().topicsById.values().filter(isTiered).map(idOf)
     let isComplete = true
+    let denial: unknown = null
+    // One inaccessible descriptor must not block the others.
+    const postpone = (error: unknown): false => {
+      if (!hasFailed(error, 'denied')) throw error
+      denial ??= error
+      return false
+    }
     // Known topics are processed first, so that a deleted topic is marked as removed before a new topic with the same name is described.
     for (const topicId of new Set([...this.#stored.keys(), ...tiered])) {
       const stamp = this.#stampOf(topicId, defaults)
       if (this.#stored.get(topicId) === stamp) continue
       if (!isController()) return false
       this.#stored.set(topicId, null)
-      if (!(await this.#sync(topicId))) isComplete = false
+      if (!(await this.#sync(topicId).catch(postpone))) isComplete = false
       else if (stamp === REMOVED) this.#stored.delete(topicId)
       else this.#stored.set(topicId, stamp)
     }
+    if (denial !== null) throw denial
     return isComplete
   }
 
