@@ -263,13 +263,61 @@ test('a rebuilt manifest excludes quarantined records, which can still be restor
   assert.deepEqual(await readAll(bucket.client, { topic: 'copy', offset: 3 }), [3, 4, 5])
 })
 
-test('a lost last segment is reported even if a manifest page is also lost', async () => {
+for (const damage of ['missing', 'corrupt'] as const) {
+  for (const deleted of [[], [6], [0, 1], [0, 1, 2, 3, 4, 5, 6]]) {
+    test(`the loss of segments [${deleted}] is reported if a manifest page is ${damage}`, async () => {
+      await using bucket = await filled({ count: 8, settings: { 'internal.remote.log.chapter.segments': '2' } })
+      const page = bucket.folder.prefix + bucket.folder.manifest!.chapters[0]!.name
+      if (damage === 'missing') await bucket.store.delete([page])
+      else await bucket.store.put(page, bytesSource(Buffer.from('x')))
+      await bucket.store.delete(deleted.map(bucket.keyOf))
+      const recovered = await bucket.recover()
+      const offsets = [0, 1, 2, 3, 4, 5, 6]
+      const lost = offsets.filter((at) => recovered.lost.some((one) => one.startOffset <= at && at < one.endOffset))
+      assert.deepEqual(lost, deleted)
+      await attach(bucket, recovered)
+      assert.equal((await produceOne(bucket.client, batchOf(), { topic: 'copy' })).baseOffset, 7)
+      const read = await readAll(bucket.client, { topic: 'copy', offset: recovered.startOffset })
+      assert.deepEqual(read, [...offsets.filter((at) => !lost.includes(at)), 7])
+      await rebuildManifest(bucket.access, recovered)
+      assert.deepEqual(await bucket.verify(true), [])
+    })
+  }
+}
+
+test('the missing first page of a stale manifest is treated as expired', async () => {
   await using bucket = await filled({ count: 8, settings: { 'internal.remote.log.chapter.segments': '2' } })
-  const { prefix, objects } = bucket.folder
-  const page = objects.keys().find((name) => name.endsWith('.chapter'))
-  assert.ok(page !== undefined)
-  await bucket.store.delete([prefix + page, bucket.keyOf(6)])
-  assert.deepEqual((await bucket.recover()).lost, [{ startOffset: 6, endOffset: 7 }])
+  await bucket.writeManifest(bucket.listed.slice(0, 5))
+  const page = bucket.folder.prefix + bucket.folder.manifest!.chapters[0]!.name
+  await bucket.store.delete([page, bucket.keyOf(0), bucket.keyOf(1)])
+  const { startOffset, endOffset, lost } = await bucket.recover()
+  assert.deepEqual([startOffset, endOffset, lost], [2, 7, []])
+})
+
+test('a restore reports missing segments at both ends of a conflict', async () => {
+  await using bucket = await filled()
+  const { access, folder, listed, place } = bucket
+  const name = await manifestsIn(access, folder.prefix).quarantine(segmentsFrom(listed, 3), 1)
+  await bucket.writeManifest(segmentsBelow(listed, 3), 1)
+  await bucket.store.delete([bucket.keyOf(3), bucket.keyOf(5)])
+  const restored = await quarantinedRecords(access, { folder: await readPartition(access, place), names: [name] })
+  assert.deepEqual(restored.lost, [
+    { startOffset: 3, endOffset: 4 },
+    { startOffset: 5, endOffset: 6 },
+  ])
+  await attach(bucket, restored)
+  assert.deepEqual(await readAll(bucket.client, { topic: 'copy', offset: 4 }), [4])
+})
+
+test('the segments of a corrupt quarantine object are listed and restored individually', async () => {
+  await using bucket = await filled()
+  const { access, listed, place } = bucket
+  const name = await manifestsIn(access, bucket.folder.prefix).quarantine(segmentsFrom(listed, 4), 1)
+  await bucket.writeManifest(segmentsBelow(listed, 4), 1)
+  await bucket.store.put(bucket.folder.prefix + name, bytesSource(Buffer.from('x')))
+  assert.deepEqual(await bucket.verify(), ['quarantined 4-5', 'quarantined 5-6'])
+  const [folder, names] = [await readPartition(access, place), [listed[4]!.name, listed[5]!.name]]
+  assert.deepEqual((await quarantinedRecords(access, { folder, names })).segments, listed.slice(4))
 })
 
 for (const epoch of [0, 2]) {

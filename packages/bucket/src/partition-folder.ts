@@ -1,12 +1,13 @@
 /** Reads a partition's manifest and object listing from the object store. A running leader may change both concurrently. */
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
+import { nextTurn } from '@ottla/base/time'
 import {
   foldersIn,
   MANIFEST_NAME,
   type Manifest,
   ManifestError,
-  MissingPageError,
   objectBytes,
+  parseManifest,
   type RemoteSegment,
 } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, manifestsIn, objectsIn } from './access.ts'
@@ -15,8 +16,8 @@ import type { StoredTopic } from './stored-topics.ts'
 export interface PartitionFolder {
   readonly prefix: string
   /**
-   * Null if the manifest is missing or corrupt. If a manifest page is missing, this contains only the newest segments, which are not stored
-   * in pages.
+   * Null if the manifest is missing or corrupt. If only a manifest page is, this contains the start offset and the newest segments, which
+   * are not stored in pages.
    */
   readonly manifest: Manifest | null
   /** The version of the manifest object, or null if it does not exist. */
@@ -32,6 +33,7 @@ export interface PartitionFolder {
 type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 
 const ATTEMPTS_MAX = 5
+const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
 
 /**
  * Reads the partitions that have objects, in index order. A partition in the topic descriptor is read even if the listing omits it, because
@@ -78,8 +80,19 @@ async function readManifest(
     return { manifest: null, version: null, ...stored, corruption: null }
   } catch (error) {
     if (!(error instanceof ManifestError)) throw error
-    const rest = error instanceof MissingPageError ? error.rest : null
-    return { manifest: null, version, ...rest, corruption: error.message }
+    return { manifest: await readWithoutPages(access, prefix), version, corruption: error.message }
+  }
+}
+
+/** Returns null if the manifest object itself is corrupt. */
+async function readWithoutPages({ store, signal, timers }: BucketAccess, prefix: string): Promise<Manifest | null> {
+  const key = prefix + MANIFEST_NAME
+  const { content } = await store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX, signal })
+  try {
+    return { ...(await parseManifest(content, key, () => nextTurn(timers))), chapters: [] }
+  } catch (error) {
+    if (error instanceof ManifestError) return null
+    throw error
   }
 }
 

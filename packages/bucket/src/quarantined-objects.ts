@@ -2,6 +2,7 @@
 import { hasFailed } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
 import {
+  ManifestError,
   parseManifest,
   parseObjectName,
   type RemoteSegment,
@@ -32,7 +33,7 @@ export function unlistedSegments({ manifest, objects }: PartitionFolder): string
   return [...objects.keys()].filter((name) => parseObjectName(name)?.kind === 'segment' && !listed.has(name))
 }
 
-/** The segments of each `.quarantine` object, keyed by object name. Rejects with ObjectStoreError or ManifestError. */
+/** The segments of each intact `.quarantine` object, keyed by object name. Rejects with ObjectStoreError. */
 export async function conflictsIn(
   access: BucketAccess,
   { objects }: PartitionFolder,
@@ -44,8 +45,8 @@ export async function conflictsIn(
       const content = await objectPart(access, { key, position: 0, bytes: size })
       conflicts.set(name, (await parseManifest(content, key, () => nextTurn(access.timers))).segments)
     } catch (error) {
-      // The object was deleted since the listing, because its quarantine has ended.
-      if (!hasFailed(error, 'absent')) throw error
+      // The object's quarantine may have ended since the listing. If it is corrupt, its segments can still be restored individually.
+      if (!hasFailed(error, 'absent') && !(error instanceof ManifestError)) throw error
     }
   }
   return conflicts
@@ -69,7 +70,7 @@ export async function quarantinedIn(access: BucketAccess, folder: PartitionFolde
   return [...groups, ...singles].sort((left, right) => left.startOffset - right.startOffset)
 }
 
-/** Returns the records in these objects as a separate partition. Rejects with ObjectStoreError, ManifestError or BucketError. */
+/** Returns the records in these objects as a separate partition. Rejects with ObjectStoreError or BucketError. */
 export async function quarantinedRecords(
   access: BucketAccess,
   { folder, names }: { readonly folder: PartitionFolder; readonly names: readonly string[] },
@@ -81,7 +82,7 @@ export async function quarantinedRecords(
     const segment = isSegment ? await describeObject(access, { folder, name }) : null
     const found = conflicts.get(name) ?? (segment && [segment])
     if (found === null)
-      throw new BucketError(`"${folder.prefix}${name}" is neither an intact segment nor a quarantine object`)
+      throw new BucketError(`"${folder.prefix}${name}" is neither an intact segment nor an intact quarantine object`)
     candidates.push(...found)
   }
   const present = candidates.filter((one) => isPresent(folder, one))
@@ -92,7 +93,11 @@ export async function quarantinedRecords(
   if (names.length > 1 && !present.every((one) => hasLastRecordOf(segments, one)))
     throw new BucketError('the objects belong to divergent logs. Restore each key into its own topic')
   const range = { startOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset }
-  return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: [] }
+  const requested = {
+    startOffset: candidates.reduce((min, one) => Math.min(min, one.startOffset), range.startOffset),
+    endOffset: candidates.reduce((max, one) => Math.max(max, one.endOffset), range.endOffset),
+  }
+  return { folder, segments, ...range, lost: gapsIn(segments, requested), corrupt: [] }
 }
 
 /** Whether the segments contain the last offset of the other segment, with the same leader epoch. */

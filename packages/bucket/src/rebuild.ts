@@ -8,7 +8,7 @@ import { bytesSource } from '@ottla/base/objects'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { type BucketAccess, manifestsIn, objectPart } from './access.ts'
 import { type AddedSegment, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
-import type { RecoveredPartition } from './segment-chain.ts'
+import { gapsIn, type RecoveredPartition } from './segment-chain.ts'
 
 /** Whether the segments in the manifest differ from the recovered ones. */
 export function needsRebuild({ folder, segments, lost }: RecoveredPartition): boolean {
@@ -30,7 +30,7 @@ export async function rebuildManifest(access: BucketAccess, partition: Recovered
     await access.store.put(`${old.key}.${write}.damaged`, bytesSource(content))
   }
   const added: AddedSegment[] = []
-  for (const range of partition.lost) added.push(await fillerFor(access, { partition, range }))
+  for (const range of gapsIn(partition.segments, partition)) added.push(await fillerFor(access, { partition, range }))
   const segments = await storeAdded(access, { prefix, added, others: partition.segments })
   const manifest = {
     write,

@@ -26,23 +26,27 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
     segments: [...history.listed, ...added].filter(exists),
     known: listed,
   })
+  const listedEnd = listedEndOffset(folder)
   // A leader adds each upload to the manifest before it starts the next. So only multiple unlisted uploads prove that the manifest is
   // stale, in which case its oldest segments may have expired since. Otherwise a segment that is missing or has the wrong size is
   // considered lost.
-  const mayHaveExpired = !isTrusted(folder) || added.length > 1 || listed.length === 0
+  const uploads = isTrusted(folder) ? added : added.filter((one) => one.endOffset > listedEnd)
+  const mayHaveExpired = uploads.length > 1 || listed.length === 0
   const oldest = mayHaveExpired ? listed.find(({ name }) => folder.objects.has(name)) : listed[0]
   const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
   const startOffset = starts.length === 0 ? floor : Math.min(...starts)
   const isCurrent = isTrusted(folder) && added.length === 0
   const last = (isCurrent ? listed : segments).at(-1)
-  const endOffset = last === undefined ? startOffset : Math.max(last.endOffset, listedEndOffset(folder))
+  const endOffset = Math.max(last?.endOffset ?? startOffset, listedEnd)
   const range = { startOffset, endOffset }
   // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already reported as a gap.
   const atTheEnds = corrupt.filter((name) => {
     const { firstOffset } = parseObjectName(name)!
     return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset
   })
-  return { folder, segments, ...range, lost: gapsIn(segments, range), corrupt: atTheEnds }
+  // The leader epochs in a lost page are unknown, so the partition starts after the page's lost segments instead of with a filler.
+  const before = mayHaveExpired ? [] : gapsIn([], { startOffset: floor, endOffset: startOffset })
+  return { folder, segments, ...range, lost: [...before, ...gapsIn(segments, range)], corrupt: atTheEnds }
 }
 
 /** The end offset in the manifest, which is known even if a page is missing. Returns 0 if a later leader may have truncated the list. */

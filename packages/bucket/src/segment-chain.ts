@@ -15,7 +15,7 @@ export interface RecoveredPartition extends OffsetRange {
   readonly folder: PartitionFolder
   /** Contains only segments whose objects exist. */
   readonly segments: readonly RemoteSegment[]
-  /** The parts of the range that the segments do not cover. */
+  /** The offsets whose records are missing: the gaps in the range, and any known losses before or after it. */
   readonly lost: readonly OffsetRange[]
   /** The names of corrupt objects that may contain additional records. */
   readonly corrupt: readonly string[]

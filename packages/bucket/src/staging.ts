@@ -14,7 +14,7 @@ import { ORIGIN_NAME, objectBytes, parseObjectName, type RemoteSegment, segmentN
 import { type BucketAccess, BucketError, manifestsIn, objectFile } from './access.ts'
 import { type AddedSegment, closingMarkers, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
-import { type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
+import { gapsIn, type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
 import { findCorruption } from './segment-scan.ts'
 import { topicIdsOf } from './stored-topics.ts'
 
@@ -125,7 +125,8 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
   }
   const others = await copySegments(target, { ...options, folder })
   // A leader continues after the last segment, so a partition whose records have all expired needs a placeholder segment.
-  const empty = startOffset === endOffset ? [{ startOffset: endOffset - 1, endOffset }] : recovered.lost
+  const empty =
+    startOffset === endOffset ? [{ startOffset: endOffset - 1, endOffset }] : gapsIn(recovered.segments, recovered)
   const fillers: AddedSegment[] = []
   for (const range of empty) fillers.push(await fillerFor(source, { partition: recovered, range }))
   const markers = await closingMarkers(source, recovered)
