@@ -25,13 +25,20 @@ export interface StagedTopic {
   readonly origin: string
   /** Whether the topic may already have been created, in which case its id must not be reused. */
   readonly isClaimed: boolean
-  /** The sum of the end offsets that the source's partitions had when they were copied. It is recorded with the claim. */
-  readonly endOffsetSum?: number
+  /** It is recorded with the claim, so that a later run can tell whether it would attach the same topic. */
+  readonly contents?: StagedContents
+}
+
+interface StagedContents {
+  readonly configs: Readonly<Record<string, string | null>>
+  readonly partitions: readonly (Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & {
+    readonly partition: number
+  })[]
 }
 
 const CONCURRENT_COPIES_MAX = 8
-const ORIGIN_BYTES_MAX = 1024 * 1024
-/** Appended to the origin when the id is claimed, and followed by `endOffsetSum`. */
+const ORIGIN_BYTES_MAX = 64 * 1024 * 1024
+/** Appended to the origin when the id is claimed, and followed by `contents` as JSON. */
 const CLAIM = '{"claimed":true}\n'
 /** The prefix of the `write` field in a manifest that no leader has taken over yet. */
 const WRITER = 'attach.'
@@ -54,7 +61,7 @@ async function readOrigin(
     const range = { position: 0, bytesMax: ORIGIN_BYTES_MAX, signal }
     const { content, version } = await store.get(originKey({ clusterId, topicId }), range)
     const [origin, rest] = `${content}`.split(CLAIM)
-    const recorded = rest ? { endOffsetSum: Number(rest) } : {}
+    const recorded = rest?.startsWith('{') ? { contents: JSON.parse(rest) as StagedContents } : {}
     return { clusterId, topicId, origin: origin!, isClaimed: rest !== undefined, ...recorded, version }
   } catch (error) {
     if (hasFailed(error, 'absent')) return null
@@ -84,7 +91,7 @@ export async function claimTopic(target: BucketAccess, topic: StagedTopic): Prom
   if (found === null)
     throw new BucketError('the staged copy expired after three days and was deleted by the controller. Retry')
   if (found.isClaimed) throw new BucketError('another "ottla bucket attach" is creating it')
-  const content = Buffer.from(`${found.origin}${CLAIM}${topic.endOffsetSum ?? ''}`)
+  const content = Buffer.from(`${found.origin}${CLAIM}${JSON.stringify(topic.contents ?? null)}`)
   await target.store.put(originKey(topic), bytesSource(content), { ifMatch: found.version })
 }
 

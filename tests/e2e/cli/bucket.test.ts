@@ -1,6 +1,6 @@
 /** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
 import assert from 'node:assert/strict'
-import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { openClient } from '@ottla/client'
@@ -94,6 +94,34 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
   assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
 })
 
+test('bucket attach does not report success if it leaves records behind, and names the partitions without objects', async () => {
+  using directory = new TempDirectory('bucket')
+  await fill(directory)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'))
+  const [ottla, old] = [ottlaAt(broker.bootstrap), `file://${directory.of('old')}`]
+  const attach = ['bucket', 'attach', `file://${directory.of('new')}`, '--from', old]
+  const [path] = globSync(directory.of('old/*/*/topic.json')) as [string]
+  const descriptor = JSON.parse(readFileSync(path, 'utf8'))
+  writeFileSync(path, JSON.stringify({ ...descriptor, state: 'removed' }))
+  assert.match(await ottla(attach, { code: 4 }), /has no active topics/)
+
+  writeFileSync(path, JSON.stringify({ ...descriptor, partitions: 3 }))
+  assert.match(await ottlaAt(null)(['bucket', 'verify', old]), /^orders: no objects for partitions 1, 2/)
+  const segment = globSync(directory.of('old/*/*/0/*.segment')).sort()[1]!
+  const content = readFileSync(segment)
+  rmSync(segment)
+  const given = ['--config', 'retention.ms=3600000']
+  assert.match(await ottla([...attach, ...given, '--skip-lost']), /no objects for partitions 1, 2/)
+  assert.match(await ottla([...attach, ...given]), /already attached.*\n.*lost: offsets 1 to 1/)
+  assert.match(await ottla([...attach, '--config', 'retention.ms=-1'], { code: 1 }), /without retention.ms=-1/)
+  writeFileSync(segment, content)
+  assert.match(await ottla(attach, { code: 1 }), /without offsets 1 to 1 of partition 0/)
+
+  // The loss of one partition does not hide the growth of another.
+  renameSync(dirname(segment), `${dirname(path)}/1`)
+  assert.match(await ottla(attach, { code: 1 }), /without offsets 0 to 3 of partition 1/)
+})
+
 test('retrying bucket attach restores the start offset of an empty partition, and does not reuse the id of a deleted topic', async () => {
   using directory = new TempDirectory('bucket')
   const folder = directory.of(`old/lost/${'A'.repeat(22)}/0`)
@@ -118,7 +146,7 @@ test('retrying bucket attach restores the start offset of an empty partition, an
 
   // A topic that is left over from a recovery drill lacks the offsets that the source has added since.
   writeFileSync(`${folder}/manifest.ndjson`, `${JSON.stringify({ ...manifest, startOffset: 9 })}\n`)
-  assert.match(await ottla(attach, { code: 1 }), /the source has since grown by 5 offsets/)
+  assert.match(await ottla(attach, { code: 1 }), /without offsets 4 to 8 of partition 0/)
 
   // Simulate a topic that was deleted before the controller wrote its descriptor, and whose objects have not been swept yet.
   const [origin] = globSync(directory.of('new/*/*/attach.json')) as [string]

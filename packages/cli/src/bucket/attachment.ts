@@ -24,7 +24,7 @@ import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic
 import { type CommandContext, print } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 import { bytesText, countOf, json, Progress } from '../output.ts'
-import { lossText, offsetsText } from './selection.ts'
+import { lossText, offsetsText, partitionsWithoutObjects, withoutObjectsText } from './selection.ts'
 
 export interface Attachment {
   /** Identifies the source of the records. */
@@ -32,6 +32,8 @@ export interface Attachment {
   readonly topic: NewTopic & { readonly partitions: number }
   /** Settings that are applied to the topic only if they differ from this cluster's defaults. */
   readonly defaults: Readonly<Record<string, string>>
+  /** The settings that the user has specified. `topic` includes them. */
+  readonly overrides: Readonly<Record<string, string>>
   /** The partitions that have objects. */
   readonly partitions: readonly number[]
   recover(partition: number): Promise<RecoveredPartition>
@@ -179,7 +181,7 @@ async function executePlan(
   // Validate again, because another topic may have taken the name in the meantime. If creation failed after the topic id was claimed, the
   // records would have to be copied again.
   await create(true)
-  await claimTopic(target, { ...staged, endOffsetSum: copied.reduce((sum, { endOffset }) => sum + endOffset, 0) })
+  await claimTopic(target, { ...staged, contents: { configs: topic.configs ?? {}, partitions: copied } })
   await create(false)
   await awaitLeaders({ topic: topic.name, copied }, options)
   await assertNotSwept(target, staged)
@@ -202,7 +204,8 @@ async function confirm({ attachment, topic, staged }: Plan, options: AttachmentO
       startOffset: placeholder?.endOffset ?? segments[0]?.startOffset ?? startOffset,
       endOffset: segments.at(-1)?.endOffset ?? startOffset,
     }
-    copied.push({ partition, ...range, lost: [], bytes: bytesOf(segments) })
+    const lost = staged!.contents?.partitions.find((one) => one.partition === partition)?.lost ?? []
+    copied.push({ partition, ...range, lost, bytes: bytesOf(segments) })
     if (placeholder !== undefined) withPlaceholder.push(copied.at(-1)!)
   }
   await awaitLeaders({ topic: topic.name, copied }, options)
@@ -211,15 +214,33 @@ async function confirm({ attachment, topic, staged }: Plan, options: AttachmentO
   return copied
 }
 
-/** Throws if the source has grown since it was copied, because operators delete the source once the command has succeeded. */
-async function assertCurrent(attachment: Attachment, { endOffsetSum }: StagedTopic): Promise<void> {
-  if (endOffsetSum === undefined) return
-  let missing = -endOffsetSum
-  for (const partition of attachment.partitions) missing += (await attachment.recover(partition)).endOffset
-  if (missing <= 0) return
-  throw new CommandError(
-    `an earlier run attached it, but the source has since grown by ${countOf(missing, 'offset')}. To recover the newer records, attach it under another name with --topic and --as`,
-  )
+/** Throws if this run would recover more than the earlier one, because operators delete the source once the command has succeeded. */
+async function assertCurrent(attachment: Attachment, { contents }: StagedTopic): Promise<void> {
+  if (contents === undefined) return
+  const outdated = (lacking: string): Error =>
+    new CommandError(
+      `an earlier run attached it without ${lacking}, and an attached topic is not updated. Attach it under another name with --as`,
+    )
+  for (const [name, value] of Object.entries(attachment.overrides)) {
+    if (contents.configs[name] !== value) throw outdated(`${name}=${value}`)
+  }
+  for (const partition of attachment.partitions) {
+    const {
+      startOffset = 0,
+      endOffset = 0,
+      lost = [],
+    } = contents.partitions.find((one) => one.partition === partition) ?? {}
+    const source = await attachment.recover(partition)
+    const omitted = [{ startOffset: 0, endOffset: startOffset }, ...lost]
+    // A filler, which a rebuild may have added to the source since, has no timestamp.
+    const restored = source.segments.find(
+      (one) =>
+        one.maxTimestamp >= 0 &&
+        omitted.some((gap) => gap.startOffset < one.endOffset && one.startOffset < gap.endOffset),
+    )
+    const added = source.endOffset > endOffset ? { startOffset: endOffset, endOffset: source.endOffset } : restored
+    if (added !== undefined) throw outdated(`${offsetsText(added)} of partition ${partition}`)
+  }
 }
 
 function bytesOf(segments: RecoveredPartition['segments']): number {
@@ -253,7 +274,10 @@ async function deletePlaceholders(
   if (emptied.length > 0) throwFirst((await deleteRecords(client, emptied, { signal })).map(({ error }) => error))
 }
 
-function resultText({ topic }: Plan, { state, partitions }: { state: string; partitions: readonly Copied[] }): string {
+function resultText(
+  { topic, attachment }: Plan,
+  { state, partitions }: { state: string; partitions: readonly Copied[] },
+): string {
   const lines = partitions.map((one) => {
     const held =
       one.startOffset === one.endOffset
@@ -261,5 +285,7 @@ function resultText({ topic }: Plan, { state, partitions }: { state: string; par
         : `${offsetsText(one)}, ${bytesText(one.bytes)}`
     return `  partition ${one.partition}: ${held}${one.lost.map((range) => `; lost: ${offsetsText(range)}`).join('')}\n`
   })
+  const absent = partitionsWithoutObjects(topic.partitions, attachment.partitions)
+  if (absent.length > 0) lines.push(`  ${withoutObjectsText(absent)}\n`)
   return `${printable(topic.name)}: ${state}, ${countOf(topic.partitions, 'partition')}\n${lines.join('')}`
 }

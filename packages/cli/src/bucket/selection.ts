@@ -77,6 +77,16 @@ export async function* partitionsOf(
   }
 }
 
+/** Only the operator can tell whether these partitions have uploaded nothing, or have lost their whole folder. */
+export function partitionsWithoutObjects(count: number, stored: readonly number[]): number[] {
+  return [...new Set(Array(count).keys()).difference(new Set(stored))]
+}
+
+export function withoutObjectsText(partitions: readonly number[]): string {
+  const noun = partitions.length === 1 ? 'partition' : 'partitions'
+  return `no objects for ${noun} ${partitions.join(', ')} (never uploaded, or lost)`
+}
+
 export function isGone({ state }: Pick<StoredTopic, 'state'>): boolean {
   return state === 'removed' || state === 'replaced'
 }

@@ -59,6 +59,8 @@ export async function attach(context: CommandContext, store: string, options: At
       `Skipping ${state} topic "${printable(descriptor!.name)}". To attach it anyway: --topic ${topicId}\n`,
     )
   }
+  if (chosen.length === 0 && left.every(isGone))
+    throw new NotFoundError(`Cluster ${cluster} has no active topics in the object store. Nothing was attached`)
   await attachAll(attachments, { ...options, context, client, clusterId: clusterId!, source, target })
   const unnamed = left.filter((topic) => !isGone(topic)).map(({ topicId }) => topicId)
   if (unnamed.length === 0) return
@@ -102,6 +104,7 @@ async function attachmentOf(
     origin: { clusterId, topicId },
     topic: { name, partitions, ...(replicationFactor !== undefined && { replicationFactor }), configs },
     defaults: descriptor?.defaults ?? {},
+    overrides: givenConfigs(options),
     partitions: stored,
     recover: async (partition) => await recoverPartition(source, await readPartition(source, { ...topic, partition })),
   }
@@ -134,6 +137,7 @@ export async function restore(
     origin: { keys: keys.toSorted() },
     topic: { name, partitions: 1, ...(replicationFactor !== undefined && { replicationFactor }), configs },
     defaults: {},
+    overrides: givenConfigs(options),
     partitions: [0],
     recover: () => quarantinedRecords(access, { folder, names }),
   }

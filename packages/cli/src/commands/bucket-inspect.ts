@@ -1,6 +1,7 @@
 /** Implements the read-only `ottla bucket` commands: `list`, `verify` and `quarantine`. */
 import { printable } from '@ottla/base'
 import {
+  type BucketAccess,
   type BucketFinding,
   type QuarantinedObject,
   quarantinedIn,
@@ -13,10 +14,12 @@ import {
   offsetsText,
   openBucket,
   partitionsOf,
+  partitionsWithoutObjects,
   partitionText,
   type SelectedPartition,
   type SelectionOptions,
   selectTopics,
+  withoutObjectsText,
 } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
@@ -85,9 +88,22 @@ export async function verify(
   const read = `${countOf(totals.partitions, 'partition')}, ${countOf(totals.segments, 'segment')}, ${bytesText(totals.bytes)}`
   const text = `${read}: ${countOf(problems, 'problem')}, ${unreadable} unreadable, ${quarantined} quarantined\n`
   const summary = { ...totals, problems, unreadable, quarantined }
-  await print(context, options.json === true ? json({ findings, summary }) : text)
+  const withoutObjects = await Array.fromAsync(withoutObjectsIn(access, topics))
+  const notes = withoutObjects.map(
+    ({ topic, partitions }) => `${printable(topic)}: ${withoutObjectsText(partitions)}\n`,
+  )
+  await print(context, options.json === true ? json({ findings, withoutObjects, summary }) : notes.join('') + text)
   if (problems > 0) throw new CommandError(`Found ${countOf(problems, 'problem')} in the object store`)
   if (unreadable > 0) throw new CommandError('The check is incomplete: some objects could not be read')
+}
+
+/** Yields the active topics that have partitions without objects. */
+async function* withoutObjectsIn(access: BucketAccess, topics: readonly StoredTopic[]) {
+  for (const topic of topics.filter(({ state }) => state === 'active')) {
+    const { clusterId, topicId, descriptor } = topic
+    const partitions = partitionsWithoutObjects(descriptor!.partitions, await readPartitions(access, topic))
+    if (partitions.length > 0) yield { clusterId, topicId, topic: descriptor!.name, partitions }
+  }
 }
 
 function descriptorFinding({ clusterId, topicId }: StoredTopic): Finding {
