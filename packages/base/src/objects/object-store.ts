@@ -74,6 +74,8 @@ export interface ObjectRange {
   readonly position: number
   /** The maximum number of bytes to read. It must be at least 1. */
   readonly bytesMax: number
+  /** Called with the size of each piece of the content as it arrives, if the store streams its responses. */
+  readonly onProgress?: (bytes: number) => void
   readonly signal?: AbortSignal
 }
 

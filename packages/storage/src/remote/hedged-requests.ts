@@ -21,6 +21,11 @@ const HEDGE_FACTOR = 4
 const HEDGE_DELAY_MS_MIN = 1_000
 /** The assumed throughput for large objects. On a slower link the typical latency is higher too. */
 const BYTES_PER_MS = 10_000
+/**
+ * A download at this rate or above is not hedged, because it transfers a chunk within the request timeout. On a saturated link, duplicates
+ * would slow all downloads until none of them completes.
+ */
+const PROGRESS_BYTES_PER_MS_MIN = 40
 /** The typical latency is the median over this many recent requests. */
 const REMEMBERED = 15
 
@@ -28,6 +33,9 @@ export interface HedgedRequestsOptions {
   readonly clock: Clock
   readonly timers: Timers
 }
+
+/** Sends one attempt, and may report the bytes of the response as they arrive. */
+type Send<T> = (signal: AbortSignal, onProgress: (bytes: number) => void) => Promise<T>
 
 export class HedgedRequests {
   readonly #options: HedgedRequestsOptions
@@ -41,17 +49,26 @@ export class HedgedRequests {
    * Resolves with the first response. `send` must abort its request when the signal aborts. Rejects with the first error that is specific
    * to the object or, if the store is unavailable, when no attempt is left or `FAILURES_MAX` attempts have failed.
    */
-  async run<T>(bytes: number, send: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  async run<T>(bytes: number, send: Send<T>): Promise<T> {
     const { clock, timers } = this.#options
     const beganMs = clock.monotonicMs()
     const hedgeDelayMs = this.#hedgeDelayMs + bytes / BYTES_PER_MS
     const end = new AbortController()
     const firstResponse = deferred<T>()
-    const requests = { begun: 0, failed: 0, next: null as Timer | null }
+    const requests = { begun: 0, failed: 0, receivedBytes: 0, next: null as Timer | null }
+    const onProgress = (count: number): void => {
+      requests.receivedBytes += count
+    }
+    const hedgeAfter = (delayMs: number): void => {
+      const expectedBytes = requests.receivedBytes + delayMs * PROGRESS_BYTES_PER_MS_MIN
+      requests.next = timers.after(delayMs, () =>
+        requests.receivedBytes < expectedBytes ? begin() : hedgeAfter(delayMs),
+      )
+    }
     const begin = (): void => {
       const delayMs = hedgeDelayMs * 2 ** requests.begun++
-      requests.next = requests.begun < REQUESTS_MAX ? timers.after(delayMs, begin) : null
-      send(end.signal).then(firstResponse.resolve, (error: Error) => {
+      if (requests.begun < REQUESTS_MAX) hedgeAfter(delayMs)
+      send(end.signal, onProgress).then(firstResponse.resolve, (error: Error) => {
         const isLast = ++requests.failed >= Math.min(requests.begun, FAILURES_MAX)
         if (isLast || !hasFailed(error, 'unavailable')) firstResponse.reject(error)
       })

@@ -40,3 +40,21 @@ test('a listing is cancelled once its hedged request succeeds', async () => {
   await time.until(new TimedStore(objects, { clock: time, timers: time }).list(''))
   assert.equal(signals[0]?.aborted, true)
 })
+
+test('a slow download is hedged only after it has stopped making progress', async () => {
+  const time = new FakeTime()
+  const objects = new MemoryObjectStore({ clock: time })
+  const startsMs: number[] = []
+  objects.get = async (_, { onProgress }) => {
+    if (startsMs.push(time.monotonicMs()) > 1) return { content: Buffer.alloc(1), size: 1, version: '1' }
+    for (let pieces = 0; pieces < 100; pieces++) {
+      await time.sleep(100)
+      onProgress?.(8000)
+    }
+    return await deferred<never>().promise
+  }
+  await time.until(
+    new TimedStore(objects, { clock: time, timers: time }).get('a', { position: 0, bytesMax: 1_000_000 }),
+  )
+  assert.deepEqual(startsMs, [0, 11_000])
+})

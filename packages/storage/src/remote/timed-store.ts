@@ -62,10 +62,13 @@ export class TimedStore implements AsyncDisposable {
     return this.#within(limits, (ended) => this.#store.put(key, source, { ...condition, signal: ended }))
   }
 
-  get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
-    const read = (signal: AbortSignal): Promise<ObjectPart> => this.#store.get(key, { ...range, signal })
+  get(key: string, range: Pick<ObjectRange, 'position' | 'bytesMax'>): Promise<ObjectPart> {
     const bytes = Math.min(range.bytesMax, READ_BYTES_EXPECTED_MAX)
-    return this.#reads.run(bytes, (signal) => this.#within({ ...this.#limits, signal }, read))
+    return this.#reads.run(bytes, (signal, onProgress) =>
+      this.#within({ ...this.#limits, signal }, (ended) =>
+        this.#store.get(key, { ...range, onProgress, signal: ended }),
+      ),
+    )
   }
 
   delete(keys: readonly string[]): Promise<void> {

@@ -62,7 +62,7 @@ export class S3Download {
     })
     const response = await client.send(command, { abortSignal: signal })
     this.#progress ??= this.#begin(response)
-    await fill(this.#progress, response)
+    await fill(this.#progress, response, range)
     return this.#progress
   }
 
@@ -90,12 +90,13 @@ function sizeOf({ ContentRange, ContentLength }: GetObjectCommandOutput, positio
 
 class TruncatedResponse extends Error {}
 
-async function fill(progress: Progress, { Body }: GetObjectCommandOutput): Promise<void> {
+async function fill(progress: Progress, { Body }: GetObjectCommandOutput, { onProgress }: ObjectRange): Promise<void> {
   const { content } = progress
   try {
     for await (const chunk of Body as AsyncIterable<Buffer>) {
       content.set(chunk.subarray(0, content.length - progress.readBytes), progress.readBytes)
       progress.readBytes = Math.min(content.length, progress.readBytes + chunk.length)
+      onProgress?.(chunk.length)
       // If the chunk spans its whole ArrayBuffer, nothing else refers to that memory, so it can be freed.
       if (chunk.length === chunk.buffer.byteLength) freeBuffer(chunk)
     }
