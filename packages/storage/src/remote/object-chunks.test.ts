@@ -134,3 +134,13 @@ test('a read with too small an object size does not truncate the object for othe
   await chunks.read({ key: 'a', bytes: stored.length }, into, 9)
   assert.equal(into.toString(), 'producers')
 })
+
+test('a chunk of a truncated object is not cached, so reads succeed once the object is restored', async () => {
+  const { time, requests, respond, read } = fixture()
+  const failing = assert.rejects(read(0), /shorter than/)
+  await time.settle()
+  requests[0]!.response.resolve({ content: Buffer.alloc(5), size: 5, version: '0' })
+  await failing
+  const [bytes] = await Promise.all([read(0), respond(1)])
+  assert.deepEqual(bytes, [1])
+})

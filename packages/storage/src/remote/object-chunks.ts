@@ -67,7 +67,7 @@ export class ObjectChunks {
       const part = content.subarray(at % CHUNK_BYTES, (at % CHUNK_BYTES) + into.length - done)
       into.set(part, done)
       done += part.length
-      const isShort = part.length === 0
+      const isShort = done < into.length && content.length < CHUNK_BYTES
       chunk.readers--
       if (chunk.isForgotten && chunk.readers === 0) freeBuffer(content)
       if (isShort)
@@ -103,8 +103,10 @@ export class ObjectChunks {
     const chunk: Chunk = { content: this.#load(object, number), hasArrived: false, readers: 0, isForgotten: false }
     this.#chunks.set(id, chunk)
     chunk.content.then(
-      () => {
+      ({ length }) => {
         chunk.hasArrived = true
+        // A truncated object may be restored, so the next read must download the chunk again.
+        if (length < Math.min(CHUNK_BYTES, object.bytes - number * CHUNK_BYTES)) this.#chunks.delete(id)
         this.#evict()
       },
       () => {
