@@ -17,7 +17,7 @@
  * A leader returns the end offset only after it has confirmed its leadership (partition/leader/leadership-confirmations.ts). A deposed
  * leader would return an offset below acknowledged records, and a client that reads to the end would miss them.
  *
- * A lookup by timestamp reads the log. The lookups of one request run sequentially.
+ * A lookup by timestamp reads the log. Several such lookups run concurrently, because each may need several requests to the object store.
  */
 
 import { deferred } from '@ottla/base'
@@ -58,6 +58,8 @@ const NOT_AVAILABLE_FROM = 5
 /** The replica id that debugging tools use to query any replica, not only the leader. */
 const DEBUG_REPLICA = -2
 const CONSUMER = -1
+/** The limit for one request. It is below the default of `remote.log.reader.threads`, so that fetches are not queued behind the request. */
+const CONCURRENT_SEARCHES_MAX = 8
 
 interface Lookup {
   readonly name: string
@@ -91,19 +93,32 @@ export function listOffsets(parts: Parts): ServedApi<typeof ListOffsets> {
 }
 
 async function listAll(parts: Parts, context: RequestContext, request: Request): Promise<Response> {
-  const topics: Response['topics'][number][] = []
   const twice = duplicatePartitions(request)
   const startMs = parts.clock.monotonicMs()
-  for (const { name, partitions } of request.topics) {
-    const results: PartitionResponse[] = []
-    for (const requested of partitions) {
+  const topics = request.topics.map(({ name }) => ({ name, partitions: [] as PartitionResponse[] }))
+  const remaining = requestedPartitions(request)
+  const listRemaining = async (): Promise<void> => {
+    for (const { name, requested, topicAt, at } of remaining) {
       const isTwice = twice.has(keyOf(name, requested))
       const found = await listOne(parts, context, { name, requested, request, isTwice, startMs })
-      results.push(responseOf(requested, found, context.apiVersion))
+      topics[topicAt]!.partitions[at] = responseOf(requested, found, context.apiVersion)
     }
-    topics.push({ name, partitions: results })
   }
+  const hasSearch = request.topics.some(({ partitions }) => partitions.some(isSearch))
+  await (hasSearch ? Promise.all(Array.from({ length: CONCURRENT_SEARCHES_MAX }, listRemaining)) : listRemaining())
   return { topics }
+}
+
+/** Yields each partition with its position in the request. */
+function* requestedPartitions({ topics }: Request) {
+  for (const [topicAt, { name, partitions }] of topics.entries()) {
+    for (const [at, requested] of partitions.entries()) yield { name, requested, topicAt, at }
+  }
+}
+
+/** Whether the lookup reads records. */
+function isSearch({ timestamp }: RequestedPartition): boolean {
+  return timestamp >= 0 || timestamp === MAX_TIMESTAMP
 }
 
 /** The partitions that occur more than once in the request, within one topic entry or across several. */
@@ -170,6 +185,8 @@ async function listOne(
   // This check applies only to leaders. A follower gets its tiered start offset from the leader, and the controller needs the follower's
   // response before it can elect a leader.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  // The searches of a client that has timed out would compete with those of its retry.
+  if (isSearch(requested) && context.closed.aborted) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
   const isLagging =
     request.replicaId === CONSUMER && (partition.leaderRole?.lagsBehindElection === true || partition.isEndUnknown)

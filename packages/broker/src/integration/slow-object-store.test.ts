@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { ObjectStoreError } from '@ottla/base/objects'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import {
   BrokerFixture,
   batchOf,
@@ -19,18 +20,22 @@ const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.r
 const DISKLESS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 
 /**
- * Starts a broker with empty caches, 4 MiB for responses and room for two chunks. Each partition of `t` and the untiered topic `local` have
- * one batch. Each download of records waits for `delay`.
+ * Starts a broker with empty caches. By default, it has 4 MiB for responses and room for two chunks. Each partition of `t` and the untiered
+ * topic `local` have one batch. Each download of records waits for `delay`.
  */
-async function open(configs: Settings, delay: (fixture: BrokerFixture) => Promise<void>): Promise<BrokerFixture> {
+async function open(
+  configs: Settings,
+  delay: (fixture: BrokerFixture) => Promise<void>,
+  { partitions = PARTITIONS, memoryMiB = 48 } = {},
+): Promise<BrokerFixture> {
   const settings = TIERED_BROKER
   const first = await BrokerFixture.start({ settings })
   const { disk, time, content, network, objects } = first
-  await first.createTopic(await first.connect(), 't', { partitions: PARTITIONS.length, configs })
+  await first.createTopic(await first.connect(), 't', { partitions: partitions.length, configs })
   await first.createTopic(await first.connect(), 'local')
   const client = await first.connect({ allowsDelay: true })
   const batch = batchOf({ records: [{ value: 'v'.repeat(600_000) }] })
-  for (const place of [{ topic: 'local' }, ...PARTITIONS.map((partition) => ({ partition }))]) {
+  for (const place of [{ topic: 'local' }, ...partitions.map((partition) => ({ partition }))]) {
     assert.equal(await time.until(produceError(client, batch, place)), 'NONE')
   }
   await time.run(20_000)
@@ -47,7 +52,7 @@ async function open(configs: Settings, delay: (fixture: BrokerFixture) => Promis
     network,
     objects,
     settings,
-    memoryBytes: 48 * 2 ** 20,
+    memoryBytes: memoryMiB * 2 ** 20,
   })
   await time.run(2000)
   return fixture
@@ -119,4 +124,105 @@ test('after a retry with the longer timeout has failed, the next fetch has the u
   const startMs = time.monotonicMs()
   await time.until(fetchOne(client))
   assert.equal(time.monotonicMs() - startMs, 500)
+})
+
+const MANY = Array.from({ length: 24 }, (_, index) => index)
+const LOOKUPS = {
+  replicaId: -1,
+  topics: [{ name: 't', partitions: MANY.map((partitionIndex) => ({ partitionIndex, timestamp: 1 })) }],
+}
+
+test('ListOffsets searches the remote segments of several partitions concurrently', async () => {
+  await using fixture = await open(TIERED, ({ time }) => time.sleep(1000), { partitions: MANY, memoryMiB: 512 })
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  const startMs = time.monotonicMs()
+  const { topics } = await time.until(client.request(ListOffsets, 7, LOOKUPS))
+  assert.deepEqual(
+    topics[0]!.partitions.map(({ partitionIndex, offset }) => [partitionIndex, offset]),
+    MANY.map((index) => [index, 0]),
+  )
+  assert.equal(time.monotonicMs() - startMs, 3000)
+})
+
+test('ListOffsets starts no further lookups after its client has disconnected', async () => {
+  let downloads = 0
+  const delay = ({ time }: BrokerFixture) => {
+    downloads++
+    return time.sleep(1000)
+  }
+  await using fixture = await open(TIERED, delay, { partitions: MANY, memoryMiB: 512 })
+  const client = await fixture.connect({ allowsDelay: true })
+  await fixture.time.run(10_000)
+  downloads = 0
+  client.send(ListOffsets, 7, LOOKUPS)
+  await fixture.time.run(100)
+  client[Symbol.dispose]()
+  await fixture.time.run(30_000)
+  assert.equal(downloads, 8)
+})
+
+test('a read_committed fetch waits for the aborted transactions no longer than for records', async () => {
+  await using fixture = await BrokerFixture.start({ settings: TIERED_BROKER, memoryBytes: 48 * 2 ** 20 })
+  const { time, objects } = fixture
+  await fixture.createTopic(await fixture.connect(), 't', { configs: TIERED })
+  const client = await fixture.connect({ allowsDelay: true })
+  const partition = fixture.broker.partitions().find(({ topicName }) => topicName === 't')!
+  const buffer = batchOf({ producerId: 7, producerEpoch: 0, transactional: true, baseSequence: 0 })
+  partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000, guard: 'none needed' })
+  partition.transactions.end({ producerId: 7, epoch: 0, coordinatorEpoch: 0, outcome: 'abort', version: 1 }, 'internal')
+  const large = batchOf({ records: [{ value: 'v'.repeat(600_000) }] })
+  for (let count = 0; count < 8; count++) await time.until(produceError(client, large))
+  await time.run(20_000)
+  // These reads evict the last chunk, which has the aborted transactions, and leave the first chunk in the cache.
+  for (const offset of [4, 0]) await time.until(fetchOne(client, { offset }))
+  const get = objects.get.bind(objects)
+  objects.get = (key, range) => time.sleep(key.endsWith('segment') ? 5000 : 0).then(() => get(key, range))
+  const fetch = () => time.until(fetchOne(client, { isolationLevel: 1, partitionMaxBytes: 1000 }))
+  const startMs = time.monotonicMs()
+  const { errorCode, records } = await fetch()
+  assert.deepEqual([time.monotonicMs() - startMs, errorCode, records?.length ?? 0], [500, 0, 0])
+  await time.run(5000)
+  assert.deepEqual(
+    (await fetch()).abortedTransactions?.map(({ producerId }) => Number(producerId)),
+    [7],
+  )
+})
+
+const fromStart = (partition: number) => ({ partition, fetchOffset: 0, partitionMaxBytes: 2 ** 20 })
+
+for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLESS })) {
+  test(`during an outage, a fetch of many ${kind} partitions promptly returns the records of its local partition`, async () => {
+    await using fixture = await open(configs, () => deferred<void>().promise, { partitions: MANY })
+    const { time } = fixture
+    const client = await fixture.connect({ allowsDelay: true })
+    for (const partition of PARTITIONS) await time.until(fetchOne(client, { partition }))
+    const topics = [
+      { topic: 't', partitions: MANY.toReversed().map(fromStart) },
+      { topic: 'local', partitions: [fromStart(0)] },
+    ]
+    for (let fetches = 0; fetches < 3; fetches++) {
+      const startMs = time.monotonicMs()
+      const { responses } = await time.until(client.request(Fetch, 12, { maxWaitMs: 0, minBytes: 1, topics }))
+      assert.equal(time.monotonicMs() - startMs, 1000)
+      assert.ok(responses[1]!.partitions[0]!.records?.length)
+    }
+  })
+}
+
+test('partitions with lost objects do not starve the other remote partitions of a fetch session', async () => {
+  await using fixture = await open(TIERED, () => Promise.resolve())
+  const { time, objects } = fixture
+  await objects.delete((await objects.list('')).map(({ key }) => key).filter((key) => /\/[0-6]\/.*segment$/.test(key)))
+  const client = await fixture.connect({ allowsDelay: true })
+  const served = new Set<number>()
+  for (let sessionId = 0, sessionEpoch = 0; sessionEpoch < PARTITIONS.length; sessionEpoch++) {
+    const topics = sessionEpoch === 0 ? [{ topic: 't', partitions: PARTITIONS.map(fromStart) }] : []
+    const reply = await time.until(
+      client.request(Fetch, 12, { maxWaitMs: 0, minBytes: 1, sessionId, sessionEpoch, topics }),
+    )
+    sessionId = reply.sessionId
+    for (const one of reply.responses[0]?.partitions ?? []) if (one.records?.length) served.add(one.partitionIndex)
+  }
+  assert.deepEqual([...served], [7])
 })

@@ -8,10 +8,19 @@
 import type { MetadataImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
-import { type AbortedTransaction, EMPTY_LEASE, forClients, type ReadLease, type WhenFull } from '@ottla/storage'
+import {
+  type AbortedTransaction,
+  EMPTY_LEASE,
+  forClients,
+  LATE_LEASE,
+  type ReadLease,
+  RemoteLogError,
+  type WhenFull,
+} from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
+import { LateReadError } from '../../partition/remote/timed-reads.ts'
 import type { TombstoneBounds } from '../../partition/storage/removed-tombstones.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
@@ -27,6 +36,11 @@ import type { SendingThrottle } from './sending-throttle.ts'
 /** The first version that identifies topics by id. */
 const TOPIC_IDS_FROM = 13
 const STORAGE_ERROR_FROM = 6
+/**
+ * A fetch starts no read from the object store once it has exceeded its `maxWaitMs` by this much. It reads only a few partitions at a time,
+ * so during an outage their timeouts would add up to more than the client's request timeout.
+ */
+const OVERDUE_MS_MAX = 1000
 
 export interface FetchRequest extends FetchReader {
   readonly context: RequestContext
@@ -39,7 +53,7 @@ export interface FetchRequest extends FetchReader {
 
 /** The fetch state that is needed to read one partition. */
 export interface PartitionFetch {
-  readonly parts: Pick<BrokerParts, 'image' | 'partitions'>
+  readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'clock'>
   readonly request: FetchRequest
   readonly isFollower: boolean
   /** The replication throttle of a follower fetch, or null for a consumer. */
@@ -158,15 +172,18 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   // If the quota allows less than one batch, a whole batch is still read, and charged to the quota afterwards.
   const isThrottled = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
+  const isRemote = found.logStart.tiers?.isRemote(requested.fetchOffset) === true
   // A remote read downloads a whole chunk even if no batch fits, so the last bytes of a response are left to local logs.
-  const isWasteful =
-    !minOneBatch &&
-    wantedBytes < requested.maxBytes &&
-    fetch.isHalfFull &&
-    found.logStart.tiers?.isRemote(requested.fetchOffset) === true
+  const isWasteful = !minOneBatch && wantedBytes < requested.maxBytes && fetch.isHalfFull && isRemote
   if (nothingToRead || isWasteful) return resultOf(fetch, target, found, EMPTY_LEASE)
+  const needsStore = isRemote || (found.rules.isDiskless && !fetch.isFollower)
+  if (needsStore && isOverdue(fetch)) return resultOf(fetch, target, found, LATE_LEASE)
   const read = { offset: requested.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
   return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })
+}
+
+function isOverdue({ parts, request }: PartitionFetch): boolean {
+  return parts.clock.monotonicMs() - request.context.receivedMs >= Math.max(0, request.maxWaitMs) + OVERDUE_MS_MAX
 }
 
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
@@ -276,6 +293,9 @@ function readFailed(
   partition: Partition,
   error: unknown,
 ): PartitionResult {
+  if (error instanceof LateReadError) return resultOf(fetch, target, partition, LATE_LEASE)
+  // Move the partition to the end of the session, so that its failing reads do not use up the time of every fetch.
+  if (error instanceof RemoteLogError) fetch.request.session.partitions.served(target)
   const reported = readError(partition, error)
   return failedResult(
     target,

@@ -20,7 +20,7 @@ import { nameOf, type RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'
 import type { RemoteTraffic } from './remote-stats.ts'
-import { TimedReads } from './timed-reads.ts'
+import { LateReadError, TimedReads } from './timed-reads.ts'
 
 /** The maximum age of a follower's cached manifest. */
 export const FOLLOWER_AGE_MS_MAX = 5000
@@ -45,6 +45,7 @@ export class RemoteReader implements RemoteReads {
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
   readonly #timed: TimedReads
+  readonly #timedAborted: TimedReads
   readonly #readOwn: Log['read']
   /** Caches the largest timestamp of each segment, in the cases where the segment had to be read to find it. */
   readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
@@ -58,6 +59,7 @@ export class RemoteReader implements RemoteReads {
     this.#partition = host.partition
     this.#parts = host.parts
     this.#timed = new TimedReads(host.parts)
+    this.#timedAborted = new TimedReads(host.parts)
     this.#readOwn = readOwn
   }
 
@@ -171,8 +173,16 @@ export class RemoteReader implements RemoteReads {
     }
   }
 
+  /** Rejects with LateReadError if the store is too slow, because the caller holds response memory while it waits. */
+  async abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
+    const read = async () => ({ aborted: await this.#abortedTransactions(from, to), release: () => {} })
+    const result = await this.#timedAborted.run(from, read)
+    if ('aborted' in result) return result.aborted
+    throw new LateReadError(`Timed out reading the aborted transactions of "${nameOf(this.#partition)}"`)
+  }
+
   /** The records of one read may span several objects and the log, because batches that compaction has emptied are skipped. */
-  abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
+  #abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
     return this.#host.errors.translated(async () => {
       const found = new Map<string, AbortedTransaction>()
       const add = (some: readonly AbortedTransaction[]): void => {

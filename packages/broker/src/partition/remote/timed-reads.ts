@@ -3,7 +3,7 @@
  * that the retry finds its chunks in the cache.
  */
 import { deferred } from '@ottla/base'
-import { LATE_LEASE, type ReadLease } from '@ottla/storage'
+import { LATE_LEASE, type ReadLease, RemoteLogError } from '@ottla/storage'
 import type { RemoteParts } from './remote-parts.ts'
 
 /**
@@ -14,6 +14,12 @@ const RETRY_WAIT_MS_MAX = 10_000
 const DOWNLOADED_OFFSETS_MAX = 100
 
 type Parts = Pick<RemoteParts, 'timers' | 'fetchWaitMs'>
+
+/** A read has timed out, and continues in the background. */
+export class LateReadError extends RemoteLogError {}
+
+/** A lease, or another result that has no size. */
+type Result = Pick<ReadLease, 'release'> & { readonly bytes?: number }
 
 export class TimedReads {
   readonly #parts: Parts
@@ -31,7 +37,7 @@ export class TimedReads {
    * client would otherwise retry without backoff. `read` is not called while a timed-out read of the same offset is running, because each
    * retry would hold more of the response memory.
    */
-  async run(offset: number, read: () => Promise<ReadLease>): Promise<ReadLease> {
+  async run<T extends Result>(offset: number, read: () => Promise<T>): Promise<T | ReadLease> {
     const waitMs = this.#parts.fetchWaitMs()
     using timeout = this.#timeout(waitMs)
     try {
@@ -40,7 +46,7 @@ export class TimedReads {
       using extended = this.#downloaded.has(offset) ? this.#timeout(Math.max(waitMs, RETRY_WAIT_MS_MAX)) : null
       const reading = read()
       const lease = await Promise.race([reading, (extended ?? timeout).expired])
-      if (lease === null || lease.bytes > 0) this.#downloaded.delete(offset)
+      if (lease === null || lease.bytes !== 0) this.#downloaded.delete(offset)
       if (lease === null) this.#continueInBackground(offset, reading)
       return lease ?? LATE_LEASE
     } catch (error) {
@@ -50,7 +56,7 @@ export class TimedReads {
     }
   }
 
-  #continueInBackground(offset: number, reading: Promise<ReadLease>): void {
+  #continueInBackground(offset: number, reading: Promise<Result>): void {
     const late = reading.then((lease) => {
       lease.release()
       this.#downloaded.add(offset)
