@@ -2,6 +2,7 @@
  * Reads the records of one partition from the object store, by offset and by timestamp. remote-log.ts tracks which segments contain them.
  */
 import { hasFailed } from '@ottla/base/objects'
+import { batchMaxTimestamp } from '@ottla/protocol/records'
 import {
   type AbortedTransaction,
   EMPTY_LEASE,
@@ -214,10 +215,31 @@ export class RemoteReader implements RemoteReads {
         if (segment.maxTimestamp < timestamp) continue
         const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
         const found = await findTimestamp(await this.#open(segment), { timestamp, startOffset })
-        if (found !== null && found.offset < segment.endOffset) return found
+        if (found === null || found.offset >= segment.endOffset) continue
+        const gap = await this.#gapBefore(found.offset)
+        if (gap !== null) throw this.#notListed(gap)
+        return found
       }
+      const gap = await this.#gapBefore(this.#partition.log.logStartOffset)
+      if (gap !== null && !(await this.#logStartsBefore(timestamp))) throw this.#notListed(gap)
       return null
     })
+  }
+
+  /** Returns the gap that ends at `from`, if any. A search that ends right after a gap has probably skipped the record that it wanted. */
+  async #gapBefore(from: number): Promise<{ readonly offset: number; readonly from: number } | null> {
+    const previous = (await this.#host.readable()).findLast(({ startOffset }) => startOffset < from)
+    const offset = Math.max(previous?.endOffset ?? 0, this.#partition.logStartOffset)
+    return offset < from ? { offset, from } : null
+  }
+
+  /** Whether the first batch of the local log is older than the timestamp. */
+  async #logStartsBefore(timestamp: number): Promise<boolean> {
+    const { log } = this.#partition
+    const lease = await log.read({ offset: log.logStartOffset, maxOffset: Infinity, maxBytes: 1, minOneBatch: true })
+    const isOlder = lease.bytes > 0 && batchMaxTimestamp(lease.parts[0]!, 0) < timestamp
+    lease.release()
+    return isOlder
   }
 
   maxTimestampOffset(): Promise<TimestampOffset | null> {
