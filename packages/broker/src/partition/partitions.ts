@@ -379,7 +379,9 @@ export class Partitions implements AsyncDisposable {
   }
 
   #removeDirectories(gone: readonly DeletedPartition[]): Promise<void> {
-    return this.#directories.remove(gone, this.#config!.int('log.segment.delete.delay.ms'))
+    const delayMs = this.#config!.int('log.segment.delete.delay.ms')
+    // As at startup, a log is preserved unless this broker has watched its deletion.
+    return this.#directories.remove(gone, { delayMs, isStray: this.#image!.isReloaded })
   }
 
   /** Closes every log cleanly, then writes the checkpoints. Idempotent. */

@@ -97,11 +97,16 @@ export class PartitionsFixture {
     })
   }
 
-  publish(topics: readonly TestTopic[], configs: MetadataImage['configs'] = emptyImage.configs): void {
+  publish(
+    topics: readonly TestTopic[],
+    configs: MetadataImage['configs'] = emptyImage.configs,
+    { isReloaded = false } = {},
+  ): void {
     const images = topics.map(topicImage)
     this.partitions.publish(
       {
         ...emptyImage,
+        isReloaded,
         configs,
         topicsById: new Map(images.map((image) => [image.id, image])),
         topicsByName: new Map(images.map((image) => [image.name, image])),

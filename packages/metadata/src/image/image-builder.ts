@@ -52,7 +52,7 @@ class Draft {
 
   constructor(before: MetadataImage) {
     this.#before = before
-    this.#image = { ...before }
+    this.#image = { ...before, isReloaded: false }
   }
 
   apply(change: Change): void {

@@ -212,6 +212,11 @@ export interface TokenImage {
 export interface MetadataImage {
   /** The last store revision that this image includes, or 0 if nothing has been read yet. */
   readonly revision: number
+  /**
+   * Whether this image was read in full because the watch could not continue from the previous image. A missing topic or replica then does
+   * not prove a deletion: an etcd snapshot that was restored with a bumped revision looks like a compaction.
+   */
+  readonly isReloaded: boolean
   /** The cluster id. Empty until the first broker has registered. */
   readonly clusterId: string
   /** The controller's broker id, or NO_CONTROLLER if none is elected. */
@@ -251,6 +256,7 @@ export const NO_CONTROLLER = -1
 
 export const emptyImage: MetadataImage = {
   revision: 0,
+  isReloaded: false,
   clusterId: '',
   controllerId: NO_CONTROLLER,
   controllerEpoch: 0,

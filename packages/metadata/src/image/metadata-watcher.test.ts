@@ -53,7 +53,9 @@ test('a reload picks up changes missed by a broken watch, even without further w
   await using watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: fail })
   await store.commit(cluster('one'))
   const image = await watcher.until(({ clusterId }) => clusterId === 'one')
-  assert.equal(image.revision, 1)
+  assert.deepEqual([image.revision, image.isReloaded], [1, true])
+  await store.commit(cluster('two'))
+  assert.equal((await watcher.reached(2)).isReloaded, false)
 })
 
 test('an unreadable document fails the watcher and rejects all callers that are waiting for an image', async () => {

@@ -108,7 +108,7 @@ export class MetadataWatcher implements AsyncDisposable {
         const outcome = await this.#watchUntilCompacted()
         if (outcome === 'ended') return this.#close()
         const snapshot = await this.#reload()
-        if (snapshot !== null) this.#publish(imageOf(snapshot))
+        if (snapshot !== null) this.#publish({ ...imageOf(snapshot), isReloaded: true })
       }
     } catch (error) {
       this.#close()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
-import type { BrokerRegistration, TopicImage } from '@ottla/metadata'
+import type { TopicImage } from '@ottla/metadata'
 import { DeletedTopics } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -14,7 +14,7 @@ async function fixture(folders: readonly string[]) {
   const objects = new MemoryObjectStore()
   for (const folder of folders) await objects.put(`cluster/${folder}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
   const logger = new MemoryLogger()
-  const now = { ms: 0, brokers: new Map([[1, {} as BrokerRegistration]]) }
+  const now = { ms: 0, isReloaded: false }
   let topicsById = new Map<string, TopicImage>()
   const deleted = new DeletedTopics({
     store: objects,
@@ -25,7 +25,7 @@ async function fixture(folders: readonly string[]) {
   })
   const publish = (...names: string[]): boolean => {
     topicsById = new Map(names.map((name) => [idOf(name), { name } as TopicImage]))
-    return deleted.publish({ topicsById, brokers: now.brokers })
+    return deleted.publish({ topicsById, isReloaded: now.isReloaded })
   }
   const left = async () => (await objects.list('')).map(({ key }) => key.split('/')[1]!.replaceAll('_', ''))
   const sweep = () => deleted.sweep(() => false).then(left)
@@ -50,7 +50,7 @@ test('deletes the objects of a deleted topic immediately, and those of an unknow
 test('retains the objects of a topic that is missing from reloaded metadata for three days', async () => {
   const { now, publish, sweep } = await fixture([idOf('lost')])
   publish('lost')
-  now.brokers = structuredClone(now.brokers)
+  now.isReloaded = true
   publish()
   assert.deepEqual(await sweep(), ['lost'])
   now.ms = 3 * DAY_MS

@@ -23,15 +23,13 @@ export interface DeletedTopicsOptions extends WithProbes {
   readonly hasTopic: (topicId: Uuid) => Promise<boolean>
 }
 
-type Published = Pick<MetadataImage, 'brokers' | 'topicsById'>
-
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
-  #published: Published | null = null
+  #topics: MetadataImage['topicsById'] | null = null
   /**
    * The topics that were deleted while this broker was running. They stay in this set after their objects were swept, because an upload may
    * still be in flight.
@@ -45,11 +43,10 @@ export class DeletedTopics {
   }
 
   /** Called with each image. Returns whether any topic has disappeared since the last call. */
-  publish(image: Published): boolean {
-    const before = this.#published ?? image
-    this.#published = image
-    const gone = LayeredMap.changedKeys(before.topicsById, image.topicsById).filter((id) => !image.topicsById.has(id))
-    if (isDerivedFrom(image, before)) for (const id of gone) this.#seen.add(id)
+  publish({ topicsById: topics, isReloaded }: Pick<MetadataImage, 'topicsById' | 'isReloaded'>): boolean {
+    const gone = LayeredMap.changedKeys(this.#topics ?? topics, topics).filter((id) => !topics.has(id))
+    this.#topics = topics
+    if (!isReloaded) for (const id of gone) this.#seen.add(id)
     for (const id of this.#seen) {
       if (this.#seen.size <= SEEN_MAX) break
       this.#seen.delete(id)
@@ -115,12 +112,4 @@ export class DeletedTopics {
       objects: count,
     })
   }
-}
-
-/**
- * Whether the image results from applying watched changes to `before`, in which case they share the unchanged documents. A reloaded image
- * shares none. It may come from a restored etcd snapshot, which looks like a compaction if its revision was bumped.
- */
-function isDerivedFrom(image: Published, before: Published): boolean {
-  return image.brokers.entries().some(([id, registration]) => registration === before.brokers.get(id))
 }

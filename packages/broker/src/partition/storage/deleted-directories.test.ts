@@ -171,3 +171,25 @@ test('removes a deleted partition from the checkpoints before renaming its direc
   assert.equal(one.text('/data/recovery-point-offset-checkpoint'), '0\n0\n')
   assert.equal(one.find('V').logEndOffset, 0)
 })
+
+test('preserves all records of the replicas that are missing from reloaded metadata', async () => {
+  const one = new PartitionsFixture()
+  one.start()
+  await one.openJournals()
+  one.publish([{ id: 'T' }, U])
+  await one.until(one.partitions.opened())
+  for (let round = 0; round < 3; round++) await Promise.all(['T', 'U'].map((id) => one.append(one.find(id))))
+  const { bytes } = one.find('T').log.retainedSegments[0]!
+  one.publish([{ id: 'T2' }], new Map(), { isReloaded: true })
+  await one.time.run(2 * DELETE_DELAY_MS)
+  assert.deepEqual(one.names(), ['t-0', 't-0.#-stray', 'u-0.#-stray'])
+  assert.equal(one.find('T2').logEndOffset, 0)
+  one.disk.crash()
+  const strays = one.disk.list('/data').filter(({ name }) => name.endsWith('-stray'))
+  const sizes = strays.map(({ name }) => one.disk.stat(`/data/${name}/00000000000000000000.log`)!.size)
+  assert.deepEqual(sizes, [bytes, bytes])
+  assert.deepEqual(
+    one.logger.lines.filter(({ level }) => level === 'error'),
+    [],
+  )
+})

@@ -1,7 +1,7 @@
 /**
  * Removes the directories of partitions that this broker no longer hosts. Each directory is renamed durably as soon as the checkpoints of
  * its log directory have been written without the partition. If it were renamed earlier, the checkpoints would list a partition whose files
- * are missing. The renamed directory is removed after `log.segment.delete.delay.ms`.
+ * are missing. The renamed directory is removed after `log.segment.delete.delay.ms`, unless it is a stray.
  *
  * A failure in one directory does not affect the others. A failed rename is retried after each delay, as long as the broker is running
  * and no partition reuses the name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to
@@ -19,6 +19,8 @@ export interface DeletedDirectory {
   /** The name within the log directory. */
   readonly name: string
   readonly renamedTo: string
+  /** Whether the renamed directory is preserved. */
+  readonly isStray: boolean
   /** Null if the log is not open. */
   readonly log: Log | null
 }
@@ -76,7 +78,7 @@ export class DeletedDirectories {
       const stillLeft = await this.#takeNames(again, { areLogsOpen: false })
       if (stillLeft.size > 0 && !this.#isOver) this.#removeLater([...stillLeft], stillLeft, delayMs)
       const removable = [...gone.filter((one) => !left.has(one)), ...again.filter((one) => !stillLeft.has(one))]
-      return removable.map(({ renamedTo }) => renamedTo)
+      return removable.filter(({ isStray }) => !isStray).map(({ renamedTo }) => renamedTo)
     })
   }
 
@@ -92,7 +94,10 @@ export class DeletedDirectories {
     const groups = Map.groupBy(gone, (one) => one.directory)
     await Promise.all(
       Array.from(groups, async ([directory, own]) => {
-        const leaving = Promise.all([this.#rename(directory, own, left), areLogsOpen && this.#closeLogs(own)])
+        const leave = () => Promise.all([this.#rename(directory, own, left), areLogsOpen && this.#closeLogs(own)])
+        // A preserved log is first closed cleanly, because its newest records may be durable only in the journal.
+        const flushes = own.filter(({ isStray }) => isStray).map(({ log }) => log?.[Symbol.asyncDispose]())
+        const leaving = flushes.length === 0 ? leave() : Promise.allSettled(flushes).then(leave)
         for (const one of own) this.#leaving.set(pathOf(one), leaving)
         await leaving
         for (const one of own) if (this.#leaving.get(pathOf(one)) === leaving) this.#leaving.delete(pathOf(one))

@@ -40,6 +40,8 @@ const STRAY_REASONS = {
     'Renamed a partition directory that does not belong to any known topic. Its records are preserved; remove it when they are no longer needed',
   moved:
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
+  reloaded:
+    'Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or etcd was restored. Its records are preserved; remove it when they are no longer needed',
   older:
     'Found two directories for one partition and renamed the older one. Its records are preserved; remove it once the partition has a leader and no records are missing',
 } as const
@@ -268,15 +270,19 @@ export class PartitionDirectories {
   }
 
   /**
-   * Closes the logs immediately. Their directories are renamed asynchronously, and removed after `delayMs`. Resolves when the logs are
-   * closed and the directories renamed.
+   * Closes the logs immediately. Their directories are renamed asynchronously, and removed after `delayMs` unless `isStray` is set.
+   * Resolves when the logs are closed and the directories renamed.
    */
-  remove(gone: readonly DeletedPartition[], delayMs: number): Promise<void> {
+  remove(
+    gone: readonly DeletedPartition[],
+    { delayMs, isStray }: { readonly delayMs: number; readonly isStray: boolean },
+  ): Promise<void> {
     for (const { directory, partition } of gone) {
       this.#namesIn(directory).delete(directoryName(partition))
       directory.checkpoints.remove(partition.topicName, partition.index)
     }
-    return this.#deleted.remove(gone.map(this.#named), delayMs)
+    const named = gone.map((one) => this.#named(one, { isStray }))
+    return this.#deleted.remove(named, delayMs)
   }
 
   /** Returns the topic's partitions that have a directory on this broker, but no open log. Unreadable directories are skipped. */
@@ -299,12 +305,17 @@ export class PartitionDirectories {
     return this.#deleted.close()
   }
 
-  readonly #named = ({ directory, partition, log }: DeletedPartition): DeletedDirectory => {
+  #named(
+    { directory, partition, log }: DeletedPartition,
+    { isStray }: { readonly isStray: boolean },
+  ): DeletedDirectory {
     const name = directoryName(partition)
     this.#chosen.delete(name)
     const others = this.#unclaimed.get(name)?.filter((one) => one !== directory)
     if (others !== undefined) this.#unclaimed.set(name, others)
-    return { directory, name, log, renamedTo: `${directory.path}/${this.#suffixed(name, 'delete')}` }
+    const renamedTo = `${directory.path}/${this.#suffixed(name, isStray ? 'stray' : 'delete')}`
+    if (isStray) this.#logStray('reloaded', { partition: name, renamedTo })
+    return { directory, name, log, renamedTo, isStray }
   }
 
   /**
@@ -361,15 +372,14 @@ export class PartitionDirectories {
    * reused.
    */
   #renameStray(directory: LogDirectory, name: string, reason: keyof typeof STRAY_REASONS): void {
-    const { disk, logger } = this.#options
-    const stray = this.#suffixed(name, 'stray')
-    disk.rename(`${directory.path}/${name}`, `${directory.path}/${stray}`)
+    const renamedTo = `${directory.path}/${this.#suffixed(name, 'stray')}`
+    this.#options.disk.rename(`${directory.path}/${name}`, renamedTo)
     this.#namesIn(directory).delete(name)
-    logger.warn(STRAY_REASONS[reason], {
-      event: 'partition-directory.renamed-stray',
-      partition: name,
-      renamedTo: `${directory.path}/${stray}`,
-    })
+    this.#logStray(reason, { partition: name, renamedTo })
+  }
+
+  #logStray(reason: keyof typeof STRAY_REASONS, fields: { partition: string; renamedTo: string }): void {
+    this.#options.logger.warn(STRAY_REASONS[reason], { event: 'partition-directory.renamed-stray', ...fields })
   }
 
   #namesIn(directory: LogDirectory): Set<string> {
