@@ -213,3 +213,69 @@ test('a leader replaces a lost manifest page, without which other replicas canno
   await run()
   assert.deepEqual((await manifestIn(objects)).segments, segments)
 })
+
+/** Makes the store reject all writes after the next `count`, as if other partitions had filled it. */
+function fillAfter(objects: MemoryObjectStore, count: number): void {
+  const put = objects.put.bind(objects)
+  objects.put = (...args) =>
+    count-- > 0 ? put(...args) : Promise.reject(new ObjectStoreError('There is no space', 'full'))
+}
+
+for (const cause of ['DeleteRecords', 'disabling tiering'] as const) {
+  for (const writes of [0, 1, 2]) {
+    test(`${cause} frees space if the object store fills up after ${writes} more writes`, async () => {
+      const objects = new MemoryObjectStore()
+      const current = await uploaded(objects)
+      const { partition } = current.remote
+      const deleted = (await manifestIn(objects)).segments.map(({ name }) => name)
+      for (let count = 0; count < 2; count++) await appendOne(current)
+      Object.assign(partition, { logStartOffset: 4, knownStartOffset: 4 })
+      if (cause === 'disabling tiering')
+        Object.assign(partition, { leaderEpoch: 2, rules: { ...RULES, remote: null, deletesRemote: true } })
+      fillAfter(objects, writes)
+      for (let count = 0; count < 3; count++) await current.run().catch((error) => assert.equal(error.failure, 'full'))
+      const left = (await namesIn(objects)).filter((name) => deleted.includes(name))
+      assert.deepEqual(left, [])
+    })
+  }
+}
+
+test('a partition no longer reports a full store once the cleanup after disabling tiering has succeeded', async () => {
+  const { remote, run } = await uploaded(new MemoryObjectStore())
+  Object.assign(remote.partition, { logStartOffset: 3, rules: { ...RULES, remote: null, deletesRemote: true } })
+  remote.lastError = new ObjectStoreError('There is no space', 'full')
+  await run()
+  assert.equal(remote.stats.waitingForSpace, 0)
+})
+
+test('deleted segments are not quarantined if a leader change interrupts the next upload', async () => {
+  const objects = new MemoryObjectStore()
+  const current = await uploaded(objects)
+  const { partition } = current.remote
+  const deleted = (await manifestIn(objects)).segments.map(({ name }) => name)
+  for (let count = 0; count < 2; count++) await appendOne(current)
+  Object.assign(partition, { logStartOffset: 4, knownStartOffset: 4 })
+  const put = objects.put.bind(objects)
+  objects.put = (key, source, options) => {
+    if (key.endsWith('.segment')) Object.assign(partition, { leaderEpoch: 2 })
+    return put(key, source, options)
+  }
+  await assert.rejects(current.run(), RemoteLogError)
+  await current.run()
+  const left = (await namesIn(objects)).filter((name) => deleted.includes(name))
+  assert.deepEqual(left, [])
+})
+
+test('an upload that keeps failing does not block the deletion of expired objects', async () => {
+  const objects = new MemoryObjectStore()
+  const current = await uploaded(objects)
+  await appendOne(current)
+  Object.assign(current.remote.partition, { logStartOffset: 3, knownStartOffset: 3 })
+  const put = objects.put.bind(objects)
+  objects.put = (key, source, options) =>
+    key.endsWith('.segment')
+      ? Promise.reject(new ObjectStoreError('Multipart uploads are denied', 'denied'))
+      : put(key, source, options)
+  await assert.rejects(current.run(), { failure: 'denied' })
+  assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
+})

@@ -13,18 +13,22 @@ import { hasFailed } from '@ottla/base/objects'
 import { parseObjectName, type RemoteSegment, segmentInName, segmentsFrom } from '@ottla/storage/remote'
 import { type NamedObject, offsetsOf } from './quarantine.ts'
 import type { RemoteLog } from './remote-log.ts'
-import type { SegmentUploader } from './segment-uploader.ts'
 
 /** A leader scans for orphaned objects when its epoch begins, after a failure, and at this interval. */
 const SCAN_INTERVAL_MS = 3_600_000
 
+/** See `SegmentUploader`. */
+interface Uploader {
+  reserveRetry(): string | null
+}
+
 export class ObjectCleaner {
   readonly #remote: RemoteLog
-  readonly #uploader: SegmentUploader
+  readonly #uploader: Uploader
   /** The last complete scan for orphaned objects; null if a scan is due. */
   #scanned: { readonly leaderEpoch: number; readonly atMs: number } | null = null
 
-  constructor(remote: RemoteLog, uploader: SegmentUploader) {
+  constructor(remote: RemoteLog, uploader: Uploader) {
     this.#remote = remote
     this.#uploader = uploader
   }
@@ -36,7 +40,7 @@ export class ObjectCleaner {
 
   /** Deletes the segments below the partition's start offset, and scans for orphaned objects if that is due. */
   async clean(leaderEpoch: number): Promise<void> {
-    await this.#deleteBelowStart(leaderEpoch)
+    await this.deleteBelow(this.#remote.partition.logStartOffset, leaderEpoch)
     await this.#scanOrphans(leaderEpoch)
     await this.#recordStart(leaderEpoch)
   }
@@ -48,25 +52,25 @@ export class ObjectCleaner {
       await this.#remote.segments()
     } catch (error) {
       if (!hasFailed(error, 'full')) throw error
-      this.#remote.assertLeads(leaderEpoch)
-      await this.#freeSpace()
     }
-    if ((this.#remote.knownSegments ?? []).length > 0) await this.#remote.update(() => [], leaderEpoch)
+    await this.deleteBelow(Number.POSITIVE_INFINITY, leaderEpoch)
     this.scheduleScan()
     await this.#scanOrphans(leaderEpoch)
   }
 
-  async #deleteBelowStart(leaderEpoch: number): Promise<void> {
+  /**
+   * Removes the records below `offset` from the manifest, and deletes their objects. This is not left to the orphan scan, which deletes
+   * nothing in a full store, and quarantines the objects after a leader change.
+   */
+  async deleteBelow(offset: number, leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
-    const { logStartOffset } = this.#remote.partition
     if (!this.#remote.isKnown) await this.#freeSpace()
     const known = this.#remote.knownSegments ?? []
-    if (known.length === 0 || known[0]!.startOffset >= logStartOffset) return
-    const expired = namesBelow(known, logStartOffset)
+    if (known.length === 0 || known[0]!.startOffset >= offset) return
+    const expired = namesBelow(known, offset)
     const { chapterNames } = this.#remote
     // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start offset from it.
-    const update = (): Promise<void> =>
-      this.#remote.update((segments) => segmentsFrom(segments, logStartOffset), leaderEpoch)
+    const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, offset), leaderEpoch)
     try {
       await update()
     } catch (error) {

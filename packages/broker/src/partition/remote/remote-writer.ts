@@ -2,9 +2,8 @@
  * Runs the object store work of a tiered partition's leader, one step at a time: rolls the active segment, uploads closed segments
  * (segment-uploader.ts), applies retention (remote-retention.ts), and deletes objects (object-cleaner.ts).
  */
-import { DiskError } from '@ottla/base/disk'
-import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
-import { CorruptLogError } from '@ottla/storage'
+import { hasFailed } from '@ottla/base/objects'
+import { RemoteLogError } from '@ottla/storage'
 import { ObjectCleaner } from './object-cleaner.ts'
 import type { RemoteLog } from './remote-log.ts'
 import { applyRetention } from './remote-retention.ts'
@@ -31,8 +30,8 @@ export class RemoteWriter {
 
   constructor(remote: RemoteLog) {
     this.#remote = remote
-    this.#uploader = new SegmentUploader(remote, { onOrphaned: () => this.#cleaner.scheduleScan() })
-    this.#cleaner = new ObjectCleaner(remote, this.#uploader)
+    this.#cleaner = new ObjectCleaner(remote, { reserveRetry: () => this.#uploader.reserveRetry() })
+    this.#uploader = new SegmentUploader(remote, this.#cleaner)
     const { activeBaseOffset, logEndOffset } = remote.partition.log
     this.#active = { baseOffset: logEndOffset > activeBaseOffset ? activeBaseOffset : -1, sinceMs: UNKNOWN_AGE }
   }
@@ -48,6 +47,7 @@ export class RemoteWriter {
     if (partition.rules.remote === null) {
       if (this.#emptiedIn !== leaderEpoch) await this.#cleaner.deleteAll(leaderEpoch)
       this.#emptiedIn = leaderEpoch
+      this.#remote.lastError = null
       return null
     }
     this.#emptiedIn = -1
@@ -61,10 +61,9 @@ export class RemoteWriter {
       this.#rollIfOld()
       waitMs = await this.#uploader.uploadDue(leaderEpoch)
     } catch (error) {
-      // If the store is full, continue with the deletions, because they free space. An unreadable segment must not block them either.
-      const isUnreadable =
-        error instanceof CorruptLogError || error instanceof DiskError || error instanceof ObjectSourceError
-      if (!(isUnreadable || hasFailed(error, 'full')) || this.#remote.foundSegments === null) throw error
+      // A failed upload must not block the deletions. In a full store, they also free the space that the takeover needs.
+      const segments = hasFailed(error, 'full') ? this.#remote.foundSegments : this.#remote.knownSegments
+      if (segments === null || error instanceof RemoteLogError) throw error
       failure = error
     } finally {
       // Apply retention even while the store is unavailable, because the local disk would otherwise fill up.

@@ -10,6 +10,7 @@ import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/reco
 import { CorruptLogError, datedByClosing, RemoteLogError, type Segment } from '@ottla/storage'
 import { type MergedSegment, mergeSegment } from '@ottla/storage/diskless'
 import { copySegment, epochsBetween, type RemoteSegment, segmentName, segmentsFrom } from '@ottla/storage/remote'
+import type { ObjectCleaner } from './object-cleaner.ts'
 import type { RemoteLog } from './remote-log.ts'
 
 /** The maximum number of uploads per run, so that other partitions and retention are not starved. */
@@ -42,7 +43,7 @@ interface Upload {
 
 export class SegmentUploader {
   readonly #remote: RemoteLog
-  readonly #onOrphaned: () => void
+  readonly #cleaner: ObjectCleaner
   #upload: Upload | null = null
   /**
    * The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. Records are
@@ -50,10 +51,9 @@ export class SegmentUploader {
    */
   #lacksRecordsIn = -1
 
-  /** `onOrphaned` is called when an upload may have left objects that the manifest does not list. */
-  constructor(remote: RemoteLog, { onOrphaned }: { readonly onOrphaned: () => void }) {
+  constructor(remote: RemoteLog, cleaner: ObjectCleaner) {
     this.#remote = remote
-    this.#onOrphaned = onOrphaned
+    this.#cleaner = cleaner
   }
 
   /** Resolves to the delay until the next upload is due, or null if nothing is pending. */
@@ -83,7 +83,7 @@ export class SegmentUploader {
   #uploadOf({ baseOffset }: Closed, leaderEpoch: number): Upload {
     const { partition, parts } = this.#remote
     if (this.#upload !== null && this.#isPending(this.#upload)) return this.#upload
-    if (this.#upload !== null) this.#onOrphaned()
+    if (this.#upload !== null) this.#cleaner.scheduleScan()
     const { truncations } = partition.log
     const untried = { stored: null, failures: 0, skippedRuns: 0, error: null }
     this.#upload = { leaderEpoch, truncations, baseOffset, random: randomUuid(parts.random), ...untried }
@@ -110,13 +110,14 @@ export class SegmentUploader {
       this.#remote.assertLeads(leaderEpoch)
       const isValid = copied !== null && partition.log.truncations === upload.truncations
       // If the partition now starts after all listed segments, they are dropped from the list.
-      if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset) this.#onOrphaned()
+      if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset)
+        this.#cleaner.scheduleScan()
       if (isValid)
         await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset), leaderEpoch)
       this.#upload = null
       if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
         // The manifest does not list the uploaded object, for example because its records were deleted in the meantime.
-        this.#onOrphaned()
+        this.#cleaner.scheduleScan()
         return false
       }
       this.#lacksRecordsIn = -1
@@ -177,8 +178,9 @@ export class SegmentUploader {
   async #recordSkipped(leaderEpoch: number): Promise<void> {
     const { logStartOffset } = this.#remote.partition
     if (logStartOffset <= this.#remote.recordedEndOffset) return
-    this.#onOrphaned()
-    await this.#remote.update((segments) => segmentsFrom(segments, logStartOffset), leaderEpoch)
+    this.#cleaner.scheduleScan()
+    if (this.#remote.knownSegments?.length !== 0) await this.#cleaner.deleteBelow(logStartOffset, leaderEpoch)
+    else await this.#remote.update((segments) => segmentsFrom(segments, logStartOffset), leaderEpoch)
   }
 
   /** Merges a diskless segment with the records that it references. Returns null for other partitions. */
