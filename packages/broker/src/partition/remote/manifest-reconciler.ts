@@ -8,6 +8,7 @@ import {
   ManifestError,
   type RemoteSegment,
   type StoredManifest,
+  segmentFrom,
   segmentsBelow,
   segmentsFrom,
 } from '@ottla/storage/remote'
@@ -55,9 +56,13 @@ export class ManifestReconciler {
   /** Reconciles the log with the segment list, from the partition's start offset on. The caller writes the list. */
   async reconcile(found: Found, leaderEpoch: number): Promise<Reconciled> {
     const { partition } = this.#host
-    const { log } = partition
-    const { stored } = found
-    const { segments: uploaded, unlistedOffset, expired, comparison } = await this.#compare(found, leaderEpoch)
+    const {
+      segments: uploaded,
+      startOffset,
+      unlistedOffset,
+      expired,
+      comparison,
+    } = await this.#compare(found, leaderEpoch)
     const shared = comparison.kind === 'conflict' ? segmentsBelow(uploaded, comparison.offset) : uploaded
     const isBehind = comparison.kind === 'manifest ahead' && partition.rules.remote !== null
     if (isBehind) {
@@ -72,15 +77,26 @@ export class ManifestReconciler {
     this.#host.assertLeads(leaderEpoch)
     // This replica's start offset may lag behind retention.
     if (isDeleted) partition.logStart.remoteStartsAt(listed[0]!.startOffset)
-    const startOffset = stored?.manifest.startOffset ?? 0
     let segments = await this.#repair.withRecovered(isWhole ? listed : [], { startOffset, compared: shared })
     this.#host.assertLeads(leaderEpoch)
     if (comparison.kind === 'conflict' && isWhole) segments = this.#repair.withCompacted(segments, uploaded)
     // Apply the start offset even if the store currently rejects writes; retention continues from that offset. An earlier leader may have
     // deleted records that the local log still has. The partition then includes those records only until local retention removes them.
     if (segments.length > 0) partition.logStart.remoteStartsAt(segments[0]!.startOffset)
-    else if (isWhole || partition.knownStartOffset === null) partition.logStart.remoteStartsAt(log.logStartOffset)
+    else if (isWhole || partition.knownStartOffset === null)
+      partition.logStart.remoteStartsAt(this.#startOfEmptyList(shared, startOffset))
     return { segments, conflicting: comparison.kind === 'conflict' ? segmentsFrom(uploaded, comparison.offset) : [] }
+  }
+
+  /**
+   * Returns the partition's start offset if no segment can be listed. The records below the log are then considered deleted, unless some of
+   * them are still in the object store. In that case the manifest is stale or lost, and the leader must report a gap.
+   */
+  #startOfEmptyList(uploaded: readonly RemoteSegment[], recordedOffset: number): number {
+    const { log, knownStartOffset } = this.#host.partition
+    // If the start offset is unknown, an object that does not extend to the log may be an interrupted upload of deleted records.
+    const live = segmentFrom(uploaded, knownStartOffset ?? log.logStartOffset - 1)
+    return live !== undefined && live.startOffset < log.logStartOffset ? recordedOffset : log.logStartOffset
   }
 
   async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {

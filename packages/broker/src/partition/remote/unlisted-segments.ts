@@ -33,6 +33,8 @@ export interface SearchHost extends ComparisonHost {
 
 export interface Uploaded {
   readonly segments: readonly RemoteSegment[]
+  /** The start offset that the manifest records, or the lower offset from which a later leader has uploaded records. */
+  readonly startOffset: number
   /** The offset from which the segments are not the manifest's, or Infinity. */
   readonly unlistedOffset: number
   /** The highest leader epoch in which an unlisted object was written, or −1. */
@@ -58,8 +60,10 @@ export async function findUploaded(
   const known = new Map((names.length === 0 ? [] : (host.knownSegments ?? [])).map((one) => [one.name, one]))
   const describe = (name: string): RemoteSegment | null => known.get(name) ?? segmentInName(name)
   const quarantines = names.filter((name) => parseObjectName(name)!.kind === 'quarantine')
-  const startOffset = Math.max(manifest?.startOffset ?? 0, partition.knownStartOffset ?? 0)
-  const unlisted = { segments: names.flatMap((name) => describe(name) ?? []), quarantines, startOffset }
+  const described = names.flatMap((name) => describe(name) ?? [])
+  const recordedOffset = manifest === null ? 0 : startOffsetOf(manifest, described)
+  const startOffset = Math.max(recordedOffset, partition.knownStartOffset ?? 0)
+  const unlisted = { segments: described, quarantines, startOffset }
   const { listed, added } = uploadedHistory(manifest?.segments ?? [], unlisted)
   const segments = [...listed, ...added]
   const endOffset = segments.at(-1)?.endOffset ?? startOffset
@@ -80,7 +84,19 @@ export async function findUploaded(
   const writerEpoch = latestWriter(names.map((name) => ({ name })))
   const areExpired = added.length > 0 && listedEndOffset < (partition.knownStartOffset ?? 0)
   const expired = areExpired && listed.length === 0 ? (manifest?.segments ?? []) : []
-  return { segments, unlistedOffset: added[0]?.startOffset ?? Infinity, writerEpoch, expired }
+  return {
+    segments,
+    startOffset: recordedOffset,
+    unlistedOffset: added[0]?.startOffset ?? Infinity,
+    writerEpoch,
+    expired,
+  }
+}
+
+/** After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as deleted. */
+function startOffsetOf(manifest: Manifest, unlisted: readonly RemoteSegment[]): number {
+  const later = unlisted.filter(({ name }) => writerOf(name) > manifest.leaderEpoch)
+  return later.reduce((min, { startOffset }) => Math.min(min, startOffset), manifest.startOffset)
 }
 
 async function unlistedNames(host: SearchHost, manifest: Manifest | null): Promise<string[]> {
