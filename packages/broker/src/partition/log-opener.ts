@@ -36,6 +36,7 @@ export interface Replica {
 interface Opening {
   readonly replica: Replica
   readonly done: Promise<void>
+  spansReload?: true
 }
 
 type PortsOfLogs = Pick<
@@ -195,6 +196,15 @@ export class LogOpener implements AsyncDisposable {
   isOpening({ id, name }: TopicImage, index: number): boolean {
     const opening = this.#opening.get(directoryName({ topicName: name, index }))
     return opening !== undefined && keyOfReplica(opening.replica) === keyOf(id, index)
+  }
+
+  metadataReloaded(): void {
+    for (const opening of this.#opening.values()) opening.spansReload = true
+  }
+
+  /** Whether the log is being opened, and the metadata has been reloaded since the attempt began. */
+  spansReload(partition: Pick<Partition, 'topicName' | 'index'>): boolean {
+    return this.#opening.get(directoryName(partition))?.spansReload === true
   }
 
   openNext(): void {

@@ -175,7 +175,8 @@ export class Partitions implements AsyncDisposable {
     this.#topicSettings = new TopicSettings(config)
     const known = before?.topicsById ?? emptyImage.topicsById
     const changed = LayeredMap.changedKeys(known, image.topicsById)
-    for (const id of changed) if (!image.topicsById.has(id)) this.#removeTopic(known.get(id)!)
+    if (image.isReloaded) this.#opener.metadataReloaded()
+    for (const id of changed) this.#removeMissing(known.get(id), image.topicsById.get(id))
     for (const id of settingsChanged ? image.topicsById.keys() : changed) {
       const topic = image.topicsById.get(id)
       if (topic !== undefined) this.#update(topic, settingsChanged ? undefined : known.get(id))
@@ -328,6 +329,13 @@ export class Partitions implements AsyncDisposable {
     return image?.replicas.includes(this.#options.brokerId) ? { topic: topic!, image } : null
   }
 
+  #removeMissing(known: TopicImage | undefined, topic: TopicImage | undefined): void {
+    if (known === undefined) return
+    if (topic === undefined) this.#removeTopic(known)
+    // Restored metadata may predate the creation of some partitions.
+    else for (const { index } of known.partitions.slice(topic.partitions.length)) this.#removePartition(known, index)
+  }
+
   #removeTopic(topic: TopicImage): void {
     const held = this.#held.get(topic.id) ?? []
     this.#held.delete(topic.id)
@@ -381,7 +389,8 @@ export class Partitions implements AsyncDisposable {
   #removeDirectories(gone: readonly DeletedPartition[]): Promise<void> {
     const delayMs = this.#config!.int('log.segment.delete.delay.ms')
     // As at startup, a log is preserved unless this broker has watched its deletion.
-    return this.#directories.remove(gone, { delayMs, isStray: this.#image!.isReloaded })
+    const isStray = this.#image!.isReloaded || gone.some(({ partition }) => this.#opener.spansReload(partition))
+    return this.#directories.remove(gone, { delayMs, isStray })
   }
 
   /** Closes every log cleanly, then writes the checkpoints. Idempotent. */

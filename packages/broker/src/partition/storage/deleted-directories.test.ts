@@ -193,3 +193,23 @@ test('preserves all records of the replicas that are missing from reloaded metad
     [],
   )
 })
+
+test('preserves a log that is being opened during a reload, even if another image follows', async () => {
+  const one = new PartitionsFixture()
+  one.start()
+  one.publish([{ id: 'T' }])
+  one.publish([], new Map(), { isReloaded: true })
+  one.publish([])
+  await one.time.run(2 * DELETE_DELAY_MS)
+  assert.deepEqual(one.names(), ['t-0.#-stray'])
+})
+
+test('closes and preserves the logs of partitions that a reloaded topic lacks', async () => {
+  const one = new PartitionsFixture()
+  one.start()
+  one.publish([{ id: 'T', partitions: 2 }])
+  await one.until(one.partitions.opened())
+  one.publish([{ id: 'T' }], new Map(), { isReloaded: true })
+  await one.time.run(2 * DELETE_DELAY_MS)
+  assert.deepEqual(one.names(), ['t-0', 't-1.#-stray'])
+})
