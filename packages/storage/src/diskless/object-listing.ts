@@ -26,7 +26,7 @@ export class ObjectListing {
     this.#options = options
   }
 
-  /** Lists the brokers that have objects, using one request per broker. */
+  /** Lists the brokers that have objects, using at most one request per broker. */
   async brokerIds(): Promise<number[]> {
     const { store, clusterId } = this.#options
     const folders = await Array.fromAsync(foldersIn(store, objectPrefix(clusterId())))

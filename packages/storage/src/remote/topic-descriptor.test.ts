@@ -11,3 +11,13 @@ test('lists each prefix once, even if the store skips keys under the start-after
     entries.filter(({ key }) => key > after && !key.startsWith(`${after}/`))
   assert.deepEqual(await Array.fromAsync(foldersIn({ list }, 't/')), ['1', '10', '100', '2', '20'])
 })
+
+test('lists thousands of small folders with one request per page', async (t) => {
+  const names = Array.from({ length: 3000 }, (_, at) => `${1000 + at}`)
+  const entries = names.flatMap((name) => [...'abc'].map((one) => ({ key: `${name}/${one}`, size: 1, modifiedMs: 0 })))
+  const list = t.mock.fn<ObjectStore['list']>(async (_, { after = '' } = {}) =>
+    entries.filter(({ key }) => key > after).slice(0, 1000),
+  )
+  assert.deepEqual(await Array.fromAsync(foldersIn({ list }, '')), names)
+  assert.equal(list.mock.callCount(), 10)
+})

@@ -75,16 +75,18 @@ export async function* topicIdsIn(store: Pick<TimedStore, 'list'>, clusterId: st
   for await (const folder of foldersIn(store, `${clusterId}/`)) if (TOPIC_ID.test(folder)) yield folder
 }
 
-/** Yields the names of the folders directly below `prefix`, using one request per folder. Rejects with ObjectStoreError. */
+/** Yields the names of the folders directly below `prefix`, using at most one request per folder. Rejects with ObjectStoreError. */
 export async function* foldersIn(store: Pick<TimedStore, 'list'>, prefix: string): AsyncGenerator<string> {
   for (let after = prefix; ; ) {
-    const [first] = await store.list(prefix, after === '' ? {} : { after })
-    if (first === undefined) return
-    const [name, below] = first.key.slice(prefix.length).split('/')
-    const folder = `${prefix}${name}/`
-    if (below !== undefined && !after.startsWith(folder)) yield name!
-    const last = afterFolder(folder)
-    after = below === undefined || first.key > last ? first.key : last
+    const page = await store.list(prefix, after === '' ? {} : { after })
+    if (page.length === 0) return
+    for (const { key } of page) {
+      const [name, below] = key.slice(prefix.length).split('/')
+      const folder = `${prefix}${name}/`
+      if (below !== undefined && !after.startsWith(folder)) yield name!
+      const last = afterFolder(folder)
+      after = below === undefined || key > last ? key : last
+    }
   }
 }
 
