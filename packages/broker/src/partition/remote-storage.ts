@@ -150,6 +150,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   /** Called when the broker has applied a new image. */
   publish(image: MetadataImage): void {
+    if (image.isReloaded) this.#shared.metadataReloaded()
     // Schedule a sweep immediately, because a deleted topic may have had objects.
     if (this.#deletedTopics.publish(image)) this.#sweptMs = Number.NEGATIVE_INFINITY
     this.#schedulePoll(SOON_MS)
@@ -340,12 +341,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const { clock, logger } = this.#options
     this.#isSweeping = true
     try {
-      await this.#deletedTopics.sweep(() => this.#isOver)
-      const beganBeforeMs = clock.wallMs() - UPLOAD_MS_MAX
-      const clusterId = this.#parts.clusterId()
-      for (const prefix of [`${clusterId}/`, objectPrefix(clusterId)]) {
-        await this.#store.removeUploads({ beganBeforeMs, prefix })
-      }
+      await this.#deletedTopics.sweep(() => this.#isOver).finally(() => this.#removeOldUploads())
       this.#sweptMs = clock.monotonicMs()
     } catch (error) {
       if (!this.#isOver)
@@ -358,6 +354,14 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         clock.monotonicMs() - SWEEP_INTERVAL_MS + (hasFailed(error, 'denied') ? SWEEP_INTERVAL_MS : 30_000)
     } finally {
       this.#isSweeping = false
+    }
+  }
+
+  async #removeOldUploads(): Promise<void> {
+    const beganBeforeMs = this.#options.clock.wallMs() - UPLOAD_MS_MAX
+    const clusterId = this.#parts.clusterId()
+    for (const prefix of [`${clusterId}/`, objectPrefix(clusterId)]) {
+      await this.#store.removeUploads({ beganBeforeMs, prefix })
     }
   }
 

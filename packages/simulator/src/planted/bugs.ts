@@ -924,8 +924,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: OBJECT_SWEEP,
-        from: 'this.#sweep(one)',
-        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber } })',
+        from: 'this.#sweep(one,',
+        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber } },',
       },
     ],
   },

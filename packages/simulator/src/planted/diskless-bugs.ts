@@ -57,6 +57,12 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     edits: [{ file: SWEEP, from: 'this.#round = null\n      if (own === null)', to: 'if (own === null)' }],
   },
   {
+    name: 'sweep-round-outlives-reload',
+    focus: 'packages/broker/src/integration/diskless-deletion.test.ts',
+    what: 'A sweep round that began before a metadata reload deletes the unmerged records of topics that the restored metadata lacks',
+    edits: [{ file: SWEEP, from: 'own.id !== this.#options.writer()?.id', to: 'false' }],
+  },
+  {
     name: 'merge-never-ends',
     focus: 'tiered',
     what: 'A merge reads its objects sequentially within the timeout of its upload, so every retry times out',

@@ -19,7 +19,7 @@ export interface ObjectWriterOptions extends HedgedRequestsOptions {
   readonly store: Pick<TimedStore, 'put'>
   readonly clusterId: () => string
   readonly brokerId: number
-  /** The writer's unique, random id. */
+  /** The writer's initial id, which is unique and random. */
   readonly writer: Uuid
   /** How long a batch waits for more batches before it is uploaded. */
   readonly intervalMs: () => number
@@ -59,6 +59,8 @@ interface Queue {
 type Collection = Map<Queue, Waiting[]>
 
 export class ObjectWriter implements AsyncDisposable {
+  /** The writer id in the keys of new objects. If the owner replaces it, the object numbers continue. */
+  id: Uuid
   readonly traffic = { objects: new Counter(), failedObjects: new Counter(), bytes: new Counter() }
   readonly #options: ObjectWriterOptions
   /** Completions are time-sliced, because a large object has thousands of batches, and each batch has a completion callback to run. */
@@ -81,12 +83,9 @@ export class ObjectWriter implements AsyncDisposable {
 
   constructor(options: ObjectWriterOptions) {
     this.#options = options
+    this.id = options.writer
     this.#jobs = new SlicedJobs(options)
     this.#uploading = new HedgedRequests(options)
-  }
-
-  get id(): Uuid {
-    return this.#options.writer
   }
 
   /** The size of the pending batches. */
@@ -150,12 +149,12 @@ export class ObjectWriter implements AsyncDisposable {
   }
 
   async #upload(collection: Collection): Promise<void> {
-    const { clusterId, brokerId, writer, store, stored } = this.#options
+    const { clusterId, brokerId, store, stored } = this.#options
     const batches = [...collection.values()].flat()
     const chunks = chunksOf(batches)
     const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
     const number = this.#nextNumber++
-    const object: SharedObject = { writer, brokerId, number, bytes }
+    const object: SharedObject = { writer: this.id, brokerId, number, bytes }
     const key = objectKey(clusterId(), object)
     this.#uploads++
     this.#open.add(number)

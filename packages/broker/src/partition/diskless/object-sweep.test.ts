@@ -349,3 +349,27 @@ test('retains an unknown object for the full quarantine period across sweeps and
     assert.deepEqual(await w.left(), [])
   })
 })
+
+test('an object that cannot be deleted blocks neither the rest of its round nor later rounds', async (t) => {
+  const w = await fixture()
+  const remove = w.store.delete.bind(w.store)
+  t.mock.method(w.store, 'delete', async (keys: readonly string[]) => {
+    const unlocked = keys.filter((key) => !key.endsWith(OBJECT(0)))
+    await remove(unlocked)
+    if (unlocked.length < keys.length) throw new ObjectStoreError('Access denied', 'denied')
+  })
+  for (const count of [1, 1500]) {
+    while (w.writer.completedNumber < count) await w.put(w.writer.completedNumber++)
+    await assert.rejects(w.sweep.run(), { failure: 'denied' })
+    assert.equal((await w.left()).length, 1)
+  }
+})
+
+test('a round does not wait for a partition that is missing from restored metadata', async () => {
+  const w = await fixture()
+  await w.put(0, { id: PREVIOUS })
+  w.ends[1] = null
+  assert.equal(await w.sweep.run(), false)
+  w.partitions.pop()
+  assert.equal(await w.sweep.run(), true)
+})

@@ -8,7 +8,8 @@
  * This proves that an object is unreferenced only if this process wrote it, because this process then appended all references to it. Any
  * other writer with this broker's id may be an earlier process, a later process that is unknown to a restored backup, or a process in a
  * clone of the cluster. The objects of such a writer are quarantined, and are deleted only after the writer has written nothing for days.
- * The controller does the same for brokers that were removed from the cluster.
+ * The controller does the same for brokers that were removed from the cluster. After a metadata reload, this process also treats its own
+ * earlier objects this way (shared-objects.ts).
  *
  * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
@@ -37,7 +38,7 @@ const NAMED_PARTITIONS_MAX = 10
 const LEFT_BY_RESTART =
   'Quarantined diskless objects that the previous broker process left unreferenced; they will be deleted in three days'
 const UNKNOWN_WRITER =
-  'Quarantined unreferenced diskless objects written by an unknown broker process; they will be deleted in three days. This is expected after several restarts or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
+  'Quarantined unreferenced diskless objects written by an unknown broker process; they will be deleted in three days. This is expected after several restarts, a metadata reload or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
 
 export interface Place {
   readonly topicId: Uuid
@@ -98,6 +99,8 @@ interface Round {
   readonly beganMs: number
   /** When the round was last reported as blocked. */
   reportedMs: number | null
+  /** The first failed deletion. It is reported at the end of the round, so that it does not block the deletion of other objects. */
+  failure?: unknown
 }
 
 export class ObjectSweep {
@@ -139,11 +142,14 @@ export class ObjectSweep {
     this.#reportIfBlocked(round)
     if (waiting.size > 0) return false
     if (candidates.length > 0 && !(await session.confirm())) return this.#abandon()
+    // The writer id changes when the metadata is reloaded.
+    if (candidates.some(({ own }) => own !== null && own.id !== this.#options.writer()?.id)) return this.#abandon()
     probes?.reach('diskless.sweep-begun')
     const quarantined: FoundWriter[] = []
-    for (const one of candidates) quarantined.push(...(await this.#sweep(one)))
+    for (const one of candidates) quarantined.push(...(await this.#sweep(one, round)))
     this.#quarantined = quarantined
     this.#round = null
+    if (round.failure !== undefined) throw round.failure
     return true
   }
 
@@ -188,7 +194,9 @@ export class ObjectSweep {
   async #dropDone(waiting: Round['waiting']): Promise<void> {
     const { image, queryLeaders } = this.#options
     const { topicsById } = image()
-    for (const [key, { topicId }] of waiting) if (!topicsById.has(topicId)) waiting.delete(key)
+    for (const [key, { topicId, index }] of waiting) {
+      if (topicsById.get(topicId)?.partitions[index] === undefined) waiting.delete(key)
+    }
     const known = [...waiting].filter(([, { endOffset }]) => endOffset !== null)
     if (known.length === 0) return
     const places = known.map(([, place]) => place)
@@ -234,8 +242,8 @@ export class ObjectSweep {
   }
 
   /** Resolves to the quarantined writers. */
-  async #sweep(candidates: Candidates): Promise<readonly FoundWriter[]> {
-    const { store, deleted, image, probes } = this.#options
+  async #sweep(candidates: Candidates, round: Round): Promise<readonly FoundWriter[]> {
+    const { deleted, image, probes } = this.#options
     const { brokerId, own, others } = candidates
     // A removed broker may have registered again.
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
@@ -246,15 +254,15 @@ export class ObjectSweep {
       this.#round = null
       if (own === null) throw error
       this.#unrecorded = own
-      await this.#freeSpace(this.#listing.keysBelow({ brokerId, writer: own.id, number: own.belowNumber }))
-      return await update()
+      await this.#freeSpace(this.#listing.keysBelow({ brokerId, writer: own.id, number: own.belowNumber }), round)
+      return await update().catch((full: unknown) => Promise.reject(round.failure ?? full))
     })
     for (const writer of others) this.#logChange(writer, { brokerId, before, after })
     for (const { id, belowNumber } of own === null ? others : [own, ...others]) {
       const number = Math.min(belowNumber, after.deleted.get(id) ?? 0)
       for await (const keys of this.#listing.keysBelow({ brokerId, writer: id, number })) {
         probes?.reach('diskless.sweep-listed')
-        await store.delete(keys)
+        await this.#delete(keys, round)
       }
     }
     return others.filter(({ id }) => after.quarantined.has(id))
@@ -264,13 +272,19 @@ export class ObjectSweep {
    * Deletes this process's unreferenced objects before the ledger lists them, because a full store has no space for the ledger. The last
    * object is retained, so that a later round or process still finds the writer, and records the deletion.
    */
-  async #freeSpace(pages: AsyncIterable<readonly string[]>): Promise<void> {
+  async #freeSpace(pages: AsyncIterable<readonly string[]>, round: Round): Promise<void> {
     let retained: string[] = []
     for await (const page of pages) {
       const keys = [...retained, ...page]
       retained = keys.splice(-1)
-      if (keys.length > 0) await this.#options.store.delete(keys)
+      if (keys.length > 0) await this.#delete(keys, round)
     }
+  }
+
+  async #delete(keys: readonly string[], round: Round): Promise<void> {
+    await this.#options.store.delete(keys).catch((error: unknown) => {
+      round.failure ??= error
+    })
   }
 
   /** Does not wait for the next round, which a leader that references the deleted objects would block until the ledger lists them. */

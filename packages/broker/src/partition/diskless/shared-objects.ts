@@ -131,6 +131,14 @@ export class SharedObjects implements AsyncDisposable {
     return true
   }
 
+  /**
+   * Switches to a new writer id, as a restart does. The sweep then quarantines the existing objects instead of deleting them, because they
+   * may hold the only copy of records whose partitions are missing from restored metadata.
+   */
+  metadataReloaded(): void {
+    if (this.#writer !== null) this.#writer.id = processIdOf(this.#writer.id)
+  }
+
   /** Drops the cache because it is corrupt. Later reads go to the object store. */
   dropCache(): void {
     this.#cache.forget()

@@ -72,3 +72,30 @@ test('an object that cannot be deleted does not block the deletion of other topi
   await assert.rejects(sweep(), { failure: 'denied' })
   assert.deepEqual(await left(), ['locked'])
 })
+
+test('an object that cannot be deleted does not block the later pages of its folder', async (t) => {
+  const { objects, publish, left, sweep } = await fixture(Array.from({ length: 1500 }, (_, at) => `${idOf('t')}/${at}`))
+  const [locked] = await objects.list('')
+  const remove = objects.delete.bind(objects)
+  t.mock.method(objects, 'delete', async (keys: readonly string[]) => {
+    await remove(keys.filter((key) => key !== locked!.key))
+    if (keys.includes(locked!.key)) throw new ObjectStoreError('Access denied', 'denied')
+  })
+  publish('t')
+  publish()
+  await assert.rejects(sweep(), { failure: 'denied' })
+  assert.equal((await left()).length, 1)
+})
+
+test('a folder marker that another tool has created does not block the deletion of a topic', async (t) => {
+  const { objects, publish, sweep } = await fixture([idOf('t')])
+  const marker = { key: `cluster/${idOf('t')}/0/`, size: 0, modifiedMs: 0 }
+  const list = objects.list.bind(objects)
+  t.mock.method(objects, 'list', async (prefix: string, { after = '' } = {}) =>
+    [marker, ...(await list(prefix))].filter(({ key }) => key > after),
+  )
+  publish('t')
+  publish()
+  await sweep()
+  assert.deepEqual(await list(''), [])
+})

@@ -26,6 +26,8 @@ export interface DeletedTopicsOptions extends WithProbes {
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
+/** Excludes keys that only other tools can create, such as folder markers. The store rejects a whole request that contains such a key. */
+const VALID_KEY = /^[\w.=-]{1,200}(\/[\w.=-]{1,200})*$/
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
@@ -99,13 +101,21 @@ export class DeletedTopics {
       if (await hasTopic(topicId)) return
     }
     let count = 0
-    for (;;) {
-      const page = await store.list(prefix)
+    let failure: unknown = null
+    for (let after = prefix; ; ) {
+      const page = await store.list(prefix, { after })
       if (page.length === 0) break
-      await store.delete(page.map(({ key }) => key))
-      count += page.length
+      const keys = page.map(({ key }) => key).filter((key) => VALID_KEY.test(key))
+      await store.delete(keys).catch((error: unknown) => {
+        failure ??= error
+      })
+      // Skip the objects that remain, so that they do not block the later pages.
+      if (failure !== null || keys.length < page.length) after = page.at(-1)!.key
+      count += keys.length
     }
+    if (failure !== null) throw failure
     this.#missing.delete(topicId)
+    if (count === 0) return
     logger.info('Deleted the objects of a deleted topic', {
       event: 'tiering.topic-objects-deleted',
       prefix,
