@@ -98,6 +98,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
     const chunks = new ObjectChunks({
       store: { get: (key, range) => this.#shared.chunk(key, range) },
+      clock: options.clock,
       bytesMax: cacheBytesMax,
       readsMax: () => config().int('remote.log.reader.threads'),
       waitingMax: config().int('remote.log.reader.max.pending.tasks'),
@@ -110,7 +111,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       store: this.#store,
       chunks,
       readBlocks: new RemoteBlocks(options.openSegments),
-      opened: new OpenedSegments(chunks),
+      opened: new OpenedSegments(chunks, options.clock),
       readShared: (object, into, position) => this.#shared.read(object.key, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),
       distrustShared: () => this.#shared.dropCache(),

@@ -106,10 +106,10 @@ export class ReplicaPair {
     const names = ['put', 'list', 'delete', 'removeUploads'] as const
     const others = Object.fromEntries(names.map((name) => [name, this.#objects[name].bind(this.#objects)]))
     const store = new TimedStore({ ...others, get } as unknown as ObjectStore, { clock, timers })
-    const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
+    const chunks = new ObjectChunks({ store, clock, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
     const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
     return {
-      ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks) },
+      ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks, clock) },
       ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },

@@ -33,13 +33,13 @@ export async function leader(
   await fixture.finished(log.whenSynced())
   const { time: clock, time: timers, logger, openSegments: readBlocks } = fixture
   const store = new TimedStore(objects, { clock, timers })
-  const chunks = new ObjectChunks({ store, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
+  const chunks = new ObjectChunks({ store, clock, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
   const parts: RemoteParts = {
     ...{ store, clock, timers, logger, readBlocks, chunks },
     random: seededRandom(leaderEpoch),
     clusterId: () => 'cluster',
     segmentsPerPage: () => 2,
-    opened: new OpenedSegments(chunks),
+    opened: new OpenedSegments(chunks, clock),
     mergeIntervalMs: () => 600_000,
     readShared: async () => assert.fail('no topic is diskless'),
     isSharedCached: () => assert.fail('no topic is diskless'),

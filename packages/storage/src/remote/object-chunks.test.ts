@@ -16,6 +16,7 @@ function fixture({ chunksMax = 8, readsMax = 3, waitingMax = 2 } = {}) {
   }
   const chunks = new ObjectChunks({
     store: { get },
+    clock: new FakeTime(),
     bytesMax: chunksMax * CHUNK_BYTES,
     readsMax: () => readsMax,
     waitingMax,
@@ -128,7 +129,13 @@ test('a read with too small an object size does not truncate the object for othe
   const get = async (_: string, { position, bytesMax }: ObjectRange) => ({
     content: stored.subarray(position, position + bytesMax),
   })
-  const chunks = new ObjectChunks({ store: { get }, bytesMax: CHUNK_BYTES, readsMax: () => 1, waitingMax: 1 })
+  const chunks = new ObjectChunks({
+    store: { get },
+    clock: new FakeTime(),
+    bytesMax: CHUNK_BYTES,
+    readsMax: () => 1,
+    waitingMax: 1,
+  })
   await chunks.read({ key: 'a', bytes: 7 }, Buffer.alloc(7), 0)
   const into = Buffer.alloc(9)
   await chunks.read({ key: 'a', bytes: stored.length }, into, 9)

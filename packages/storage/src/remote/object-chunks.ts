@@ -6,13 +6,20 @@
  */
 import { assert, Counter, type Deferred, deferred, freeBuffer } from '@ottla/base'
 import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base/objects'
+import type { Clock } from '@ottla/base/time'
 
 export const CHUNK_BYTES = 1024 * 1024
 /** The number of chunks that are read ahead of a sequential reader. */
 const AHEAD_MAX = 4
+/**
+ * How long downloaded data is served from memory. Only consumers verify the checksums of records, so their retries would otherwise keep a
+ * corrupt download in the cache indefinitely.
+ */
+export const CACHED_MS_MAX = 300_000
 
 export interface ObjectChunksOptions {
   readonly store: { get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Pick<ObjectPart, 'content'>> }
+  readonly clock: Clock
   readonly bytesMax: number
   /** The maximum number of concurrent requests to the store. */
   readonly readsMax: () => number
@@ -31,6 +38,7 @@ interface SizedObject {
 interface Chunk {
   /** Resolves when the chunk has arrived. */
   readonly content: Promise<Buffer>
+  readonly expiresMs: number
   hasArrived: boolean
   /** The number of reads that are waiting for the chunk, or are about to copy from it. */
   readers: number
@@ -84,6 +92,7 @@ export class ObjectChunks {
     for (const [number, content] of chunks.entries()) {
       this.#chunks.set(idOf({ key, bytes }, number), {
         content: Promise.resolve(content),
+        expiresMs: Number.POSITIVE_INFINITY,
         hasArrived: true,
         readers: 0,
         isForgotten: false,
@@ -95,12 +104,20 @@ export class ObjectChunks {
   #take(object: SizedObject, number: number): Chunk {
     const id = idOf(object, number)
     const known = this.#chunks.get(id)
-    if (known !== undefined) {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (known?.hasArrived === true && known.expiresMs <= nowMs) this.#forget(id, known)
+    else if (known !== undefined) {
       this.#chunks.delete(id)
       this.#chunks.set(id, known)
       return known
     }
-    const chunk: Chunk = { content: this.#load(object, number), hasArrived: false, readers: 0, isForgotten: false }
+    const chunk: Chunk = {
+      content: this.#load(object, number),
+      expiresMs: nowMs + CACHED_MS_MAX,
+      hasArrived: false,
+      readers: 0,
+      isForgotten: false,
+    }
     this.#chunks.set(id, chunk)
     chunk.content.then(
       ({ length }) => {
@@ -161,11 +178,14 @@ export class ObjectChunks {
   #evict(): void {
     for (const [id, chunk] of this.#chunks) {
       if (this.#chunks.size <= this.#chunksMax) return
-      if (!chunk.hasArrived) continue
-      this.#chunks.delete(id)
-      chunk.isForgotten = true
-      if (chunk.readers === 0) void chunk.content.then(freeBuffer)
+      if (chunk.hasArrived) this.#forget(id, chunk)
     }
+  }
+
+  #forget(id: string, chunk: Chunk): void {
+    this.#chunks.delete(id)
+    chunk.isForgotten = true
+    if (chunk.readers === 0) void chunk.content.then(freeBuffer)
   }
 }
 

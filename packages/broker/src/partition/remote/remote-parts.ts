@@ -5,7 +5,13 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { BlockPool } from '@ottla/storage'
 import type { DeletedObjects, PrefetchOptions, ReadObject } from '@ottla/storage/diskless'
-import { type ObjectChunks, OpenedSegment, type RemoteSegment, type TimedStore } from '@ottla/storage/remote'
+import {
+  CACHED_MS_MAX,
+  type ObjectChunks,
+  OpenedSegment,
+  type RemoteSegment,
+  type TimedStore,
+} from '@ottla/storage/remote'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
 import type { TieredPartition } from './remote-records.ts'
 
@@ -48,22 +54,28 @@ const OPENED_MAX = 100
 /** A cache of the most recently read remote segments, with their indexes. */
 export class OpenedSegments {
   readonly #chunks: ObjectChunks
+  readonly #clock: Clock
   /** The open segments by object key, least recently used first. */
-  readonly #opened = new Map<string, Promise<OpenedSegment>>()
+  readonly #opened = new Map<string, { readonly opened: Promise<OpenedSegment>; readonly expiresMs: number }>()
 
-  constructor(chunks: ObjectChunks) {
+  constructor(chunks: ObjectChunks, clock: Clock) {
     this.#chunks = chunks
+    this.#clock = clock
   }
 
   /** Rejects with ObjectStoreError and CorruptLogError. */
   open(key: string, segment: RemoteSegment): Promise<OpenedSegment> {
-    const opened = this.#opened.get(key) ?? OpenedSegment.open(this.#chunks, key, segment)
+    const nowMs = this.#clock.monotonicMs()
+    let entry = this.#opened.get(key)
+    if (entry === undefined || entry.expiresMs <= nowMs) {
+      entry = { opened: OpenedSegment.open(this.#chunks, key, segment), expiresMs: nowMs + CACHED_MS_MAX }
+    }
     this.#opened.delete(key)
-    this.#opened.set(key, opened)
+    this.#opened.set(key, entry)
     if (this.#opened.size > OPENED_MAX) this.#opened.delete(this.#opened.keys().next().value!)
-    opened.catch(() => {
-      if (this.#opened.get(key) === opened) this.#opened.delete(key)
+    entry.opened.catch(() => {
+      if (this.#opened.get(key) === entry) this.#opened.delete(key)
     })
-    return opened
+    return entry.opened
   }
 }
