@@ -80,7 +80,7 @@ export class FetchOperation implements PartitionFetch {
   #hasSkipped = false
   /** Whether a read from the object store has timed out. The client then fetches again, and receives those records from memory. */
   #hasRemoteTimeout = false
-  /** The maximum number of bytes that the pending file reads can return. */
+  /** The number of bytes that are reserved for the pending file reads. */
   #readingBytes = 0
   #released = false
   /** Whether the follower's progress has been reported. Each request reports it only once, even if its partitions are read repeatedly. */
@@ -275,8 +275,7 @@ export class FetchOperation implements PartitionFetch {
       const result = readPartition(this, target, this.#leftBytes)
       if (result instanceof Promise) firstFileRead ??= reading.length
       reading.push(result)
-      if (result instanceof Promise)
-        this.#readingBytes += Math.max(1, Math.min(target.requested.maxBytes, this.#leftBytes))
+      if (result instanceof Promise) this.#readingBytes += this.#expectedBytes(target)
       else this.#add(result)
     }
     if (this.#readingBytes > 0) await this.#finish(reading, due)
@@ -293,6 +292,14 @@ export class FetchOperation implements PartitionFetch {
     const isEnough = this.#isSatisfied()
     if (!isEnough) this.#listen()
     return isEnough
+  }
+
+  /**
+   * Returns the space to reserve for a pending read. A read that will probably fail again reserves the minimum, so that later partitions
+   * are read before the fetch is overdue. If it succeeds, `#dropExcess` enforces the limit.
+   */
+  #expectedBytes({ requested, isFailing }: SessionPartition): number {
+    return isFailing && !this.isFollower ? 1 : Math.max(1, Math.min(requested.maxBytes, this.#leftBytes))
   }
 
   #listen(): void {

@@ -72,6 +72,10 @@ export class DisklessLog implements DisklessRecords {
     })
   }
 
+  isFailing(offset: number): boolean {
+    return this.#timed.isFailing(offset)
+  }
+
   async #readOrCopy(request: ReadRequest): Promise<ReadLease> {
     try {
       return await this.#read(request)

@@ -111,6 +111,10 @@ export class RemoteReader implements RemoteReads {
     return lease
   }
 
+  isFailing(offset: number): boolean {
+    return this.#timed.isFailing(offset)
+  }
+
   async #read(request: ReadRequest, copiedEnd: number): Promise<ReadLease> {
     const { log } = this.#partition
     for (let { offset } = request; ; ) {

@@ -132,6 +132,8 @@ export interface LogVerification {
 export interface RemoteReads {
   /** A segment that is in the manifest and needed by a consumer, but whose object is missing. Set only on the leader. */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
+  /** Whether the last read of this offset has failed. */
+  isFailing(offset: number): boolean
   /** Like `Log.read`, for an offset below the local log start. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
   /** Like `Log.abortedTransactions`, for records that `read` has returned. */

@@ -109,6 +109,11 @@ export class Tiers {
     return this.#disklessOrThrow().read(request)
   }
 
+  /** Whether the last read of this offset from the object store has failed. */
+  isFailing(offset: number): boolean {
+    return (this.isRemote(offset) ? this.remote?.reader : this.diskless)?.isFailing(offset) === true
+  }
+
   /** Like `Log.abortedTransactions`, for a remote offset. */
   abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
     return this.#remoteOrThrow().reader.abortedTransactions(from, to)

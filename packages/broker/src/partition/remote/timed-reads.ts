@@ -11,7 +11,7 @@ import type { RemoteParts } from './remote-parts.ts'
  * every retry download and discard them again.
  */
 const RETRY_WAIT_MS_MAX = 10_000
-const DOWNLOADED_OFFSETS_MAX = 100
+const REMEMBERED_OFFSETS_MAX = 100
 
 type Parts = Pick<RemoteParts, 'timers' | 'fetchWaitMs'>
 
@@ -27,6 +27,8 @@ export class TimedReads {
   readonly #late = new Map<number, Promise<void>>()
   /** The offsets of reads that have completed after their timeout, oldest first. */
   readonly #downloaded = new Set<number>()
+  /** The offsets whose last read has failed, before or after its timeout, oldest first. */
+  readonly #failed = new Set<number>()
 
   constructor(parts: Parts) {
     this.#parts = parts
@@ -45,6 +47,10 @@ export class TimedReads {
       if (earlier !== undefined && (await Promise.race([earlier, timeout.expired])) === null) return LATE_LEASE
       using extended = this.#downloaded.has(offset) ? this.#timeout(Math.max(waitMs, RETRY_WAIT_MS_MAX)) : null
       const reading = read()
+      reading.then(
+        () => this.#failed.delete(offset),
+        () => remember(this.#failed, offset),
+      )
       const lease = await Promise.race([reading, (extended ?? timeout).expired])
       if (lease === null || lease.bytes !== 0) this.#downloaded.delete(offset)
       if (lease === null) this.#continueInBackground(offset, reading)
@@ -56,11 +62,14 @@ export class TimedReads {
     }
   }
 
+  isFailing(offset: number): boolean {
+    return this.#failed.has(offset)
+  }
+
   #continueInBackground(offset: number, reading: Promise<Result>): void {
     const late = reading.then((lease) => {
       lease.release()
-      this.#downloaded.add(offset)
-      if (this.#downloaded.size > DOWNLOADED_OFFSETS_MAX) this.#downloaded.delete(this.#downloaded.keys().next().value!)
+      remember(this.#downloaded, offset)
     })
     const ended = (): void => {
       if (this.#late.get(offset) === late) this.#late.delete(offset)
@@ -74,4 +83,9 @@ export class TimedReads {
     const timer = this.#parts.timers.after(delayMs, () => resolve(null))
     return { expired: promise, [Symbol.dispose]: () => timer.cancel() }
   }
+}
+
+function remember(offsets: Set<number>, offset: number): void {
+  offsets.add(offset)
+  if (offsets.size > REMEMBERED_OFFSETS_MAX) offsets.delete(offsets.keys().next().value!)
 }

@@ -32,6 +32,8 @@ export interface DisklessRecords {
    */
   store(batch: StoringBatch): boolean
   readonly whenWritable: Promise<void> | null
+  /** Whether the last read of this offset has failed. */
+  isFailing(offset: number): boolean
   /** Like `Log.read`, but resolves references to their batches. Resolves to LATE_LEASE if the object store is too slow. */
   read(request: ReadRequest): Promise<ReadLease>
   /** Loads the batch that a reference points to. Rejects with RemoteLogError. */
