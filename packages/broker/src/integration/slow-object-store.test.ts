@@ -5,6 +5,10 @@ import { deferred } from '@ottla/base'
 import { ObjectStoreError } from '@ottla/base/objects'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
+import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
+import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
+import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
 import {
   BrokerFixture,
   batchOf,
@@ -162,8 +166,9 @@ test('ListOffsets starts no further lookups after its client has disconnected', 
   assert.equal(downloads, 8)
 })
 
-test('a read_committed fetch waits for the aborted transactions no longer than for records', async () => {
-  await using fixture = await BrokerFixture.start({ settings: TIERED_BROKER, memoryBytes: 48 * 2 ** 20 })
+/** Starts a broker whose first remote records are cached, while their aborted transactions take 5 s to download. */
+async function openWithAborted(): Promise<BrokerFixture> {
+  const fixture = await BrokerFixture.start({ settings: TIERED_BROKER, memoryBytes: 48 * 2 ** 20 })
   const { time, objects } = fixture
   await fixture.createTopic(await fixture.connect(), 't', { configs: TIERED })
   const client = await fixture.connect({ allowsDelay: true })
@@ -178,6 +183,13 @@ test('a read_committed fetch waits for the aborted transactions no longer than f
   for (const offset of [4, 0]) await time.until(fetchOne(client, { offset }))
   const get = objects.get.bind(objects)
   objects.get = (key, range) => time.sleep(key.endsWith('segment') ? 5000 : 0).then(() => get(key, range))
+  return fixture
+}
+
+test('a read_committed fetch waits for the aborted transactions no longer than for records', async () => {
+  await using fixture = await openWithAborted()
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
   const fetch = () => time.until(fetchOne(client, { isolationLevel: 1, partitionMaxBytes: 1000 }))
   const startMs = time.monotonicMs()
   const { errorCode, records } = await fetch()
@@ -225,4 +237,84 @@ test('partitions with lost objects do not starve the other remote partitions of 
     for (const one of reply.responses[0]?.partitions ?? []) if (one.records?.length) served.add(one.partitionIndex)
   }
   assert.deepEqual([...served], [7])
+})
+
+test('failing partitions do not starve the other remote partitions of a client without a fetch session', async () => {
+  await using fixture = await open(TIERED, () => Promise.resolve(), { memoryMiB: 512 })
+  const { time, objects } = fixture
+  const { get } = objects
+  objects.get = async (key, range) => {
+    if (!/\/[0-6]\/.*segment$/.test(key)) return await get(key, range)
+    await time.sleep(700)
+    throw new ObjectStoreError('The request failed', 'unavailable')
+  }
+  const client = await fixture.connect({ allowsDelay: true })
+  const request = {
+    maxWaitMs: 500,
+    minBytes: 1,
+    maxBytes: 2 ** 20,
+    topics: [{ topic: 't', partitions: PARTITIONS.map(fromStart) }],
+  }
+  for (const _ of PARTITIONS) await time.until(client.request(Fetch, 12, request))
+  const { responses } = await time.until(client.request(Fetch, 12, request))
+  assert.ok(responses[0]!.partitions[7]!.records?.length)
+})
+
+test('a corrupt download does not stay in the cache while a consumer retries it', async () => {
+  await using fixture = await open(TIERED, () => Promise.resolve(), { partitions: [0] })
+  const { time, objects } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  const { get } = objects
+  objects.get = async (key, range) => {
+    const part = await get(key, range)
+    return key.endsWith('segment') ? { ...part, content: Buffer.from(part.content).fill('x', 1000, 1010) } : part
+  }
+  const fetchByte = async () => String.fromCharCode((await time.until(fetchOne(client))).records![1000]!)
+  assert.equal(await fetchByte(), 'x')
+  objects.get = get
+  for (let minutes = 0; minutes < 5; minutes++) {
+    await fetchByte()
+    await time.run(60_000)
+  }
+  assert.equal(await fetchByte(), 'v')
+})
+
+/** Joins a share group that reads committed records from the start of `t`, and returns the first offset of its first fetch. */
+async function shareFetch(fixture: BrokerFixture, indexes = [0]): Promise<number | undefined> {
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  const settings = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' }
+  const configs = Object.entries(settings).map(([name, value]) => ({ name, value, configOperation: 0 }))
+  const resources = [{ resourceType: 32, resourceName: 'g', configs }]
+  await time.until(client.request(IncrementalAlterConfigs, 1, { resources, validateOnly: false }))
+  await time.until(client.request(FindCoordinator, 6, { coordinatorKeys: ['g'] }))
+  const member = { groupId: 'g', memberId: 'm' }
+  await time.until(client.request(ShareGroupHeartbeat, 1, { ...member, memberEpoch: 0, subscribedTopicNames: ['t'] }))
+  await time.run(1000)
+  const { topicId } = fixture.broker.partitions().find(({ topicName }) => topicName === 't')!
+  const topics = [
+    { topicId, partitions: indexes.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) },
+  ]
+  const limits = { maxWaitMs: 30_000, minBytes: 1, maxBytes: 1000, maxRecords: 10, batchSize: 10 }
+  const request = { ...member, ...limits, shareSessionEpoch: 0, topics, forgottenTopicsData: [] }
+  const { responses } = await time.until(client.request(ShareFetch, 1, request))
+  return responses[0]?.partitions[0]?.acquiredRecords[0]?.firstOffset
+}
+
+test('a waiting share fetch returns records as soon as their slow download completes', async () => {
+  await using fixture = await open(TIERED, ({ time }) => time.sleep(1200), { partitions: [0] })
+  const startMs = fixture.time.monotonicMs()
+  assert.deepEqual([await shareFetch(fixture), fixture.time.monotonicMs() - startMs], [0, 2200])
+})
+
+test('a slow download of aborted transactions does not fail a share fetch', async () => {
+  await using fixture = await openWithAborted()
+  assert.equal(await shareFetch(fixture), 2)
+})
+
+test('a share fetch does not download more remote partitions than fit its response', async () => {
+  await using fixture = await open(TIERED, ({ time }) => time.sleep(3000), { partitions: MANY })
+  await fixture.time.run(60_000)
+  const startMs = fixture.time.monotonicMs()
+  assert.deepEqual([await shareFetch(fixture, MANY), fixture.time.monotonicMs() - startMs], [0, 4000])
 })

@@ -22,6 +22,10 @@ export class FetchTurns {
     this.#hasRecords = hasRecords
   }
 
+  get isReading(): boolean {
+    return this.#isReading
+  }
+
   add(wake: Wake): void {
     this.#waiting.add(wake)
   }

@@ -9,7 +9,17 @@ import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
 import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import { EMPTY_LEASE, forClients, type ReadLease, type ReadRequest, SKIPPED_LEASE, type WhenFull } from '@ottla/storage'
+import {
+  EMPTY_LEASE,
+  forClients,
+  LARGE_BLOCK_BYTES,
+  LATE_LEASE,
+  type ReadLease,
+  type ReadRequest,
+  SKIPPED_LEASE,
+  type WhenFull,
+} from '@ottla/storage'
+import { LateReadError } from '../partition/remote/timed-reads.ts'
 import type { LogBatch } from './delivery-types.ts'
 import { batchesWith, endOf, logBatches } from './log-batches.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
@@ -20,6 +30,8 @@ import type { SharePartition, ShareRead } from './share-partition.ts'
 const GRANT_DIVISOR = 4
 /** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
+/** The maximum number of partitions that a fetch reads from remote segments at a time. */
+const REMOTE_READS_MAX = 4
 
 export interface ShareFetchRequest {
   readonly memberId: string
@@ -68,6 +80,8 @@ export class ShareFetchOperation {
   /** The bytes that this fetch has reserved in the response budget for records that were already in memory. */
   #countedBytes = 0
   #isReleased = false
+  /** Whether the last attempt has left remote partitions unread. */
+  #hasPostponed = false
   #isWoken = false
   #wakeUp: (() => void) | null = null
 
@@ -136,13 +150,7 @@ export class ShareFetchOperation {
 
   /** Tries to complete the fetch. Returns null if it has to wait for more data. */
   async #attempt(): Promise<ShareFetchResult[] | null> {
-    const started: StartedRead[] = []
-    for (const from of this.#request.partitions) {
-      const read = from.beginRead(this.#wake)
-      if (read === null) continue
-      if (acquireError(from) === null && !this.#failed.has(from)) started.push({ ...this.#bounded(read), from })
-      else from.endRead()
-    }
+    const started = this.#beginReads()
     try {
       if (started.length === 0) return this.#errors().length === this.#request.partitions.length ? [] : null
       const found = await this.#readAll(started)
@@ -156,6 +164,28 @@ export class ShareFetchOperation {
     } finally {
       for (const { from } of started) from.endRead()
     }
+  }
+
+  /**
+   * Selects the partitions to read. A remote read downloads a whole chunk however few records it returns, and many such reads would evict
+   * each other's chunks. The other remote partitions are read by later fetches, because the partition order rotates.
+   */
+  #beginReads(): StartedRead[] {
+    const started: StartedRead[] = []
+    let remoteLeft = Math.max(1, Math.min(REMOTE_READS_MAX, Math.floor(this.#limitBytes / LARGE_BLOCK_BYTES)))
+    for (const from of this.#request.partitions) {
+      const isReadable = acquireError(from) === null && !this.#failed.has(from)
+      if (isReadable && from.isNextRemote && remoteLeft-- <= 0) {
+        from.skipRead(this.#wake)
+        continue
+      }
+      const read = from.beginRead(this.#wake)
+      if (read === null) continue
+      if (isReadable) started.push({ ...this.#bounded(read), from })
+      else from.endRead()
+    }
+    this.#hasPostponed = remoteLeft < 0
+    return started
   }
 
   /**
@@ -205,6 +235,7 @@ export class ShareFetchOperation {
 
   /** Whether the response is full, so that waiting could not add more data. */
   #isFull(found: readonly Found[]): boolean {
+    if (this.#hasPostponed) return true
     return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
   }
 
@@ -219,7 +250,8 @@ export class ShareFetchOperation {
     const found = (await Promise.all(reading)).filter((one) => one !== null)
     const [first] = started
     if (found.length === 0 || !found.every(({ lease }) => lease.bytes === 0)) return found
-    // The memory budget is exhausted. This fetch holds no memory yet, so it can safely wait until memory is released.
+    // The memory budget is exhausted. A fetch must hold no memory while it waits for more, so release the records of failed reads.
+    this.#drop()
     const waited = await this.#read(first!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
     return waited === null ? [] : [waited]
   }
@@ -232,6 +264,8 @@ export class ShareFetchOperation {
     try {
       const lease = await readFrom(started, limits)
       this.#keep(lease)
+      // Nothing signals the end of a timed-out download, so read again instead of waiting for a change.
+      if (lease === LATE_LEASE) this.#wake()
       const { partition, reader } = from
       const isWhole = reader === 'consumer' || lease.bytes === 0
       const aborted = isWhole ? [] : await partition.reads.abortedTransactions(offset, endOf(lease.parts, offset))
@@ -241,7 +275,9 @@ export class ShareFetchOperation {
       const scan = from.dueScanner(nowMs, this.#request.recordsMax)
       return aborted && { ...started, lease, nowMs, batches: logBatches(lease.parts, aborted, scan) }
     } catch (error) {
-      this.#failed.set(from, this.#parts.readError(from.partition, error))
+      const isLate = error instanceof LateReadError
+      if (isLate || this.#hasPostponed) this.#wake()
+      if (!isLate) this.#failed.set(from, this.#parts.readError(from.partition, error))
       return null
     }
   }
