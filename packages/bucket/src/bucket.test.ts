@@ -337,6 +337,18 @@ for (const epoch of [0, 2]) {
   })
 }
 
+test('overlapping objects with the same leader epoch are rejected if their records differ', async () => {
+  await using bucket = await filled()
+  const { access, store, listed, place } = bucket
+  const name = segmentName({ ...listed[2]!, sizes: listed[3]!.sizes }, { leaderEpoch: 2, random: 'r'.repeat(22) })
+  const content = await bucket.content(bucket.keyOf(3))
+  // Set the batch's base offset.
+  content.writeBigInt64BE(2n)
+  await store.put(bucket.folder.prefix + name, bytesSource(content))
+  const [folder, names] = [await readPartition(access, place), [listed[2]!.name, name]]
+  await assert.rejects(quarantinedRecords(access, { folder, names }), /Restore each key into its own topic/)
+})
+
 test('an interrupted copy resumes without modifying the source, and does not carry over producer state', async (t) => {
   await using bucket = await filled()
   const { store, access, place, client } = bucket

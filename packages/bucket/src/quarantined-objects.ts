@@ -7,11 +7,14 @@ import {
   parseObjectName,
   type RemoteSegment,
   segmentInName,
+  segmentsBelow,
+  segmentsFrom,
   uploadedHistory,
 } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, objectPart } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'
+import { digestOf } from './segment-scan.ts'
 
 export interface QuarantinedObject {
   readonly key: string
@@ -90,8 +93,10 @@ export async function quarantinedRecords(
   if (chain.length === 0) throw new BucketError('The quarantined segments have been deleted')
   const known = [...conflicts.values()].flat()
   const segments = await withEpochs(access, { folder, segments: chain, known })
-  if (names.length > 1 && !present.every((one) => hasLastRecordOf(segments, one)))
-    throw new BucketError('the objects belong to divergent logs. Restore each key into its own topic')
+  for (const other of names.length > 1 ? present : []) {
+    if (!(await hasRecordsOf(access, { prefix: folder.prefix, segments, other })))
+      throw new BucketError('the objects belong to divergent logs. Restore each key into its own topic')
+  }
   const range = { startOffset: chain[0]!.startOffset, endOffset: chain.at(-1)!.endOffset }
   const requested = {
     startOffset: candidates.reduce((min, one) => Math.min(min, one.startOffset), range.startOffset),
@@ -100,8 +105,19 @@ export async function quarantinedRecords(
   return { folder, segments, ...range, lost: gapsIn(segments, requested), corrupt: [] }
 }
 
-/** Whether the segments contain the last offset of the other segment, with the same leader epoch. */
-function hasLastRecordOf(segments: readonly RemoteSegment[], { endOffset, epochs }: RemoteSegment): boolean {
-  const covering = segments.find((one) => one.startOffset < endOffset && one.endOffset >= endOffset)
-  return covering?.epochs.findLast((one) => one.startOffset < endOffset)?.epoch === epochs.at(-1)?.epoch
+/** Whether the segments contain all records of the other one. It compares the batches, because a restored cluster reuses leader epochs. */
+async function hasRecordsOf(
+  access: BucketAccess,
+  {
+    prefix,
+    segments,
+    other,
+  }: { readonly prefix: string; readonly segments: readonly RemoteSegment[]; readonly other: RemoteSegment },
+): Promise<boolean> {
+  const overlap = segmentsFrom(segmentsBelow(segments, other.endOffset), other.startOffset)
+  if (gapsIn(overlap, other).length > 0) return false
+  if (overlap.every(({ name }) => name === other.name)) return true
+  return (
+    (await digestOf(access, { prefix, segments: overlap })) === (await digestOf(access, { prefix, segments: [other] }))
+  )
 }

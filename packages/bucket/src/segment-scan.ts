@@ -2,11 +2,13 @@
  * Reads a whole segment object (packages/storage/src/remote/segment-object.ts), to verify it or to reconstruct its entry in a lost
  * manifest. Objects written by earlier releases do not record their section boundaries, so the sections are recognized by their content.
  */
+import { createHash } from 'node:crypto'
 import {
   batchBaseOffset,
   batchLastOffset,
   batchLeaderEpoch,
   batchMaxTimestamp,
+  batchSize,
   checkCrc,
 } from '@ottla/protocol/records'
 import {
@@ -51,6 +53,22 @@ export async function scanSegment(
     return true
   })
   return { bytes: valid, endOffset, maxTimestamp, epochs }
+}
+
+/** A hash of the segments' live batches. */
+export async function digestOf(
+  access: BucketAccess,
+  { prefix, segments }: { readonly prefix: string; readonly segments: readonly RemoteSegment[] },
+): Promise<string> {
+  const hash = createHash('sha256')
+  for (const { name, startOffset, endOffset, sizes } of segments) {
+    await scanBatches(objectFile(access, prefix + name), { from: 0, to: sizes.log, depth: 'whole' }, (buffer, at) => {
+      if (batchBaseOffset(buffer, at) >= endOffset) return false
+      if (batchLastOffset(buffer, at) >= startOffset) hash.update(buffer.subarray(at, at + batchSize(buffer, at)))
+      return true
+    })
+  }
+  return hash.digest('hex')
 }
 
 /** Returns a description of the corruption and the first affected offset, or null if the object is intact. */
