@@ -3,6 +3,7 @@
 export { ATTACHMENT, formatAttachment, ObjectStoreProblem } from '@ottla/config'
 export { type BucketAccess, BucketError } from './access.ts'
 export { isPlaceholder } from './added-segments.ts'
+export { type AttachedPartition, attachedPartition, unattachedRange } from './attached-partition.ts'
 export { type PartitionFolder, readPartition, readPartitions } from './partition-folder.ts'
 export { type QuarantinedObject, quarantinedIn, quarantinedRecords } from './quarantined-objects.ts'
 export { needsRebuild, rebuildManifest } from './rebuild.ts'

@@ -3,6 +3,7 @@ import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
 import {
   foldersIn,
+  MANIFEST_BYTES_MAX,
   MANIFEST_NAME,
   type Manifest,
   ManifestError,
@@ -20,6 +21,8 @@ export interface PartitionFolder {
    * are not stored in pages.
    */
   readonly manifest: Manifest | null
+  /** If a page is missing or corrupt, the end offset of the last page. */
+  readonly pagesEndOffset?: number
   /** The version of the manifest object, or null if it does not exist. */
   readonly version: string | null
   /** Why the manifest is unusable. Null if it is intact or does not exist. */
@@ -33,7 +36,6 @@ export interface PartitionFolder {
 type Topic = Pick<StoredTopic, 'clusterId' | 'topicId'>
 
 const ATTEMPTS_MAX = 5
-const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
 
 /**
  * Reads the partitions that have objects, in index order. A partition in the topic descriptor is read even if the listing omits it, because
@@ -73,25 +75,29 @@ export async function readPartition(
 async function readManifest(
   access: BucketAccess,
   prefix: string,
-): Promise<Pick<PartitionFolder, 'manifest' | 'version' | 'corruption'>> {
+): Promise<Pick<PartitionFolder, 'manifest' | 'pagesEndOffset' | 'version' | 'corruption'>> {
   const version = await manifestVersion(access, prefix)
   try {
     const stored = version === null ? null : await manifestsIn(access, prefix).read([])
     return { manifest: null, version: null, ...stored, corruption: null }
   } catch (error) {
     if (!(error instanceof ManifestError)) throw error
-    return { manifest: await readWithoutPages(access, prefix), version, corruption: error.message }
+    return { ...(await readWithoutPages(access, prefix)), version, corruption: error.message }
   }
 }
 
-/** Returns null if the manifest object itself is corrupt. */
-async function readWithoutPages({ store, signal, timers }: BucketAccess, prefix: string): Promise<Manifest | null> {
+/** `manifest` is null if the manifest object itself is corrupt. */
+async function readWithoutPages(
+  { store, signal, timers }: BucketAccess,
+  prefix: string,
+): Promise<Pick<PartitionFolder, 'manifest' | 'pagesEndOffset'>> {
   const key = prefix + MANIFEST_NAME
   const { content } = await store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX, signal })
   try {
-    return { ...(await parseManifest(content, key, () => nextTurn(timers))), chapters: [] }
+    const root = await parseManifest(content, key, () => nextTurn(timers))
+    return { manifest: { ...root, chapters: [] }, pagesEndOffset: root.chapters.at(-1)?.endOffset ?? 0 }
   } catch (error) {
-    if (error instanceof ManifestError) return null
+    if (error instanceof ManifestError) return { manifest: null }
     throw error
   }
 }

@@ -1,75 +1,122 @@
 /**
  * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. It selects the objects
  * as a leader does (packages/storage/src/remote/uploaded-history.ts).
+ *
+ * It first derives the segments that the partition should have, whether or not their objects exist. The losses follow from that list.
  */
-import { parseObjectName, type RemoteSegment, segmentInName, uploadedHistory } from '@ottla/storage/remote'
+import {
+  latestWriter,
+  parseObjectName,
+  type RemoteSegment,
+  segmentInName,
+  segmentsBelow,
+  uploadedHistory,
+  writerOf,
+} from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { unlistedSegments } from './quarantined-objects.ts'
 import { describeObject, gapsIn, type RecoveredPartition, withEpochs, writerEpochOf } from './segment-chain.ts'
 
+/** Stands in for the entries of a lost page whose objects are lost too. */
+const UNKNOWN = {
+  name: '',
+  baseOffset: 0,
+  epochs: [],
+  maxTimestamp: -1,
+  retentionTimeMs: 0,
+  sizes: { log: 0, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 },
+}
+
 /** Rejects with ObjectStoreError or ManifestError. */
 export async function recoverPartition(access: BucketAccess, folder: PartitionFolder): Promise<RecoveredPartition> {
-  const { manifest } = folder
-  const listed = manifest?.segments ?? []
-  const exists = (segment: RemoteSegment): boolean => isPresent(folder, segment)
+  const { segments: known = [], startOffset: recordedStart = 0, leaderEpoch = 0 } = folder.manifest ?? {}
   const { found, corrupt } = await unlistedCandidates(access, folder)
-  const floor = isTrusted(folder) ? (listed[0]?.startOffset ?? manifest!.startOffset) : (manifest?.startOffset ?? 0)
-  const quarantines = [...folder.objects.keys()].filter((name) => parseObjectName(name)?.kind === 'quarantine')
-  // A manifest that lacks a page does not start at the partition's start offset, so its segments are only candidates.
-  const history = isTrusted(folder)
-    ? uploadedHistory(listed, { segments: found, quarantines, startOffset: floor })
-    : uploadedHistory([], { segments: [...listed.filter(exists), ...found], quarantines, startOffset: floor })
-  const { added } = history
-  const segments = await withEpochs(access, {
-    folder,
-    segments: [...history.listed, ...added].filter(exists),
-    known: listed,
+  const paged = await withEpochs(access, { folder, segments: pagedSegments(folder, found), known })
+  const floor = (paged[0] ?? known[0])?.startOffset ?? recordedStart
+  const inPages = new Set(paged.map(({ name }) => name))
+  const { listed, added } = uploadedHistory(segmentsBelow([...paged, ...known], replacedFrom(folder)), {
+    segments: found.filter(({ name }) => !inPages.has(name)),
+    quarantines: namesOf(folder, 'quarantine'),
+    startOffset: floor,
   })
-  const listedEnd = listedEndOffset(folder)
-  // A leader adds each upload to the manifest before it starts the next. So only multiple unlisted uploads prove that the manifest is
-  // stale, in which case its oldest segments may have expired since. Otherwise a segment that is missing or has the wrong size is
-  // considered lost.
-  const uploads = isTrusted(folder) ? added : added.filter((one) => one.endOffset > listedEnd)
-  const mayHaveExpired = uploads.length > 1 || listed.length === 0
-  const oldest = mayHaveExpired ? listed.find(({ name }) => folder.objects.has(name)) : listed[0]
-  const starts = [oldest, segments[0]].flatMap((one) => (one === undefined ? [] : [one.startOffset]))
-  const startOffset = starts.length === 0 ? floor : Math.min(...starts)
-  const isCurrent = isTrusted(folder) && added.length === 0
-  const last = (isCurrent ? listed : segments).at(-1)
-  const endOffset = Math.max(last?.endOffset ?? startOffset, listedEnd)
-  const range = { startOffset, endOffset }
+  const history = [...listed, ...added]
+  const present = history.filter((one) => isPresent(folder, one))
+  const segments = await withEpochs(access, { folder, segments: present, known: [...paged, ...known] })
+  // A leader adds each upload to the manifest before it starts the next. So only multiple uploads since the manifest's leader was elected
+  // prove that the manifest is stale, in which case its oldest segments may have expired.
+  const isStale = firstOffsetsOf(added.flatMap(({ name }) => (writerOf(name) >= leaderEpoch ? [name] : []))).size > 1
+  const expected = isStale ? history.filter(({ name }) => folder.objects.has(name)) : history
+  const endOffset = Math.max(history.at(-1)?.endOffset ?? floor, truncationOffset(folder, history))
+  const lost = gapsIn(segments, { startOffset: expected[0]?.startOffset ?? endOffset, endOffset })
+  // The leader epochs in a lost page are unknown, so the partition starts after the page's lost segments instead of with a filler.
+  const startOffset = expected.find(({ name }) => name !== UNKNOWN.name)?.startOffset ?? endOffset
   // Only corrupt objects at either end need to be listed, because a corrupt object between intact ones is already reported as a gap.
   const atTheEnds = corrupt.filter((name) => {
     const { firstOffset } = parseObjectName(name)!
     return firstOffset < startOffset || (segmentInName(name)?.endOffset ?? firstOffset + 1) > endOffset
   })
-  // The leader epochs in a lost page are unknown, so the partition starts after the page's lost segments instead of with a filler.
-  const before = mayHaveExpired ? [] : gapsIn([], { startOffset: floor, endOffset: startOffset })
-  return { folder, segments, ...range, lost: [...before, ...gapsIn(segments, range)], corrupt: atTheEnds }
+  return { folder, segments, startOffset, endOffset, lost, corrupt: atTheEnds }
 }
 
-/** The end offset in the manifest, which is known even if a page is missing. Returns 0 if a later leader may have truncated the list. */
-function listedEndOffset({ manifest, objects }: PartitionFolder): number {
-  const last = manifest?.segments.at(-1)
-  if (last === undefined) return 0
-  return objects.keys().some((name) => writerEpochOf({ name }) > writerEpochOf(last)) ? 0 : last.endOffset
+/** Reconstructs the entries of unusable pages, from the objects that may have existed when the manifest was written. */
+function pagedSegments(folder: PartitionFolder, found: readonly RemoteSegment[]): RemoteSegment[] {
+  const { manifest, pagesEndOffset: endOffset } = folder
+  if (manifest === null || endOffset === undefined) return []
+  const { startOffset, leaderEpoch } = manifest
+  const { added } = uploadedHistory([], {
+    segments: found.filter(({ name }) => writerOf(name) <= leaderEpoch),
+    quarantines: namesOf(folder, 'quarantine').filter((name) => writerOf(name) <= leaderEpoch),
+    startOffset,
+  })
+  const segments = segmentsBelow(added, endOffset)
+  const unknown = gapsIn(segments, { startOffset, endOffset }).map((gap) => ({ ...UNKNOWN, ...gap }))
+  return [...segments, ...unknown].sort((left, right) => left.startOffset - right.startOffset)
+}
+
+/** The offset from which a later leader has rejected the listed records and gone on to upload its own, or Infinity. */
+function replacedFrom(folder: PartitionFolder): number {
+  const uploader = latestWriter(namesOf(folder, 'segment').map((name) => ({ name })))
+  return Math.min(...firstOffsetsOf(laterQuarantines(folder).filter((name) => writerOf(name) <= uploader)))
+}
+
+/** If the last known event is a truncation, returns its offset, because the records below it had been uploaded. Otherwise returns 0. */
+function truncationOffset(folder: PartitionFolder, history: readonly RemoteSegment[]): number {
+  const last = laterQuarantines(folder).sort((left, right) => writerOf(right) - writerOf(left))[0]
+  return last !== undefined && writerOf(last) > latestWriter(history) ? parseObjectName(last)!.firstOffset : 0
+}
+
+/** The names of the quarantine objects that the manifest does not reflect. */
+function laterQuarantines(folder: PartitionFolder): string[] {
+  return namesOf(folder, 'quarantine').filter((name) => writerOf(name) > (folder.manifest?.leaderEpoch ?? -1))
+}
+
+function namesOf({ objects }: PartitionFolder, kind: 'segment' | 'quarantine'): string[] {
+  return [...objects.keys()].filter((name) => parseObjectName(name)?.kind === kind)
+}
+
+export function firstOffsetsOf(names: readonly string[]): Set<number> {
+  return new Set(names.map((name) => parseObjectName(name)!.firstOffset))
 }
 
 function isTrusted({ manifest, corruption }: PartitionFolder): boolean {
   return manifest !== null && corruption === null
 }
 
-/** The names of the unlisted objects that may belong in the manifest. An intact manifest can lack only uploads after its last segment. */
+/**
+ * The names of the unlisted objects that may belong in the manifest. An intact manifest can lack only uploads after its last segment, and
+ * those of later leaders.
+ */
 export function continuingNames(folder: PartitionFolder): string[] {
   const names = unlistedSegments(folder)
   if (!isTrusted(folder)) return names
-  const { segments, startOffset } = folder.manifest!
+  const { segments, startOffset, leaderEpoch } = folder.manifest!
   const last = segments.at(-1)
   return names.filter((name) => {
     if (last !== undefined && writerEpochOf({ name }) < writerEpochOf(last)) return false
     const named = segmentInName(name)
-    if (named !== null) return named.endOffset > (last?.endOffset ?? startOffset)
+    const from = writerOf(name) > leaderEpoch ? segments[0]?.startOffset : last?.endOffset
+    if (named !== null) return named.endOffset > (from ?? startOffset)
     return (
       last === undefined ||
       parseObjectName(name)!.firstOffset > last.baseOffset ||

@@ -13,6 +13,7 @@ import { newUuid } from '@ottla/metadata'
 import { ORIGIN_NAME, objectBytes, parseObjectName, type RemoteSegment, segmentName } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, manifestsIn, objectFile } from './access.ts'
 import { type AddedSegment, closingMarkers, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
+import type { AttachedPartition } from './attached-partition.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
 import { gapsIn, type RecoveredPartition, writerEpochOf } from './segment-chain.ts'
 import { findCorruption } from './segment-scan.ts'
@@ -31,9 +32,7 @@ export interface StagedTopic {
 
 interface StagedContents {
   readonly configs: Readonly<Record<string, string | null>>
-  readonly partitions: readonly (Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & {
-    readonly partition: number
-  })[]
+  readonly partitions: readonly (AttachedPartition & { readonly partition: number })[]
 }
 
 const CONCURRENT_COPIES_MAX = 8

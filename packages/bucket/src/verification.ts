@@ -4,7 +4,7 @@ import { ManifestError, objectBytes, parseObjectName, type RemoteSegment, segmen
 import { type BucketAccess, BucketError } from './access.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
 import { quarantinedIn, unlistedSegments } from './quarantined-objects.ts'
-import { continuingNames } from './recovery.ts'
+import { continuingNames, firstOffsetsOf } from './recovery.ts'
 import { gapsIn, writerEpochOf } from './segment-chain.ts'
 import { findCorruption } from './segment-scan.ts'
 
@@ -72,9 +72,8 @@ function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding 
   // Ignore objects uploaded by earlier leaders: their uploads may have been interrupted, and the current leader may not retry them soon.
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
-  const starts = new Set(names.map((name) => parseObjectName(name)!.firstOffset))
   // A single recent unlisted object is normal, because a leader adds each upload to the manifest before it starts the next.
-  if (folder.hasChanged || (!isOverdue && starts.size < 2)) return null
+  if (folder.hasChanged || (!isOverdue && firstOffsetsOf(names).size < 2)) return null
   const problem = manifest === null ? 'the manifest is missing' : 'the manifest is older than the objects'
   return { kind: 'manifest', key, ...rangeOf(names), problem }
 }

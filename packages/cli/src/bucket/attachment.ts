@@ -5,7 +5,9 @@
 import { printable } from '@ottla/base'
 import {
   ATTACHMENT,
+  type AttachedPartition,
   assertNotSwept,
+  attachedPartition,
   type BucketAccess,
   claimTopic,
   formatAttachment,
@@ -18,6 +20,7 @@ import {
   stagedTopics,
   stagePartition,
   stageTopic,
+  unattachedRange,
 } from '@ottla/bucket'
 import { type Client, isRetriable } from '@ottla/client'
 import { createTopics, deleteRecords, describeTopics, listOffsets, type NewTopic } from '@ottla/client/admin'
@@ -150,6 +153,7 @@ async function executePlan(
   const { context, client, clusterId, source, target } = options
   const progress = new Progress(context.streams, context.clock)
   const copied: Copied[] = []
+  const partitions: (AttachedPartition & { partition: number })[] = []
   let [staged, leaderEpoch, records, copiedBytes] = [earlier, 0, 0, 0]
   const onCopied = ({ startOffset, endOffset, sizes }: RecoveredPartition['segments'][number]): void => {
     records += endOffset - startOffset
@@ -166,6 +170,7 @@ async function executePlan(
     }
     const { startOffset, endOffset, lost, segments } = recovered
     copied.push({ partition, startOffset, endOffset, lost, bytes: bytesOf(segments) })
+    partitions.push({ partition, ...attachedPartition(recovered) })
     if (options.dryRun === true) continue
     staged ??= await stageTopic(target, { clusterId, origin })
     const staging = stagePartition(target, { source, recovered, topic: staged, partition, onCopied })
@@ -181,7 +186,7 @@ async function executePlan(
   // Validate again, because another topic may have taken the name in the meantime. If creation failed after the topic id was claimed, the
   // records would have to be copied again.
   await create(true)
-  await claimTopic(target, { ...staged, contents: { configs: topic.configs ?? {}, partitions: copied } })
+  await claimTopic(target, { ...staged, contents: { configs: topic.configs ?? {}, partitions } })
   await create(false)
   await awaitLeaders({ topic: topic.name, copied }, options)
   await assertNotSwept(target, staged)
@@ -225,21 +230,9 @@ async function assertCurrent(attachment: Attachment, { contents }: StagedTopic):
     if (contents.configs[name] !== value) throw outdated(`${name}=${value}`)
   }
   for (const partition of attachment.partitions) {
-    const {
-      startOffset = 0,
-      endOffset = 0,
-      lost = [],
-    } = contents.partitions.find((one) => one.partition === partition) ?? {}
-    const source = await attachment.recover(partition)
-    const omitted = [{ startOffset: 0, endOffset: startOffset }, ...lost]
-    // A filler, which a rebuild may have added to the source since, has no timestamp.
-    const restored = source.segments.find(
-      (one) =>
-        one.maxTimestamp >= 0 &&
-        omitted.some((gap) => gap.startOffset < one.endOffset && one.startOffset < gap.endOffset),
-    )
-    const added = source.endOffset > endOffset ? { startOffset: endOffset, endOffset: source.endOffset } : restored
-    if (added !== undefined) throw outdated(`${offsetsText(added)} of partition ${partition}`)
+    const copy = contents.partitions.find((one) => one.partition === partition)
+    const added = unattachedRange(await attachment.recover(partition), copy)
+    if (added !== null) throw outdated(`${offsetsText(added)} of partition ${partition}`)
   }
 }
 

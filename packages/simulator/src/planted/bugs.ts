@@ -3,6 +3,7 @@
  * string that occurs exactly once in its file; a test fails if an edit no longer applies. When you change such code, update the edit so
  * that it still introduces the same bug. Pure data.
  */
+import { BUCKET_BUGS } from './bucket-bugs.ts'
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
@@ -979,6 +980,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...BUCKET_BUGS,
   ...CONSUMER_BUGS,
   ...STREAMS_BUGS,
   ...DISKLESS_BUGS,

@@ -1,7 +1,7 @@
 /** Segments and manifests in an object store. */
 export type { HedgedRequestsOptions } from './hedged-requests.ts'
 export { MANIFEST_NAME, type Manifest, ManifestError, type ManifestPage, parseManifest } from './manifest.ts'
-export { ManifestObjects, MissingPageError, type StoredManifest } from './manifest-objects.ts'
+export { MANIFEST_BYTES_MAX, ManifestObjects, MissingPageError, type StoredManifest } from './manifest-objects.ts'
 export { CACHED_MS_MAX, CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 export { chainFrom, LEASE_PREFIX, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
 export { RemoteBlocks } from './remote-blocks.ts'

@@ -20,7 +20,7 @@ import { objectName, parseObjectName } from './object-names.ts'
 import type { RemoteSegment } from './remote-segments.ts'
 import type { TimedStore } from './timed-store.ts'
 
-const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
+export const MANIFEST_BYTES_MAX = 512 * 1024 * 1024
 /** The maximum number of pages read or written concurrently. If a manifest needs more new pages, later writes create them. */
 const AT_ONCE_MAX = 4
 
