@@ -21,7 +21,7 @@ export interface PlantedBug {
   /** A one-sentence description of the incorrect behavior. */
   readonly what: string
   readonly edits: readonly Edit[]
-  /** The scenario or property test file that is expected to detect the bug. */
+  /** The scenario or test file that is expected to detect the bug. */
   readonly focus: string
 }
 

@@ -97,6 +97,18 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'truncated-follower-stays-verified',
+    focus: 'packages/broker/src/partition/remote/replica-sequences.test.ts',
+    what: 'A follower truncates uploaded records for a restored leader, and reuses their offsets when it is elected',
+    edits: [
+      {
+        file: 'broker/src/partition/partition.ts',
+        from: 'this.remote?.comparison.markUnverified()\n        this.#truncated()',
+        to: 'this.#truncated()',
+      },
+    ],
+  },
+  {
     name: 'deleted-segment-returns',
     focus: 'tiered',
     what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',

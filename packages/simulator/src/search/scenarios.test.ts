@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
+import { existsSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { regressions } from '@ottla/base/testing/seeds.ts'
+import { REPOSITORY_ROOT, regressions } from '@ottla/base/testing/seeds.ts'
 import { PROBE_TABLES } from '../cluster-probes.ts'
 import { PLANTED_BUGS } from '../planted/bugs.ts'
 import { type Case, isTestFile, type Result, replayCommand } from './case.ts'
@@ -50,15 +52,16 @@ test('a simulation is deterministic regardless of which simulations ran earlier 
 
 test('every regression seed, planted bug and known fault refers to an existing scenario or test file', () => {
   const names = SCENARIOS.map(({ name }) => name)
-  const files = [
-    ...modelFiles(),
-    'packages/base/src/testing/seeds.test.ts',
-    'packages/simulator/src/tiered/takeover-model.test.ts',
+  const seededFiles = [...modelFiles(), 'packages/base/src/testing/seeds.test.ts']
+  const takesSeeds = (focus: string): boolean => (isTestFile(focus) ? seededFiles : names).includes(focus)
+  // The search can run any test file against a planted bug, including exhaustive models, which have no seeds.
+  const exists = (focus: string): boolean =>
+    isTestFile(focus) ? existsSync(join(REPOSITORY_ROOT, focus)) : names.includes(focus)
+  const seeded = [...regressions(), ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
+  const stale = [
+    ...seeded.filter(({ focus }) => focus !== undefined && !takesSeeds(focus)),
+    ...PLANTED_BUGS.filter(({ focus }) => !exists(focus)),
   ]
-  const naming = [...regressions(), ...PLANTED_BUGS, ...SCENARIOS.flatMap(({ knownFaults }) => knownFaults)]
-  const stale = naming.filter(
-    ({ focus }) => focus !== undefined && !(isTestFile(focus) ? files : names).includes(focus),
-  )
   assert.deepEqual(stale, [])
 })
 
