@@ -137,8 +137,9 @@ export class Disasters {
     const isUntiered = (): boolean =>
       this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false'
     const happened = (event: string): boolean => this.#trial.counts.has(event)
-    // If a newer segment is lost together with its manifest entry, nothing shows that its offsets were used.
-    const isErased = (): boolean => topic.damagedTo > backupEndOffset && MANIFEST_LOSSES.some(happened)
+    // If the newest segment is lost together with its manifest entry, nothing shows that its offsets were used.
+    const isErased = (): boolean =>
+      topic.damagedTo > backupEndOffset && topic.damagedTo >= copiedEndOffset && MANIFEST_LOSSES.some(happened)
     const isHindered = (): boolean => isUntiered() || isErased() || HINDER_RESTORE.some(happened)
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
