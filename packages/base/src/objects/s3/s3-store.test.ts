@@ -154,6 +154,12 @@ describe('S3ObjectStore', () => {
     assert.ok(order.lastIndexOf('c') < 10, order.join())
   })
 
+  test('a store that does not implement the probe’s requests is reported as unusable, not as unavailable', async (t) => {
+    const { server, store } = await unprobedFixture(t)
+    server.failNext(rejection(501, 'NotImplemented'))
+    await assert.rejects(store.probe(), { failure: 'denied', message: /NotImplemented.*conditional writes/ })
+  })
+
   test('rejects an S3 directory bucket during the probe', async (t) => {
     const { store } = await unprobedFixture(t, { bucket: 'logs--usw2-az1--x-s3' })
     await assert.rejects(store.probe(), { failure: 'denied', message: /directory bucket/ })

@@ -21,7 +21,7 @@ import {
 } from '../object-store.ts'
 import { makeClient, type S3Library, type S3Location } from './s3-client.ts'
 import { S3Download } from './s3-download.ts'
-import { failureOf, reasonOf } from './s3-failure.ts'
+import { failureOf, isNamed, reasonOf } from './s3-failure.ts'
 import { PartBuffers } from './s3-part-buffers.ts'
 import { Upload, type UploadOptions } from './s3-upload.ts'
 
@@ -278,6 +278,12 @@ async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchForm
     }
     throw unusable('the object store rejects If-Match with the current ETag, both with and without quotes')
   } catch (error) {
+    if (isNamed(error, 'NotImplemented')) {
+      throw unusable(
+        `${reasonOf(error)}. The store must support conditional writes and the configured encryption`,
+        error,
+      )
+    }
     if (error instanceof ObjectStoreError || failureOf(error) !== 'denied') throw error
     throw unusable(`a test upload was rejected: ${reasonOf(error)}. ${adviceFor(place)}`, error)
   }
