@@ -33,6 +33,8 @@ const STEPS_MAX = 2
 const REGRESSIONS: readonly (readonly Step[])[] = [
   ['interrupted upload', 'election', 'interrupted upload'],
   ['truncate 3', 'upload', 'upload'],
+  ['delete 3', 'delete 3', 'restore', 'upload', 'upload'],
+  ['delete 3', 'restore', 'upload', 'upload'],
 ]
 
 interface Outcome {
@@ -70,7 +72,8 @@ function isEvident({ model, faults, current, recovered }: Outcome, offset: numbe
   return (
     remaining.some((one) => one.endOffset > offset) ||
     epochAt(stale, offset) === model.log[offset] ||
-    (latest !== undefined && parseObjectName(latest)!.firstOffset > offset)
+    // A quarantine object is no evidence of the records that its writer has appended at reused offsets.
+    (latest !== undefined && parseObjectName(latest)!.firstOffset > offset && model.log[offset] !== writerOf(latest))
   )
 }
 

@@ -10,6 +10,7 @@ import {
   type RemoteSegment,
   segmentInName,
   segmentsBelow,
+  startOffsetOf,
   uploadedHistory,
   writerOf,
 } from '@ottla/storage/remote'
@@ -33,10 +34,14 @@ export async function recoverPartition(access: BucketAccess, folder: PartitionFo
   const { segments: known = [], startOffset: recordedStart = 0, leaderEpoch = 0 } = folder.manifest ?? {}
   const { found, corrupt } = await unlistedCandidates(access, folder)
   const paged = await withEpochs(access, { folder, segments: pagedSegments(folder, found), known })
-  const floor = (paged[0] ?? known[0])?.startOffset ?? recordedStart
+  const listedStart = (paged[0] ?? known[0])?.startOffset ?? recordedStart
+  const floor = startOffsetOf({ leaderEpoch, startOffset: listedStart }, found)
   const inPages = new Set(paged.map(({ name }) => name))
-  const { listed, added } = uploadedHistory(segmentsBelow([...paged, ...known], replacedFrom(folder)), {
-    segments: found.filter(({ name }) => !inPages.has(name)),
+  const entries = segmentsBelow([...paged, ...known], replacedFrom(folder))
+  // If a later leader's uploads start before the manifest, its entries are valid only if they continue those uploads.
+  const [kept, uncertain] = floor < listedStart ? [[], entries] : [entries, []]
+  const { listed, added } = uploadedHistory(kept, {
+    segments: [...uncertain, ...found.filter(({ name }) => !inPages.has(name))],
     quarantines: namesOf(folder, 'quarantine'),
     startOffset: floor,
   })
@@ -115,8 +120,7 @@ export function continuingNames(folder: PartitionFolder): string[] {
   return names.filter((name) => {
     if (last !== undefined && writerEpochOf({ name }) < writerEpochOf(last)) return false
     const named = segmentInName(name)
-    const from = writerOf(name) > leaderEpoch ? segments[0]?.startOffset : last?.endOffset
-    if (named !== null) return named.endOffset > (from ?? startOffset)
+    if (named !== null) return writerOf(name) > leaderEpoch || named.endOffset > (last?.endOffset ?? startOffset)
     return (
       last === undefined ||
       parseObjectName(name)!.firstOffset > last.baseOffset ||

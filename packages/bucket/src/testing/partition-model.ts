@@ -20,7 +20,8 @@ const PREFIX = 'c/t/0/'
 const DAY_MS = 86_400_000
 
 export const STEPS = ['upload', 'interrupted upload', 'election', 'truncate 2', 'truncate 3', 'delete 3'] as const
-export type Step = (typeof STEPS)[number]
+/** `restore` elects a leader whose log is empty, so it reuses even the deleted offsets. */
+export type Step = (typeof STEPS)[number] | 'restore'
 
 export interface Fault {
   readonly name: string
@@ -64,6 +65,7 @@ export class PartitionModel {
     }
     if (step === 'upload') this.#listed = [...this.#listed, await this.#upload(endOffset)]
     else if (step === 'election') this.#leaderEpoch++
+    else if (step === 'restore') await this.#electUncleanly(0)
     else if (this.#listed.length === 0) return false
     else if (step === 'delete 3') await this.#deleteBelow(Math.min(endOffset, this.#startOffset + 3))
     else await this.#electUncleanly(Math.max(this.#startOffset, endOffset - (step === 'truncate 2' ? 2 : 3)))
@@ -100,7 +102,10 @@ export class PartitionModel {
   }
 
   async #electUncleanly(endOffset: number): Promise<void> {
-    await this.#manifests.quarantine(segmentsFrom(this.#listed, endOffset), ++this.#leaderEpoch)
+    const rejected = segmentsFrom(this.#listed, endOffset)
+    this.#leaderEpoch++
+    if (rejected.length > 0) await this.#manifests.quarantine(rejected, this.#leaderEpoch)
+    this.#startOffset = Math.min(this.#startOffset, endOffset)
     this.#listed = segmentsBelow(this.#listed, endOffset)
     this.log.length = endOffset
   }

@@ -28,4 +28,4 @@ export {
   type TopicDescriptor,
   topicIdsIn,
 } from './topic-descriptor.ts'
-export { latestWriter, rejectedFrom, uploadedHistory, writerOf } from './uploaded-history.ts'
+export { latestWriter, rejectedFrom, startOffsetOf, uploadedHistory, writerOf } from './uploaded-history.ts'

@@ -8,6 +8,7 @@
  * - A segment of an earlier writer follows one of a later writer only without a gap, and only if the records' epochs do not decrease.
  *   Otherwise it is the late upload of a leader that an unclean election has replaced.
  */
+import type { Manifest } from './manifest.ts'
 import { parseObjectName } from './object-names.ts'
 import { type RemoteSegment, segmentsBelow, segmentsFrom } from './remote-segments.ts'
 
@@ -43,6 +44,15 @@ export function writerOf(name: string): number {
 export function rejectedFrom(name: string, quarantines: readonly string[]): number {
   const later = quarantines.filter((one) => writerOf(one) > writerOf(name))
   return Math.min(...later.map((one) => parseObjectName(one)!.firstOffset))
+}
+
+/** After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as deleted. */
+export function startOffsetOf(
+  manifest: Pick<Manifest, 'leaderEpoch' | 'startOffset'>,
+  unlisted: readonly RemoteSegment[],
+): number {
+  const later = unlisted.filter(({ name }) => writerOf(name) > manifest.leaderEpoch)
+  return later.reduce((min, { startOffset }) => Math.min(min, startOffset), manifest.startOffset)
 }
 
 export function uploadedHistory(listed: readonly RemoteSegment[], unlisted: UnlistedObjects): UploadedHistory {

@@ -11,6 +11,7 @@ import {
   type RemoteSegment,
   rejectedFrom,
   segmentInName,
+  startOffsetOf,
   uploadedHistory,
   writerOf,
 } from '@ottla/storage/remote'
@@ -91,12 +92,6 @@ export async function findUploaded(
     writerEpoch,
     expired,
   }
-}
-
-/** After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as deleted. */
-function startOffsetOf(manifest: Manifest, unlisted: readonly RemoteSegment[]): number {
-  const later = unlisted.filter(({ name }) => writerOf(name) > manifest.leaderEpoch)
-  return later.reduce((min, { startOffset }) => Math.min(min, startOffset), manifest.startOffset)
 }
 
 async function unlistedNames(host: SearchHost, manifest: Manifest | null): Promise<string[]> {
