@@ -1,4 +1,4 @@
-/** Tests that a leader that finds no segments in the manifest does not move the start offset past intact objects. */
+/** Tests which start offset a leader adopts if it finds no segments in the manifest. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
@@ -8,8 +8,8 @@ import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.t
 import { Bucket } from './tiered/bucket.ts'
 
 /** Uploads and deletes offsets 0 to 2. `rollBack` restores the empty manifest that results. */
-async function emptied() {
-  const w = await tieredFixture({ replicas: [2], configs: { 'unclean.leader.election.enable': 'true' } })
+async function emptied(replicas = [2]) {
+  const w = await tieredFixture({ replicas, configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster, client } = w
   const { time } = cluster
   const bucket = new Bucket(cluster)
@@ -61,8 +61,44 @@ test('a leader with an unknown start offset reports a gap if the manifest and an
 
 test('the start offset of a stale manifest does not delete the records that a later leader has uploaded below it', async () => {
   await using w = await emptied()
-  await w.restart(() => w.cluster.replaceDisk(2))
+  await w.restart(async () => {
+    w.cluster.replaceDisk(2)
+    await w.lose(MANIFEST_NAME)
+  })
   await w.upload(6)
+  assert.equal(w.held(2).logStartOffset, 0)
   await w.restart(w.rollBack)
   assert.deepEqual(await w.read(), numbers(9).slice(3))
+})
+
+test('a leader that has lost its log continues at the start offset of an empty manifest', async () => {
+  await using w = await emptied()
+  await w.restart(() => w.cluster.replaceDisk(2))
+  assert.deepEqual([w.held(2).logStartOffset, w.held(2).highWatermark], [3, 3])
+  await w.upload(3)
+  assert.deepEqual(await w.objects(), [3, 4])
+  assert.deepEqual(await w.read(), ['3', '4', '5'])
+})
+
+test('a follower truncates its log for a leader that has continued at the start offset of an empty manifest', async () => {
+  await using w = await emptied([2, 1])
+  await w.upload(1)
+  await w.cluster.stopBroker(1)
+  await w.restart(() => w.cluster.replaceDisk(2))
+  await w.upload(1)
+  await w.cluster.startBroker(1)
+  await w.cluster.time.untilTrue(() => w.state().isr.length === 2)
+  await w.cluster.stopBroker(2)
+  assert.deepEqual([await w.read(), w.held(1).logStartOffset], [['4'], 3])
+})
+
+test('the start offset of an empty manifest does not discard the records of a log that ends below it', async () => {
+  await using w = await emptied()
+  await w.restart(async () => {
+    w.cluster.replaceDisk(2)
+    await w.lose(MANIFEST_NAME)
+  })
+  await w.upload(1)
+  await w.restart(w.rollBack)
+  assert.deepEqual(await w.read(), ['3'])
 })

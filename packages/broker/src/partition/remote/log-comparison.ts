@@ -126,17 +126,35 @@ export class LogComparison implements LogVerification {
 
   /**
    * Compares the log with the segments. Called only on the leader. `differentOffset` is the offset from which the records differ although
-   * their leader epochs are equal (record-comparison.ts).
+   * their leader epochs are equal (record-comparison.ts). `startOffset` is the start offset that the manifest records.
    */
-  compare(segments: readonly RemoteSegment[], differentOffset: number | null = null): Comparison {
+  compare(
+    segments: readonly RemoteSegment[],
+    {
+      differentOffset = null,
+      startOffset = 0,
+    }: { readonly differentOffset?: number | null; readonly startOffset?: number } = {},
+  ): Comparison {
     const isRepeatedEpoch = differentOffset !== null && differentOffset < this.#partition.log.logEndOffset
     const comparison: Comparison = isRepeatedEpoch
       ? { kind: 'conflict', offset: differentOffset }
-      : this.#compareEpochs(segments)
+      : segments.length === 0
+        ? this.#compareStart(startOffset)
+        : this.#compareEpochs(segments)
     if (comparison.kind === 'contained') this.#isUnproven = false
     this.#state = comparison.kind === 'manifest ahead' ? 'behind' : 'verified'
     this.#partition.leaderRole?.advance()
     return comparison
+  }
+
+  /**
+   * A manifest without segments still shows which offsets were used. A log with records takes precedence, because they may have been
+   * acknowledged after a restore, and there is nothing to compare them with.
+   */
+  #compareStart(startOffset: number): Comparison {
+    const { logStartOffset, logEndOffset } = this.#partition.log
+    const isBehind = this.#elected !== null && logStartOffset === logEndOffset && logEndOffset < startOffset
+    return { kind: isBehind ? 'manifest ahead' : 'contained' }
   }
 
   #compareEpochs(segments: readonly RemoteSegment[]): Comparison {

@@ -53,6 +53,7 @@ async function saveUnverified(
 ): Promise<string | null> {
   const { partition } = host
   const { log, topicId, topicName, index } = partition
+  if (log.logStartOffset === log.logEndOffset) return null
   const first = segments[0]!
   const sharedEnd = host.comparison.sharedEndOffset(segments)
   const unexpired = sharedEnd > first.startOffset ? sharedEnd : await firstUnexpiredOffset(partition, first)

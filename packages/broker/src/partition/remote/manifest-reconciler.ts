@@ -67,7 +67,7 @@ export class ManifestReconciler {
     const isBehind = comparison.kind === 'manifest ahead' && partition.rules.remote !== null
     if (isBehind) {
       this.#assertComplete(found, { uploaded, unlistedOffset })
-      await this.#restartAfter(uploaded, leaderEpoch)
+      await this.#restartAfter({ segments: uploaded, startOffset }, leaderEpoch)
       this.#repair.reportRecovered(segmentsFrom(uploaded, unlistedOffset))
     }
     // An earlier leader may be deleting an unlisted object. So the leader uploads the records again if its log has them.
@@ -99,8 +99,15 @@ export class ManifestReconciler {
     return live !== undefined && live.startOffset < log.logStartOffset ? recordedOffset : log.logStartOffset
   }
 
-  async #restartAfter(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<void> {
-    const last = segments.at(-1)!
+  async #restartAfter(
+    { segments, startOffset }: Pick<Uploaded, 'segments' | 'startOffset'>,
+    leaderEpoch: number,
+  ): Promise<void> {
+    const last = segments.at(-1)
+    if (last === undefined) {
+      const history = { startOffset, epochs: [], producers: null }
+      return await restartLog(this.#host, { segments, history }, leaderEpoch)
+    }
     const history = await historyAfter(this.#host, segments, last)
     this.#host.assertLeads(leaderEpoch)
     this.#missingOffsets = history === null ? last.endOffset - last.startOffset : 0
@@ -113,7 +120,7 @@ export class ManifestReconciler {
   async #compare({ stored }: Found, leaderEpoch: number): Promise<Uploaded & { readonly comparison: Comparison }> {
     const { partition } = this.#host
     const found = await findUploaded(this.#host, stored?.manifest ?? null, leaderEpoch)
-    const { segments, writerEpoch } = found
+    const { segments, startOffset, writerEpoch } = found
     // If the log is older than the uploaded segments, its start offset is stale too.
     const isCurrent = partition.log.logEndOffset >= (segments.at(-1)?.endOffset ?? 0)
     const knowsStart = partition.knownStartOffset !== null && isCurrent
@@ -121,7 +128,7 @@ export class ManifestReconciler {
     const endOffset = this.#host.comparison.sameEpochsEndOffset(uploaded)
     const differentOffset = await firstDifferentOffset(this.#host, { segments: uploaded, endOffset })
     this.#host.assertLeads(leaderEpoch)
-    const comparison = this.#host.comparison.compare(uploaded, differentOffset)
+    const comparison = this.#host.comparison.compare(uploaded, { differentOffset, startOffset })
     this.#assertLatest(stored, { leaderEpoch, writerEpoch })
     return { ...found, segments: uploaded, comparison }
   }
