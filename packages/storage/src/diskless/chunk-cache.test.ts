@@ -117,3 +117,13 @@ test('a disk failure is logged once, and disables reads from the cache', async (
   for (const key of ['a', 'b', 'c']) assert.equal(await cache.read(key, Buffer.alloc(1), 0), false)
   assert.equal(logger.lines.length, 1)
 })
+
+test('the number of small chunks is bounded, and only the oldest are evicted', () => {
+  const { disk, logger } = fixture()
+  using cache = new ChunkCache({ disk, directory: DIRECTORY, logger, bytesMax: () => 2 ** 30 })
+  const keys = Array.from({ length: 110_000 }, (_, number) => `${number}`)
+  const content = Buffer.alloc(1)
+  for (const key of keys) cache.keep(key, content)
+  assert.ok(!keys.slice(0, -100_000).some((key) => cache.has(key)))
+  assert.ok(keys.slice(-90_000).every((key) => cache.has(key)))
+})

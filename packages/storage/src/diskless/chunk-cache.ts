@@ -9,6 +9,7 @@
 
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
+import { CHUNK_BYTES } from '../remote/object-chunks.ts'
 
 export const CACHE_PREFIX = '.ottla_diskless_cache'
 
@@ -27,6 +28,12 @@ const FILE_BYTES_MAX = 64 * 1024 * 1024
 const REMOVED_BYTES_MAX = 4 * FILE_BYTES_MAX
 /** The free disk space that is reserved for other files until the next call of `giveBack`. */
 const FREE_BYTES_MIN = REMOVED_BYTES_MAX
+/**
+ * The maximum number of chunks in addition to one per `CHUNK_BYTES` of cached data. Each index entry takes about 200 bytes of heap, and the
+ * size limit alone would admit millions of small objects. At the default upload interval, this is about seven hours of objects.
+ */
+const SMALL_CHUNKS_MAX = 100_000
+const FILE_CHUNKS_MAX = SMALL_CHUNKS_MAX / FILES_MIN
 
 interface CacheFile {
   readonly file: DiskFile
@@ -72,6 +79,7 @@ export class ChunkCache implements Disposable {
       const bytesMax = this.#bytesMax
       if (size > bytesMax) return
       if (!this.#shrinkTo(bytesMax - size)) return
+      if (this.#places.size >= SMALL_CHUNKS_MAX + this.#bytes / CHUNK_BYTES) this.#removeOldest()
       const into = this.#fileFor(size, bytesMax)
       into.file.write(content, into.bytes)
       this.#places.set(key, { in: into, position: into.bytes, size })
@@ -109,7 +117,8 @@ export class ChunkCache implements Disposable {
 
   #fileFor(size: number, bytesMax: number): CacheFile {
     const newest = this.#files.at(-1)
-    if (newest !== undefined && newest.bytes + size <= Math.min(FILE_BYTES_MAX, bytesMax / FILES_MIN)) return newest
+    const fits = newest !== undefined && newest.bytes + size <= Math.min(FILE_BYTES_MAX, bytesMax / FILES_MIN)
+    if (fits && newest.keys.length < FILE_CHUNKS_MAX) return newest
     const { disk, directory } = this.#options
     const file = disk.open(`${directory}/${CACHE_PREFIX}_${this.#nextNumber++}`, { create: true })
     const added: CacheFile = { file, keys: [], bytes: 0, reads: 0, isRemoved: false }
