@@ -112,7 +112,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       chunks,
       readBlocks: new RemoteBlocks(options.openSegments),
       opened: new OpenedSegments(chunks, options.clock),
-      readShared: (object, into, position) => this.#shared.read(object.key, into, position),
+      readShared: (object, into, position) => this.#shared.read(object, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),
       distrustShared: () => this.#shared.dropCache(),
       deletedShared: this.#shared.deleted,

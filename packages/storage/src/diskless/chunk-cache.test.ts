@@ -13,17 +13,18 @@ const BYTES_MAX = 1000
 const FREE_BYTES_MIN = 2 ** 28
 
 function fixture(seed: number | string = 1) {
-  const disk = new MemoryDisk({ random: seededRandom(seed), clock: new FakeTime() })
+  const clock = new FakeTime()
+  const disk = new MemoryDisk({ random: seededRandom(seed), clock })
   disk.makeDirectory(DIRECTORY)
   const logger = new MemoryLogger()
-  const open = () => new ChunkCache({ disk, directory: DIRECTORY, logger, bytesMax: () => BYTES_MAX })
+  const open = () => new ChunkCache({ disk, clock, directory: DIRECTORY, logger, bytesMax: () => BYTES_MAX })
   const sizes = () =>
     disk
       .list(DIRECTORY)
       .filter(({ name }) => name.startsWith(CACHE_PREFIX))
       .map(({ name }) => disk.stat(`${DIRECTORY}/${name}`)!.size)
   const bytes = () => sizes().reduce((sum, size) => sum + size, 0)
-  return { disk, logger, open, sizes, bytes }
+  return { disk, clock, logger, open, sizes, bytes }
 }
 
 test('a read returns the exact cached bytes or a miss, and the newest chunks are always cached', async () => {
@@ -119,11 +120,23 @@ test('a disk failure is logged once, and disables reads from the cache', async (
 })
 
 test('the number of small chunks is bounded, and only the oldest are evicted', () => {
-  const { disk, logger } = fixture()
-  using cache = new ChunkCache({ disk, directory: DIRECTORY, logger, bytesMax: () => 2 ** 30 })
+  const { disk, clock, logger } = fixture()
+  using cache = new ChunkCache({ disk, clock, directory: DIRECTORY, logger, bytesMax: () => 2 ** 30 })
   const keys = Array.from({ length: 110_000 }, (_, number) => `${number}`)
   const content = Buffer.alloc(1)
   for (const key of keys) cache.keep(key, content)
   assert.ok(!keys.slice(0, -100_000).some((key) => cache.has(key)))
   assert.ok(keys.slice(-90_000).every((key) => cache.has(key)))
+})
+
+test('only free space and old chunks count as available space', async () => {
+  const { open, clock } = fixture()
+  using cache = open()
+  const fitting = () => [100, 101, 600, 601].filter((size) => cache.hasSpaceFor(size, { retainedMs: 1000 }))
+  cache.keep('old', Buffer.alloc(500))
+  await clock.run(1000)
+  cache.keep('new', Buffer.alloc(400))
+  assert.deepEqual(fitting(), [100])
+  await clock.run(1)
+  assert.deepEqual(fitting(), [100, 101, 600])
 })

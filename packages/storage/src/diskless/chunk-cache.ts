@@ -9,12 +9,14 @@
 
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
 import { CHUNK_BYTES } from '../remote/object-chunks.ts'
 
 export const CACHE_PREFIX = '.ottla_diskless_cache'
 
 export interface ChunkCacheOptions {
   readonly disk: Disk
+  readonly clock: Clock
   /** The log directory in which the cache files are stored. */
   readonly directory: string
   readonly bytesMax: () => number
@@ -39,6 +41,8 @@ interface CacheFile {
   readonly file: DiskFile
   readonly keys: string[]
   bytes: number
+  /** When the newest chunk was added. */
+  writtenMs: number
   /** The number of reads in flight. The file cannot be closed until they complete. */
   reads: number
   isRemoved: boolean
@@ -85,9 +89,23 @@ export class ChunkCache implements Disposable {
       this.#places.set(key, { in: into, position: into.bytes, size })
       into.keys.push(key)
       into.bytes += size
+      into.writtenMs = this.#options.clock.monotonicMs()
       this.#bytes += size
     } catch (error) {
       this.#failed(error)
+    }
+  }
+
+  /** Whether a chunk fits into the free space, or in place of chunks that were added more than `retainedMs` ago. */
+  hasSpaceFor(size: number, { retainedMs }: { readonly retainedMs: number }): boolean {
+    if (this.#hasFailed || this.#isOver) return false
+    const sinceMs = this.#options.clock.monotonicMs() - retainedMs
+    const retainedBytes = this.#files.reduce((sum, { bytes, writtenMs }) => sum + (writtenMs < sinceMs ? 0 : bytes), 0)
+    try {
+      return retainedBytes + size <= this.#bytesMax
+    } catch (error) {
+      this.#failed(error)
+      return false
     }
   }
 
@@ -121,7 +139,7 @@ export class ChunkCache implements Disposable {
     if (fits && newest.keys.length < FILE_CHUNKS_MAX) return newest
     const { disk, directory } = this.#options
     const file = disk.open(`${directory}/${CACHE_PREFIX}_${this.#nextNumber++}`, { create: true })
-    const added: CacheFile = { file, keys: [], bytes: 0, reads: 0, isRemoved: false }
+    const added: CacheFile = { file, keys: [], bytes: 0, writtenMs: 0, reads: 0, isRemoved: false }
     this.#files.push(added)
     return added
   }

@@ -18,7 +18,7 @@ const READS_MAX = 1024
  * Reads of at least this size are streamed instead of prefetched. Such a read adds a quarter of a second to the timeout of the upload, and
  * several of them run in parallel.
  */
-const STREAMED_BYTES_MIN = 64 * 1024
+export const STREAMED_BYTES_MIN = 64 * 1024
 /** The maximum size of the prefetched batches, which stay in memory until the upload ends. */
 const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024
 

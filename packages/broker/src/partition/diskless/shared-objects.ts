@@ -11,7 +11,7 @@ import type { Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import type { Uuid } from '@ottla/metadata'
 import { type BatchPlace, objectKey, objectPrefix } from '@ottla/storage'
-import { ChunkCache, DeletedObjects, ObjectWriter } from '@ottla/storage/diskless'
+import { ChunkCache, DeletedObjects, ObjectWriter, STREAMED_BYTES_MIN } from '@ottla/storage/diskless'
 import { CHUNK_BYTES, type TimedStore } from '@ottla/storage/remote'
 import { processIdOf } from '../remote/store-lease.ts'
 import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
@@ -34,10 +34,17 @@ export interface SharedObjectsOptions
   readonly stored: (key: string, chunks: readonly Buffer[]) => void
 }
 
+interface SizedObject {
+  readonly key: string
+  readonly bytes: number
+}
+
 /** The maximum number of concurrent uploads. While the store is slow, objects grow larger instead. */
 const UPLOADS_MAX = 4
 /** The maximum number of concurrent reads across all merges. Half of the connections to the store stay free for producers and consumers. */
 const MERGE_READS_MAX = 32
+/** Records are normally merged within the merge interval plus this many runs of the remote writer. */
+const MERGE_RUNS = 4
 /** How long shutdown waits for the upload of the last records. */
 const STOP_GRACE_MS = 3_000
 /** How many times per sweep interval the diskless partitions are checked for completed merges. */
@@ -48,6 +55,8 @@ export class SharedObjects implements AsyncDisposable {
   readonly #cache: ChunkCache
   readonly #sweep: ObjectSweep
   readonly #mergeReads = new Semaphore({ permitsMax: MERGE_READS_MAX })
+  /** The chunks that merges are downloading into the cache, by `chunkId`. */
+  readonly #downloads = new Map<string, Promise<void>>()
   readonly deleted: DeletedObjects
   #writer: ObjectWriter | null = null
   #isSweeping = false
@@ -112,14 +121,47 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /** Fills `into` with a range of a shared object. Rejects with ObjectStoreError. */
-  async read(key: string, into: Uint8Array, position: number): Promise<void> {
-    const { store, probes } = this.#options
+  async read(object: SizedObject, into: Uint8Array, position: number): Promise<void> {
+    const { probes } = this.#options
+    const { key } = object
+    await this.#cacheChunkAround(object, { position, size: into.length })
     if (!probes?.buggify('diskless.merge-cache-miss') && (await this.#readCached(key, into, position))) return
-    await this.#mergeReads.acquire()
-    const range = { position, bytesMax: into.length }
-    const { content } = await store.get(key, range).finally(() => this.#mergeReads.release())
+    const { content } = await this.#getForMerge(key, { position, bytesMax: into.length })
     if (content.length !== into.length) throw new ObjectStoreError(`Object "${key}" is too short`, 'absent')
     into.set(content)
+  }
+
+  /**
+   * Downloads the whole chunk that contains a small range, because the merges of other partitions need the rest. With one request per object
+   * and partition, the merges of a few hundred partitions would never catch up after a restart or a leader change.
+   */
+  async #cacheChunkAround({ key, bytes }: SizedObject, { position, size }: Omit<BatchPlace, 'object'>): Promise<void> {
+    const number = Math.floor(position / CHUNK_BYTES)
+    const id = chunkId(key, number)
+    const range = { position: number * CHUNK_BYTES, bytesMax: Math.min(CHUNK_BYTES, bytes - number * CHUNK_BYTES) }
+    const isInside = position + size <= range.position + range.bytesMax
+    if (size >= STREAMED_BYTES_MIN || !isInside || this.#cache.has(id)) return
+    if (!this.#downloads.has(id) && this.#hasSpaceFor(range.bytesMax)) {
+      const download = this.#getForMerge(key, range).then(({ content }) => this.#cache.keep(id, content))
+      this.#downloads.set(
+        id,
+        download.finally(() => this.#downloads.delete(id)),
+      )
+    }
+    await this.#downloads.get(id)
+  }
+
+  /** A download must not evict chunks whose merge is still to come. A small cache would otherwise download each chunk repeatedly. */
+  #hasSpaceFor(bytes: number): boolean {
+    const config = this.#options.config()
+    const retainedMs =
+      config.int('diskless.merge.interval.ms') + MERGE_RUNS * config.int('remote.log.manager.task.interval.ms')
+    return this.#cache.hasSpaceFor(bytes, { retainedMs })
+  }
+
+  async #getForMerge(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
+    await this.#mergeReads.acquire()
+    return await this.#options.store.get(key, range).finally(() => this.#mergeReads.release())
   }
 
   /** Whether `read` would currently find this range in the disk cache. */
