@@ -19,7 +19,7 @@ const DAY_MS = 24 * HOUR_MS
 function startsFromScratch(cluster: SimulatedCluster, id: number): boolean {
   return cluster
     .logger(id)
-    .lines.some(({ message }) => message.startsWith("A replica's fetch offset is below the leader's log start offset"))
+    .lines.some(({ message }) => message.startsWith('A replica cannot resume replication at its log end offset'))
 }
 
 for (const [name, offlineDays] of [

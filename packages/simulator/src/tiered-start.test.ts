@@ -304,3 +304,31 @@ test('a follower unaware of tiering does not mistake its leader’s local start 
   await cluster.time.run(5000)
   assert.deepEqual(await w.read(), numbers(10))
 })
+
+for (const isTiered of [true, false]) {
+  for (const count of [6, 10]) {
+    test(`an emptied ${isTiered ? 'tiered' : 'untiered'} replica fetches the ${count} records at the offsets that an unclean leader has reused`, async () => {
+      const configs = { 'remote.storage.enable': String(isTiered), 'unclean.leader.election.enable': 'true' }
+      await using w = await tieredFixture({ replicas: [1, 2], configs })
+      const { cluster, client } = w
+      const { time } = cluster
+      await w.put(2)
+      await cluster.stopBroker(2)
+      await w.put(6)
+      await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 8 }]))
+      await time.run(4000)
+      await cluster.stopBroker(1)
+      await cluster.startBroker(2)
+      await time.run(20_000)
+      await w.put(count, 'new')
+      const expected = await w.read()
+      assert.equal(expected.length, 2 + count)
+      await cluster.startBroker(1)
+      await time.untilTrue(() => w.state().isr.length === 2)
+      await cluster.stopBroker(2)
+      await time.untilTrue(() => w.state().leader === 1)
+      await time.run(5000)
+      assert.deepEqual(await w.read(), expected)
+    })
+  }
+}

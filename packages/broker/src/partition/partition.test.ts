@@ -454,36 +454,40 @@ test('an out-of-sync follower must reset its log if compaction removed tombstone
   const { partition } = await PartitionFixture.open({ image })
   partition.removedTombstones.removedBelow(50)
   const old = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, old))
-  assert.ok(
-    !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, old),
-    'the follower is in sync',
-  )
-  assert.ok(
-    !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 4, brokerEpoch: 1 }, old),
-    'the follower may be elected',
-  )
+  assert.ok(partition.leaderRole!.needsReset({ replicaId: 3, brokerEpoch: 1 }, old))
+  assert.ok(!partition.leaderRole!.needsReset({ replicaId: 2, brokerEpoch: 1 }, old), 'the follower is in sync')
+  assert.ok(!partition.leaderRole!.needsReset({ replicaId: 4, brokerEpoch: 1 }, old), 'the follower may be elected')
   for (const [why, position] of [
     ['the follower has the tombstones', { fetchOffset: 50 }],
-    ['the follower’s log is empty', { logStartOffset: 40 }],
     ['the follower replicated a log that no longer had the deleted records', { cleanOffset: 50 }],
     [
       'the follower’s version cannot report a clean offset, so it would restart its log indefinitely',
       { cleanOffset: -1 },
     ],
   ] as const) {
-    assert.ok(
-      !partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }),
-      why,
-    )
+    assert.ok(!partition.leaderRole!.needsReset({ replicaId: 3, brokerEpoch: 1 }, { ...old, ...position }), why)
   }
+})
+
+test('an empty follower that starts after the leader must reset its log, unless it is electable or already fetching', async () => {
+  const { partition } = await PartitionFixture.open({
+    image: { ...LEADER, replicas: [1, 2, 3, 4], isr: [1, 2], elr: [4] },
+  })
+  partition.removedTombstones.removedBelow(50)
+  const role = partition.leaderRole!
+  const emptied = { fetchOffset: 40, logStartOffset: 40, cleanOffset: 10 }
+  const resets = (): number[] =>
+    [2, 3, 4].filter((replicaId) => role.needsReset({ replicaId, brokerEpoch: 1 }, emptied))
+  assert.deepEqual(resets(), [3])
+  role.observeFollower({ replicaId: 3, brokerEpoch: 1, fetchOffset: 0, logStartOffset: 0 })
+  assert.deepEqual(resets(), [])
 })
 
 test('a last known ELR member is not instructed to reset its log, because it may be elected', async () => {
   const { partition } = await PartitionFixture.open({ image: { ...LEADER, replicas: [1, 2], lastKnownElr: [2] } })
   partition.removedTombstones.removedBelow(50)
   const position = { fetchOffset: 40, logStartOffset: 0, lastFetchedEpoch: 0, cleanOffset: 10 }
-  assert.ok(!partition.leaderRole!.hasRemovedTombstonesOf({ replicaId: 2, brokerEpoch: 1 }, position))
+  assert.ok(!partition.leaderRole!.needsReset({ replicaId: 2, brokerEpoch: 1 }, position))
 })
 
 test('a partition starts offline if its log has already failed', async () => {

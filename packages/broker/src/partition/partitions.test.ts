@@ -153,22 +153,18 @@ test('assumes that a replicated log may lack tombstones if the broker crashed be
   const copy = { logStartOffset: 0, fetchOffset: 3, lastFetchedEpoch: 0, cleanOffset }
   const replica = { replicaId: 2, brokerEpoch: 7 }
   assert.equal(
-    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
+    leader.leaderRole!.needsReset(replica, copy),
     true,
     'the follower’s records came from another replica’s log',
   )
   leader.removedTombstones.copyBegins(replica)
   assert.equal(
-    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
+    leader.leaderRole!.needsReset(replica, copy),
     false,
     'the follower would otherwise restart its log indefinitely',
   )
   leader.removedTombstones.removedBelow(4)
-  assert.equal(
-    leader.leaderRole!.hasRemovedTombstonesOf(replica, copy),
-    true,
-    'a tombstone was removed during the copy',
-  )
+  assert.equal(leader.leaderRole!.needsReset(replica, copy), true, 'a tombstone was removed during the copy')
 })
 
 test('a topic may be deleted and recreated while its log is being opened', async () => {

@@ -335,7 +335,7 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
   if (follower === null) return awaitsComparison(partition, requested) ? 'NOT_LEADER_OR_FOLLOWER' : null
-  return partition.leaderRole!.hasRemovedTombstonesOf(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
+  return partition.leaderRole!.needsReset(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
 }
 
 /**

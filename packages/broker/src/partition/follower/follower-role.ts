@@ -191,7 +191,7 @@ export class FollowerRole implements FollowingLog {
       this.#logRestart(
         isForeign
           ? "A replica's files were copied from another cluster, and contain records that the leader does not have. Discarding them and replicating from the leader. To import a log, copy it to a partition with a single replica"
-          : "A replica's fetch offset is below the leader's log start offset; truncating the log and fetching from the leader's log start offset. No action is needed",
+          : "A replica cannot resume replication at its log end offset; truncating the log and fetching from the leader's log start offset. No action is needed",
         startOffset,
       )
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })

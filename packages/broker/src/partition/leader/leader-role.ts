@@ -345,16 +345,27 @@ export class LeaderRole {
   }
 
   /**
-   * Whether the follower must fetch this log from its start, because it may have records whose tombstones the leader removed before they
-   * were replicated. This is never true for ISR and ELR members: they have all committed records, including all tombstones, and must not
-   * reset their logs because they may be elected at any time.
+   * Whether the follower must fetch this log from its start, because its log may differ in a way that leader epochs do not reveal. For
+   * example, the leader may have removed tombstones before they were replicated. This is never true for ISR and ELR members: they have all
+   * committed records, including all tombstones, and must not reset their logs because they may be elected at any time.
    */
-  hasRemovedTombstonesOf(replica: ReplicaProcess, position: CopiedRange): boolean {
+  needsReset(replica: ReplicaProcess, position: CopiedRange): boolean {
     const { lastKnownElr = [] } = this.#image
     if (isTrusted(this.#image, replica.replicaId)) return false
     // The same applies to a member of the last known ELR that has all committed records.
     if (lastKnownElr.includes(replica.replicaId) && position.fetchOffset >= this.#highWatermark.offset) return false
+    if (this.#hasUnverifiedStart(replica, position)) return true
     return this.#removedTombstones.areMissedBy(replica, position) || this.#hasMissedMarker(position)
+  }
+
+  /**
+   * Whether the follower arrives with an empty log that starts after this log. It has no epoch to compare, and its start offset may predate
+   * an unclean election. If it were elected, it would then delete the new records below that offset. Only its first fetch is checked,
+   * because its own retention may empty its log while it catches up.
+   */
+  #hasUnverifiedStart({ replicaId }: ReplicaProcess, { fetchOffset, logStartOffset }: CopiedRange): boolean {
+    const isFirstFetch = this.#term.syncedOffsetOf(replicaId) < 0
+    return isFirstFetch && fetchOffset === logStartOffset && logStartOffset > this.#logStartOffset()
   }
 
   /**

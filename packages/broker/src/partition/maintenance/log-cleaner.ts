@@ -315,7 +315,7 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
  * later than the ISR change, so they do not expire before the image reflects the change.
  *
  * Tombstones are not retained indefinitely for an offline replica. If the replica returns after tombstones that it needs were removed, the
- * leader forces the replica to refetch the partition from the start (`LeaderRole.hasRemovedTombstonesOf`). Tombstones are retained while a
+ * leader forces the replica to refetch the partition from the start (`LeaderRole.needsReset`). Tombstones are retained while a
  * replica is catching up, because the replica would otherwise reset its log repeatedly.
  */
 function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
