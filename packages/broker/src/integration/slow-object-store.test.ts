@@ -222,6 +222,19 @@ for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLES
   })
 }
 
+test('a consumer of many partitions makes progress even if each download outlasts the timeout of a retry', async () => {
+  await using fixture = await open(TIERED, ({ time }) => time.sleep(12_000), { partitions: MANY })
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  const waiting = new Set(MANY)
+  for (const endMs = time.monotonicMs() + 600_000; waiting.size > 0 && time.monotonicMs() < endMs; await time.run(10)) {
+    const topics = [{ topic: 't', partitions: [...waiting].map(fromStart) }]
+    const { responses } = await time.until(client.request(Fetch, 12, { maxWaitMs: 500, minBytes: 1, topics }))
+    for (const one of responses[0]!.partitions) if (one.records?.length) waiting.delete(one.partitionIndex)
+  }
+  assert.deepEqual([...waiting], [])
+})
+
 test('partitions with lost objects do not starve the other remote partitions of a fetch session', async () => {
   await using fixture = await open(TIERED, () => Promise.resolve())
   const { time, objects } = fixture

@@ -24,6 +24,7 @@ import { RemoteLog } from './remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
+import { SlowReads } from './remote/slow-reads.ts'
 import { StoreLease, type StoreLeaseOptions } from './remote/store-lease.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { ReplicationQuota } from './throttle/replication-quota.ts'
@@ -112,6 +113,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       chunks,
       readBlocks: new RemoteBlocks(options.openSegments),
       opened: new OpenedSegments(chunks, options.clock),
+      slowReads: new SlowReads(options.clock, cacheBytesMax / 2),
       readShared: (object, into, position) => this.#shared.read(object, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),
       distrustShared: () => this.#shared.dropCache(),

@@ -16,6 +16,7 @@ import { Partition } from '../partition/partition.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
+import { SlowReads } from '../partition/remote/slow-reads.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
@@ -110,6 +111,7 @@ export class ReplicaPair {
     const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
     return {
       ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks, clock) },
+      slowReads: new SlowReads(clock, 0),
       ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },

@@ -10,6 +10,7 @@ import { RemoteLog } from '../partition/remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import type { TieredPartition } from '../partition/remote/remote-records.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
+import { SlowReads } from '../partition/remote/slow-reads.ts'
 import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 
 export const PREFIX = 'cluster/topic/0/'
@@ -40,6 +41,7 @@ export async function leader(
     clusterId: () => 'cluster',
     segmentsPerPage: () => 2,
     opened: new OpenedSegments(chunks, clock),
+    slowReads: new SlowReads(clock, 0),
     mergeIntervalMs: () => 600_000,
     readShared: async () => assert.fail('no topic is diskless'),
     isSharedCached: () => assert.fail('no topic is diskless'),

@@ -14,6 +14,7 @@ import {
 } from '@ottla/storage/remote'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
 import type { TieredPartition } from './remote-records.ts'
+import type { SlowReads } from './slow-reads.ts'
 
 export interface RemoteParts extends WithProbes {
   readonly store: TimedStore
@@ -28,6 +29,7 @@ export interface RemoteParts extends WithProbes {
   readonly readBlocks: BlockPool
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
+  readonly slowReads: SlowReads
   /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */
   readonly readShared: ReadObject
   readonly isSharedCached: PrefetchOptions['isCached']

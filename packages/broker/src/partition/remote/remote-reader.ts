@@ -21,7 +21,8 @@ import { nameOf, type RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'
 import type { RemoteTraffic } from './remote-stats.ts'
-import { LateReadError, TimedReads } from './timed-reads.ts'
+import { leaseOf } from './slow-reads.ts'
+import { LateReadError, RETRY_WAIT_MS_MAX, TimedReads } from './timed-reads.ts'
 
 /** The maximum age of a follower's cached manifest. */
 export const FOLLOWER_AGE_MS_MAX = 5000
@@ -138,8 +139,10 @@ export class RemoteReader implements RemoteReads {
   }
 
   async #readFrom(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
+    const cached = this.#parts.slowReads.read(this.#host.keyOf(segment.name), request)
+    if (cached !== null) return cached
     try {
-      const lease = await readSegment(await this.#open(segment), request, this.#parts.readBlocks)
+      const lease = await this.#download(segment, request)
       if (this.#missing?.segment.name === segment.name) this.#missing = null
       return lease
     } catch (error) {
@@ -147,6 +150,21 @@ export class RemoteReader implements RemoteReads {
       this.#missing = { segment, error: this.#host.errors.missing(segment, this.#host.keyOf(segment.name)) }
       throw this.#missing.error
     }
+  }
+
+  /** Caches the result if even a retry would time out before it could download the records again. */
+  async #download(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
+    const { clock, fetchWaitMs, readBlocks, slowReads } = this.#parts
+    const deadlineMs = clock.monotonicMs() + Math.max(fetchWaitMs(), RETRY_WAIT_MS_MAX)
+    const opened = await this.#open(segment)
+    const lease = await readSegment(opened, request, readBlocks)
+    if (lease === null || lease.bytes === 0 || clock.monotonicMs() < deadlineMs) return lease
+    const result = slowReads.add(this.#host.keyOf(segment.name), { from: request.offset, lease })
+    if (result === null) return lease
+    lease.release()
+    // A read_committed fetch needs both at once. After an error, it reads the aborted transactions itself.
+    result.aborted = await opened.abortedTransactions(result).catch(() => null)
+    return leaseOf(result.records, request)
   }
 
   /**
@@ -206,7 +224,9 @@ export class RemoteReader implements RemoteReads {
           add(own)
           break
         }
-        add(await (await this.#open(segment)).abortedTransactions({ from: offset, to }))
+        const range = { from: offset, to }
+        const cached = this.#parts.slowReads.abortedTransactions(this.#host.keyOf(segment.name), range)
+        add(cached ?? (await (await this.#open(segment)).abortedTransactions(range)))
         offset = segment.endOffset
       }
       return [...found.values()]

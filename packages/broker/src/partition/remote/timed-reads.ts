@@ -10,7 +10,7 @@ import type { RemoteParts } from './remote-parts.ts'
  * The timeout for a retry whose records were already downloaded once. If the chunks have been evicted since, the usual timeout would make
  * every retry download and discard them again.
  */
-const RETRY_WAIT_MS_MAX = 10_000
+export const RETRY_WAIT_MS_MAX = 10_000
 const REMEMBERED_OFFSETS_MAX = 100
 
 type Parts = Pick<RemoteParts, 'timers' | 'fetchWaitMs'>
