@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import fs, { mkdtempSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, describe, test } from 'node:test'
@@ -42,6 +42,16 @@ describe('DirectoryObjectStore', () => {
     assert.deepEqual(readdirSync(join(root, 'a')), ['d'])
     await store.delete(['a/d'])
     assert.deepEqual(readdirSync(root), ['~uploads'])
+  })
+
+  test('a protected object fails a deletion, but the other objects are deleted', async (t) => {
+    const root = newRoot()
+    const store = new DirectoryObjectStore(root)
+    for (const key of ['a/1', 'a/2']) await store.put(key, bytesSource(Buffer.from('x')))
+    const denied = Object.assign(new Error('Operation not permitted'), { code: 'EPERM' })
+    t.mock.method(fs.promises, 'unlink', () => Promise.reject(denied), { times: 1 })
+    await assert.rejects(store.delete(['a/1', 'a/2']), { failure: 'denied' })
+    assert.deepEqual(readdirSync(join(root, 'a')), ['1'])
   })
 
   test('removes stale temporary files left by an interrupted upload', async () => {

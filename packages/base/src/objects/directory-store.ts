@@ -144,11 +144,19 @@ export class DirectoryObjectStore implements ObjectStore {
     for (const key of keys) assertKey(key)
     await this.#attempt('delete objects', async () => {
       await stat(this.#root)
+      let denied: unknown = null
       for (const key of keys) {
         const path = join(this.#root, key)
-        await removeIfPresent(path)
-        await this.#removeEmpty(dirname(path))
+        try {
+          await removeIfPresent(path)
+          await this.#removeEmpty(dirname(path))
+        } catch (error) {
+          // As in S3, a protected object does not block the deletion of the others.
+          if (failureOf(codeOf(error)) !== 'denied') throw error
+          denied ??= error
+        }
       }
+      if (denied !== null) throw denied
     })
   }
 

@@ -165,9 +165,12 @@ const NAME = /^(?!\.{1,2}$)[\w.=-]{1,200}$/
 /** The maximum key length. It leaves space for the store's prefix within the S3 limit of 1,024 bytes. */
 const KEY_LENGTH_MAX = 800
 
+export function isValidKey(key: string): boolean {
+  return key.length <= KEY_LENGTH_MAX && key.split('/').every((name) => NAME.test(name))
+}
+
 export function assertKey(key: string): void {
-  const isValid = key.length <= KEY_LENGTH_MAX && key.split('/').every((name) => NAME.test(name))
-  assert(isValid, `"${key}" is not a valid object key`)
+  assert(isValidKey(key), `"${key}" is not a valid object key`)
 }
 
 export function assertRange({ position, bytesMax }: ObjectRange): void {

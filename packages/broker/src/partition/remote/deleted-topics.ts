@@ -8,7 +8,7 @@
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
-import { hasFailed } from '@ottla/base/objects'
+import { hasFailed, isValidKey } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
@@ -26,8 +26,6 @@ export interface DeletedTopicsOptions extends WithProbes {
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
-/** Excludes keys that only other tools can create, such as folder markers. The store rejects a whole request that contains such a key. */
-const VALID_KEY = /^[\w.=-]{1,200}(\/[\w.=-]{1,200})*$/
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
@@ -105,7 +103,8 @@ export class DeletedTopics {
     for (let after = prefix; ; ) {
       const page = await store.list(prefix, { after })
       if (page.length === 0) break
-      const keys = page.map(({ key }) => key).filter((key) => VALID_KEY.test(key))
+      // Other tools can create keys that the store rejects, such as folder markers.
+      const keys = page.map(({ key }) => key).filter(isValidKey)
       await store.delete(keys).catch((error: unknown) => {
         failure ??= error
       })
