@@ -230,7 +230,7 @@ export class ObjectSweep {
       .slice(0, NAMED_PARTITIONS_MAX)
       .map(({ topicId, index }) => `${topicsById.get(topicId)?.name ?? topicId}-${index}`)
     logger.warn(
-      'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors, and that the replica on this broker is in sync (ottla topic describe)',
+      'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors, and that the replica on this broker is in sync (ottla topic describe). If merges are falling behind, raise diskless.cache.bytes',
       {
         event: 'diskless.sweep-blocked',
         ...taskFields('object-deletion'),
