@@ -332,3 +332,44 @@ for (const isTiered of [true, false]) {
     })
   }
 }
+
+/** Broker 1 deletes offsets 0 to 7 and keeps `kept` more. Broker 2 is then elected uncleanly, and writes offsets 2 to 11. */
+async function reusedOffsets({ kept, segmentBytes }: { readonly kept: number; readonly segmentBytes: number }) {
+  const configs = { 'internal.segment.bytes': String(segmentBytes), 'unclean.leader.election.enable': 'true' }
+  const w = await tieredFixture({ replicas: [1, 2], configs })
+  const { cluster, client } = w
+  const { time } = cluster
+  await w.put(2)
+  await cluster.stopBroker(2)
+  await w.put(6 + kept)
+  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 8 }]))
+  await time.run(4000)
+  await cluster.stopBroker(1)
+  await cluster.startBroker(2)
+  await time.run(20_000)
+  await w.put(10, 'new')
+  await time.run(5000)
+  return w
+}
+
+for (const [localStartOffset, segmentBytes] of [
+  [0, 100_000],
+  [8, 5500],
+  [10, 7000],
+] as const) {
+  for (const kept of [0, 1]) {
+    test(`${kept === 0 ? 'an emptied' : 'a diverged'} replica discards its start offset for an unclean leader whose local log starts at ${localStartOffset}`, async () => {
+      await using w = await reusedOffsets({ kept, segmentBytes })
+      const { cluster } = w
+      const expected = await w.read()
+      assert.deepEqual([expected.length, w.held(2).log.logStartOffset], [12, localStartOffset])
+      await cluster.startBroker(1)
+      await cluster.time.run(1000)
+      assert.deepEqual([w.held(1).logStartOffset, w.held(1).log.logStartOffset], [0, localStartOffset])
+      await cluster.time.run(5000)
+      await cluster.stopBroker(2)
+      await cluster.time.run(5000)
+      assert.deepEqual(await w.read(), expected)
+    })
+  }
+}

@@ -414,6 +414,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       get logStartOffset() {
         return start()
       },
+      isTiered: () => this.isTiered,
       isStartUnknown: () => this.logStart.isUnknown,
       historyBelow: (offset) => (this.isTiered && offset > 0 ? this.logStart.tiers!.historyBelow(offset) : null),
       leaderStartsAt: (offset) => this.logStart.tiers?.learnStart(offset),

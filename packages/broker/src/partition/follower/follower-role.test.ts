@@ -37,6 +37,7 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
     get logStartOffset() {
       return log.logStartOffset
     },
+    isTiered: () => false,
     isStartUnknown: () => false,
     historyBelow: () => null,
     leaderStartsAt: () => {},

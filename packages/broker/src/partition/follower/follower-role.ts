@@ -31,6 +31,7 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   readonly leaderEpoch: number
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: number
+  isTiered(): boolean
   /** See `Tiers.isStartUnknown`. */
   isStartUnknown(): boolean
   /**
@@ -194,6 +195,10 @@ export class FollowerRole implements FollowingLog {
           : "A replica cannot resume replication at its log end offset; truncating the log and fetching from the leader's log start offset. No action is needed",
         startOffset,
       )
+      // A start offset above the leader's may predate an unclean election.
+      const startsAfterLeader =
+        !this.#host.isStartUnknown() && this.#host.logStartOffset > (tieredStartOffset ?? Infinity)
+      if (startsAfterLeader) return this.#beginAsNewReplica()
       await this.#beginAt(startOffset, { needsHistory: (tieredStartOffset ?? startOffset) < startOffset })
       if (tieredStartOffset === null || !this.#host.follows(this)) return
       // Adopt the partition's start offset now: this replica may be elected before its next fetch returns, and the manifest may still list
@@ -258,6 +263,14 @@ export class FollowerRole implements FollowingLog {
   }
 
   /**
+   * Discards a tiered log together with the partition's start offset (`Tiers.restarted`), so that the next fetch obtains both from the
+   * leader. A log that restarted at a higher offset could keep a stale start offset, or skip records that the leader has not uploaded.
+   */
+  #beginAsNewReplica(): Promise<void> {
+    return this.#beginAt(0)
+  }
+
+  /**
    * Backs up possibly committed records before a truncation. Returns null if there is nothing to back up. The partition's role may change
    * while the returned promise is pending.
    */
@@ -275,7 +288,7 @@ export class FollowerRole implements FollowingLog {
     if (!this.#host.follows(this)) return
     // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap below it, so the
     // log is reset.
-    if (target < log.logStartOffset) return this.#beginAt(target)
+    if (target < log.logStartOffset) return this.#host.isTiered() ? this.#beginAsNewReplica() : this.#beginAt(target)
     this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)
     this.#host.truncated()
