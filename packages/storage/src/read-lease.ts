@@ -39,6 +39,11 @@ export interface ReadLease {
   readonly epochMax?: number | undefined
   /** Whether the lease holds only empty batches, at least one of which marks the end of mirroring. */
   readonly isMirrorEnd?: boolean
+  /**
+   * Whether reading the records again may need a slow download. A fetch then responds without waiting for its minimum size, because it
+   * releases its records while it waits.
+   */
+  isCostly?: boolean
   release(): void
 }
 
@@ -49,9 +54,9 @@ export function forClients(lease: ReadLease): ReadLease {
   if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
   const parts = lease.parts.map(withoutMirrorEnds)
   const bytes = parts.reduce((sum, { length }) => sum + length, 0)
-  const { isCounted } = lease
+  const { isCounted, isCostly = false } = lease
   const isMirrorEnd = parts.every((part) => batchesIn(part).every(({ length }) => length === BATCH_OVERHEAD))
-  return { parts, bytes, isCounted, isMirrorEnd, release: () => lease.release() }
+  return { parts, bytes, isCounted, isCostly, isMirrorEnd, release: () => lease.release() }
 }
 
 /**

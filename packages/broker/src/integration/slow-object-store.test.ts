@@ -44,6 +44,9 @@ async function open(
   }
   await time.run(20_000)
   await first[Symbol.asyncDispose]()
+  // A restarted leader would merge the diskless records immediately.
+  const put = objects.put.bind(objects)
+  objects.put = (key, ...rest) => (key.endsWith('segment') ? deferred<never>().promise : put(key, ...rest))
   const get = objects.get.bind(objects)
   objects.get = async (key, range) => {
     if (/^diskless|segment$/.test(key)) await delay(first)
@@ -293,7 +296,11 @@ test('a corrupt download does not stay in the cache while a consumer retries it'
 })
 
 /** Joins a share group that reads committed records from the start of `t`, and returns the first offset of its first fetch. */
-async function shareFetch(fixture: BrokerFixture, indexes = [0]): Promise<number | undefined> {
+async function shareFetch(
+  fixture: BrokerFixture,
+  indexes = [0],
+  bytes = { minBytes: 1, maxBytes: 1000 },
+): Promise<number | undefined> {
   const { time } = fixture
   const client = await fixture.connect({ allowsDelay: true })
   const settings = { 'share.auto.offset.reset': 'earliest', 'share.isolation.level': 'read_committed' }
@@ -308,7 +315,7 @@ async function shareFetch(fixture: BrokerFixture, indexes = [0]): Promise<number
   const topics = [
     { topicId, partitions: indexes.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] })) },
   ]
-  const limits = { maxWaitMs: 30_000, minBytes: 1, maxBytes: 1000, maxRecords: 10, batchSize: 10 }
+  const limits = { maxWaitMs: 30_000, ...bytes, maxRecords: 10, batchSize: 10 }
   const request = { ...member, ...limits, shareSessionEpoch: 0, topics, forgottenTopicsData: [] }
   const { responses } = await time.until(client.request(ShareFetch, 1, request))
   return responses[0]?.partitions[0]?.acquiredRecords[0]?.firstOffset
@@ -331,3 +338,33 @@ test('a share fetch does not download more remote partitions than fit its respon
   const startMs = fixture.time.monotonicMs()
   assert.deepEqual([await shareFetch(fixture, MANY), fixture.time.monotonicMs() - startMs], [0, 4000])
 })
+
+/** More than a partition holds. If a fetch waited for it, other downloads could evict its records each time. */
+const LARGE_MINIMUM = { minBytes: 700_000, maxBytes: 2 ** 20 }
+
+for (const [kind, configs, delayMs, expectedMs] of [
+  ['tiered records', TIERED, 100, 100],
+  ['diskless records whose read has timed out', DISKLESS, 700, 700],
+  ['other diskless records', DISKLESS, 100, 30_000],
+] as const) {
+  const start = () => open(configs, ({ time }) => time.sleep(delayMs), { partitions: [0], memoryMiB: 512 })
+  const waits = expectedMs > delayMs ? 'waits' : 'does not wait'
+
+  test(`a fetch of ${kind} ${waits} for its minimum size`, async () => {
+    await using fixture = await start()
+    const { time } = fixture
+    const client = await fixture.connect({ allowsDelay: true })
+    const request = { ...LARGE_MINIMUM, maxWaitMs: 30_000, topics: [{ topic: 't', partitions: [fromStart(0)] }] }
+    const fetch = async () => (await time.until(client.request(Fetch, 12, request))).responses[0]!.partitions[0]!
+    const startMs = time.monotonicMs()
+    assert.ok((await fetch()).records?.length || (await fetch()).records?.length)
+    assert.equal(time.monotonicMs() - startMs, expectedMs)
+  })
+
+  test(`a share fetch of ${kind} ${waits} for its minimum size`, async () => {
+    await using fixture = await start()
+    const startMs = fixture.time.monotonicMs()
+    assert.equal(await shareFetch(fixture, [0], LARGE_MINIMUM), 0)
+    assert.equal(fixture.time.monotonicMs() - startMs, 1000 + expectedMs)
+  })
+}

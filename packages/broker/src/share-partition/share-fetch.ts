@@ -156,7 +156,7 @@ export class ShareFetchOperation {
       const found = await this.#readAll(started)
       const foundBytes = found.reduce((sum, { lease }) => sum + lease.bytes, 0)
       if (this.#request.closed.aborted || this.#isReleased) return this.#drop()
-      if (foundBytes < this.#request.minBytes && this.#remainingMs > 0 && !this.#isFull(found)) return this.#drop()
+      if (foundBytes < this.#request.minBytes && this.#remainingMs > 0 && !this.#isDue(found)) return this.#drop()
       const results = this.#acquire(found)
       if (results.length > 0) return results
       if (foundBytes > 0) await this.#nextTurn()
@@ -233,9 +233,9 @@ export class ShareFetchOperation {
     })
   }
 
-  /** Whether the response is full, so that waiting could not add more data. */
-  #isFull(found: readonly Found[]): boolean {
-    if (this.#hasPostponed) return true
+  /** Whether the response is full, so that waiting could not add more data, or has records that are costly to read again. */
+  #isDue(found: readonly Found[]): boolean {
+    if (this.#hasPostponed || found.some(({ lease }) => lease.isCostly === true)) return true
     return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
   }
 

@@ -216,6 +216,7 @@ export class FetchOperation implements PartitionFetch {
   #isDue(result: PartitionResult): boolean {
     return (
       isUrgent(result) ||
+      (result.lease.isCostly === true && result.lease.isMirrorEnd !== true) ||
       this.#hasMore(result) ||
       this.#mustSendHighWatermark(result) ||
       isConfirmationDue(this, result)

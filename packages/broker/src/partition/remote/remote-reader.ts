@@ -108,7 +108,9 @@ export class RemoteReader implements RemoteReads {
       return reading
     })
     this.#host.traffic.fetchedBytes.add(lease.bytes)
-    if (lease.bytes > 0) fetchQuota.record(lease.bytes, clock.monotonicMs())
+    if (lease.bytes === 0) return lease
+    fetchQuota.record(lease.bytes, clock.monotonicMs())
+    lease.isCostly = true
     return lease
   }
 

@@ -19,7 +19,7 @@ type Parts = Pick<RemoteParts, 'timers' | 'fetchWaitMs'>
 export class LateReadError extends RemoteLogError {}
 
 /** A lease, or another result that has no size. */
-type Result = Pick<ReadLease, 'release'> & { readonly bytes?: number }
+type Result = Pick<ReadLease, 'release' | 'isCostly'> & { readonly bytes?: number }
 
 export class TimedReads {
   readonly #parts: Parts
@@ -54,6 +54,7 @@ export class TimedReads {
       const lease = await Promise.race([reading, (extended ?? timeout).expired])
       if (lease === null || lease.bytes !== 0) this.#downloaded.delete(offset)
       if (lease === null) this.#continueInBackground(offset, reading)
+      else if (extended !== null && lease.bytes !== 0) lease.isCostly = true
       return lease ?? LATE_LEASE
     } catch (error) {
       this.#downloaded.delete(offset)
