@@ -1,10 +1,11 @@
 /** Tests how merges download the shared objects that are missing from the broker's cache. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { ObjectStoreError } from '@ottla/base/objects'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { CHUNK_BYTES } from '@ottla/storage/remote'
-import { batchOf, fetchOne } from '../testing/broker-fixture.ts'
-import { openTieredBroker } from '../testing/tiered-broker.ts'
+import { batchOf, fetchOne, produceOne } from '../testing/broker-fixture.ts'
+import { alterBrokers, openTieredBroker } from '../testing/tiered-broker.ts'
 
 const configs = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 /** One batch per partition. Together they take two chunks, and one batch spans both. */
@@ -48,4 +49,31 @@ test('merges download only their own batches if the cache has no space for a chu
     await mergeAfterRestart(100_000),
     batches.map(({ length }) => length),
   )
+})
+
+test('a merge that overloads a slow link completes after remote.log.reader.threads is lowered', async () => {
+  const settings = { 'remote.log.reader.threads': '2' }
+  const before = await openTieredBroker({ configs, settings, allowsDelay: true })
+  const { time, objects } = before.fixture
+  for (let count = 0; count < 16; count++) await time.until(produceOne(before.client, batchOf()))
+  let downloads = 0
+  const get = objects.get.bind(objects)
+  // The link is too slow for more than four concurrent downloads.
+  objects.get = async (key, range) => {
+    if (!key.startsWith('diskless/')) return await get(key, range)
+    downloads++
+    await time.sleep(10)
+    const isOverloaded = downloads > 4
+    await time.sleep(10)
+    downloads--
+    if (isOverloaded) throw new ObjectStoreError('The request timed out', 'unavailable')
+    return await get(key, range)
+  }
+  await using fixture = await before.fixture.restart()
+  const [partition] = fixture.broker.partitions()
+  await time.run(10_000)
+  assert.equal(partition!.log.logStartOffset, 0)
+  assert.equal(await alterBrokers(await fixture.connect(), { 'remote.log.reader.threads': '1' }), '')
+  await time.run(20_000)
+  assert.equal(partition!.log.logStartOffset, 16)
 })

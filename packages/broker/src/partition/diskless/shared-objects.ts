@@ -43,6 +43,8 @@ interface SizedObject {
 const UPLOADS_MAX = 4
 /** The maximum number of concurrent reads across all merges. Half of the connections to the store stay free for producers and consumers. */
 const MERGE_READS_MAX = 32
+/** A low `remote.log.reader.threads` also limits the merges, whose concurrent reads would otherwise all time out on a slow link. */
+const MERGE_READS_PER_THREAD_MAX = 4
 /** Records are normally merged within the merge interval plus this many runs of the remote writer. */
 const MERGE_RUNS = 4
 /** How long shutdown waits for the upload of the last records. */
@@ -54,7 +56,7 @@ export class SharedObjects implements AsyncDisposable {
   readonly #options: SharedObjectsOptions
   readonly #cache: ChunkCache
   readonly #sweep: ObjectSweep
-  readonly #mergeReads = new Semaphore({ permitsMax: MERGE_READS_MAX })
+  #mergeReads: { readonly permitsMax: number; readonly semaphore: Semaphore } | null = null
   /** The chunks that merges are downloading into the cache, by `chunkId`. */
   readonly #downloads = new Map<string, Promise<void>>()
   readonly deleted: DeletedObjects
@@ -160,8 +162,15 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   async #getForMerge(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {
-    await this.#mergeReads.acquire()
-    return await this.#options.store.get(key, range).finally(() => this.#mergeReads.release())
+    const { config, store } = this.#options
+    const permitsMax = Math.min(MERGE_READS_MAX, MERGE_READS_PER_THREAD_MAX * config().int('remote.log.reader.threads'))
+    // When the setting changes, the reads that are already queued complete under the previous limit.
+    if (this.#mergeReads?.permitsMax !== permitsMax) {
+      this.#mergeReads = { permitsMax, semaphore: new Semaphore({ permitsMax }) }
+    }
+    const { semaphore } = this.#mergeReads
+    await semaphore.acquire()
+    return await store.get(key, range).finally(() => semaphore.release())
   }
 
   /** Whether `read` would currently find this range in the disk cache. */
