@@ -168,25 +168,6 @@ for (const loss of ['deleted', 'corrupt', 'older'] as const) {
   })
 }
 
-test('a manifest entry that contradicts its object name is reported and rebuilt', async () => {
-  await using bucket = await filled({ configs: { 'internal.segment.bytes': '1500' } })
-  const { listed } = bucket
-  const last = listed.at(-1)!
-  for (const damage of [
-    { endOffset: last.endOffset - 1 },
-    { endOffset: last.endOffset + 1 },
-    { baseOffset: 0 },
-    { maxTimestamp: 1 },
-    { retentionTimeMs: 1 },
-    { sizes: { ...last.sizes, log: 1 } },
-  ]) {
-    await bucket.writeManifest(listed.with(-1, { ...last, ...damage }))
-    assert.deepEqual(await bucket.verify(), ['manifest 0-6'])
-    await rebuildManifest(bucket.access, await bucket.recover())
-    assert.deepEqual((await readPartition(bucket.access, bucket.place)).manifest!.segments, listed)
-  }
-})
-
 for (const [damage, listedCount, startOffset, lost] of [
   ['deleted', 5, 0, [{ startOffset: 0, endOffset: 1 }]],
   ['deleted', 3, 1, []],

@@ -10,7 +10,6 @@ import {
   objectBytes,
   parseManifest,
   type RemoteSegment,
-  segmentInName,
 } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, manifestsIn, objectsIn } from './access.ts'
 import type { StoredTopic } from './stored-topics.ts'
@@ -80,32 +79,11 @@ async function readManifest(
   const version = await manifestVersion(access, prefix)
   try {
     const stored = version === null ? null : await manifestsIn(access, prefix).read([])
-    const wrong = stored?.manifest.segments.find(contradictsName)
-    if (wrong === undefined) return { manifest: null, version: null, ...stored, corruption: null }
-    return { manifest: null, version, corruption: `the manifest entry for "${wrong.name}" does not match that name` }
+    return { manifest: null, version: null, ...stored, corruption: null }
   } catch (error) {
     if (!(error instanceof ManifestError)) throw error
     return { ...(await readWithoutPages(access, prefix)), version, corruption: error.message }
   }
-}
-
-/**
- * A manifest has no checksum, but an object's name repeats most of its entry. A leader only trims an entry, and drops the producer snapshot
- * if it truncates the end.
- */
-function contradictsName(entry: RemoteSegment): boolean {
-  const named = segmentInName(entry.name)
-  if (named === null) return false
-  const isTruncated = entry.endOffset < named.endOffset
-  // A name contains times that are rounded up and limited to the safe integers.
-  const timeOf = (ms: number): number => Math.min(Math.max(0, Math.ceil(ms)), Number.MAX_SAFE_INTEGER - 1)
-  return (
-    entry.baseOffset !== named.baseOffset ||
-    entry.endOffset > named.endOffset ||
-    objectBytes(entry.sizes) !== objectBytes(isTruncated ? { ...named.sizes, producers: 0 } : named.sizes) ||
-    timeOf(entry.maxTimestamp) !== timeOf(named.maxTimestamp) ||
-    timeOf(entry.retentionTimeMs) !== timeOf(named.retentionTimeMs)
-  )
 }
 
 /** `manifest` is null if the manifest object itself is corrupt. */

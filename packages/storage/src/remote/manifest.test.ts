@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { formatManifest, ManifestError, parseManifest, parsePage } from './manifest.ts'
+import { formatManifest, formatPage, ManifestError, parseManifest, parsePage } from './manifest.ts'
 
 const TURN = async (): Promise<void> => {}
 
-test('reads a manifest of the first release with tiered storage, and writes the same bytes if it has no pages', async () => {
+test('reads a manifest of the first release with tiered storage, and adds only a checksum if it has no pages', async () => {
   const text = `{"version":1,"write":"x","leaderEpoch":4,"segments":2}
 ["00000000000000000000-3-AA.segment",0,0,10,[[2,0],[3,5]],7,8,[100,8,12,0,40]]
 ["00000000000000000010-4-BB.segment",8,10,20,[[4,10]],-1,9,[100,8,12,24,0]]
@@ -17,7 +17,32 @@ test('reads a manifest of the first release with tiered storage, and writes the 
     { epoch: 3, startOffset: 5 },
   ])
   assert.deepEqual([second!.baseOffset, second!.startOffset, second!.endOffset], [8, 10, 20])
-  assert.equal(String(await formatManifest({ ...root, chapters: [] }, TURN)), text)
+  const written = String(await formatManifest({ ...root, chapters: [] }, TURN))
+  assert.equal(written.replace(/,"checksum":\d+/, ''), text)
+})
+
+test('no single bit flip changes the meaning of a manifest or a page', async () => {
+  const sizes = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
+  const segments = [10, 20].map((startOffset) => ({
+    ...{ name: `${startOffset}.segment`, baseOffset: startOffset, startOffset, endOffset: startOffset + 10 },
+    ...{ epochs: [{ epoch: 2, startOffset }], maxTimestamp: 7, retentionTimeMs: 8, sizes },
+  }))
+  const manifest = { write: 'x', leaderEpoch: 4, startOffset: 10, chapters: [], segments }
+  const chapters = [{ name: '10.chapter', segments: segments.slice(0, 1) }]
+  for (const [bytes, parse] of [
+    [await formatManifest(manifest, TURN), parseManifest],
+    [await formatManifest({ ...manifest, segments: [] }, TURN), parseManifest],
+    [await formatManifest({ ...manifest, chapters }, TURN), parseManifest],
+    [await formatPage(segments, TURN), parsePage],
+  ] as const) {
+    const expected = await parse(bytes, 'key', TURN)
+    for (let bit = 0; bit < bytes.length * 8; bit++) {
+      const damaged = Buffer.from(bytes)
+      damaged[bit >> 3]! ^= 1 << (bit & 7)
+      const result = await parse(damaged, 'key', TURN).catch((error: unknown) => error)
+      if (!(result instanceof ManifestError)) assert.deepEqual(result, expected, String(damaged))
+    }
+  }
 })
 
 const HEAD = '{"version":1,"write":"x","leaderEpoch":1,"segments":1}'

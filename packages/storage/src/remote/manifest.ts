@@ -15,12 +15,15 @@
  * `write` is unique to each write, so a leader that has lost the response to a write can determine whether it was applied. A segment is an
  * array of the fields of `RemoteSegment`, in order; epochs are pairs. Long lists are read and written in slices.
  *
+ * The last header field, `checksum`, is the CRC-32C of the object without that field. Earlier releases neither write nor read it.
+ *
  * Rules:
  * - Only the leader writes the manifest, and only conditionally on the version that it has read. A leader that finds a later leader epoch
  *   has been fenced, and stops writing.
  * - Records below `startOffset` are deleted, even if a page still lists their segments.
  */
 import { assert } from '@ottla/base'
+import { crc32c } from '@ottla/protocol/records'
 import { type RemoteSegment, segmentsFrom } from './remote-segments.ts'
 
 export interface ManifestPage {
@@ -107,8 +110,12 @@ export function formatPage(segments: readonly RemoteSegment[], turn: Turn): Prom
   return formatLines([{ version: PAGE_VERSION, segments: segments.length }], segments, turn)
 }
 
-async function formatLines(first: readonly unknown[], segments: readonly RemoteSegment[], turn: Turn): Promise<Buffer> {
-  const slices = [Buffer.from(first.map((line) => `${JSON.stringify(line)}\n`).join(''))]
+async function formatLines(
+  [head, ...pages]: readonly [object, ...unknown[]],
+  segments: readonly RemoteSegment[],
+  turn: Turn,
+): Promise<Buffer> {
+  const slices = [Buffer.from(pages.map(lineOf).join(''))]
   for (let from = 0; from < segments.length; from += LINES_PER_TURN_MAX) {
     if (from > 0) await turn()
     const slice = segments.slice(from, from + LINES_PER_TURN_MAX).map((segment, index) => {
@@ -116,11 +123,19 @@ async function formatLines(first: readonly unknown[], segments: readonly RemoteS
       const isAfterPrevious = (segments[from + index - 1]?.endOffset ?? 0) <= startOffset
       const isValid = isAfterPrevious && baseOffset <= startOffset && startOffset < endOffset
       assert(isValid, 'A manifest must list its segments in offset order')
-      return `${JSON.stringify(fieldsOf(segment))}\n`
+      return lineOf(fieldsOf(segment))
     })
     slices.push(Buffer.from(slice.join('')))
   }
-  return Buffer.concat(slices)
+  return withHeader({ ...head, checksum: crc32c(withHeader(head, slices)) }, slices)
+}
+
+function withHeader(head: object, body: readonly Buffer[]): Buffer {
+  return Buffer.concat([Buffer.from(lineOf(head)), ...body])
+}
+
+function lineOf(value: unknown): string {
+  return `${JSON.stringify(value)}\n`
 }
 
 function fieldsOf(segment: RemoteSegment): readonly unknown[] {
@@ -143,6 +158,7 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
   const head = lines.next()
   const isKnown = isRecord(head) && [PLAIN_VERSION, VERSION].includes(head['version'] as number)
   if (!isKnown) throw new ManifestError(`Cannot read "${key}": it is not a manifest that this version supports`)
+  lines.verifyChecksum(head)
   const { write, leaderEpoch, startOffset = 0, chapters: pageCount = 0, segments: count } = head
   const areWhole = isWhole(leaderEpoch) && isWhole(startOffset) && isWhole(pageCount) && isWhole(count)
   if (typeof write !== 'string' || !areWhole)
@@ -170,6 +186,7 @@ export async function parsePage(bytes: Buffer, key: string, turn: Turn): Promise
   if (!isRecord(head) || head['version'] !== PAGE_VERSION || !isWhole(head['segments'])) {
     throw new ManifestError(`Cannot read "${key}": it is not a manifest page that this version supports`)
   }
+  lines.verifyChecksum(head)
   return parseSegments(lines, { count: head['segments'], afterOffset: 0 }, turn)
 }
 
@@ -214,6 +231,12 @@ class Lines {
 
   get isOver(): boolean {
     return this.#at >= this.#bytes.length
+  }
+
+  /** Must be called directly after the header has been read. */
+  verifyChecksum({ checksum, ...head }: { readonly [name: string]: unknown }): void {
+    if (checksum === undefined || checksum === crc32c(withHeader(head, [this.#bytes.subarray(this.#at)]))) return
+    throw new ManifestError(`Cannot read "${this.key}": its checksum does not match`)
   }
 
   /** Returns null if no complete line is left. */
