@@ -358,7 +358,7 @@ for (const [localStartOffset, segmentBytes] of [
   [10, 7000],
 ] as const) {
   for (const kept of [0, 1]) {
-    test(`${kept === 0 ? 'an emptied' : 'a diverged'} replica discards its start offset for an unclean leader whose local log starts at ${localStartOffset}`, async () => {
+    test(`${kept === 0 ? 'an emptied' : 'a diverged'} replica durably discards its start offset for an unclean leader whose local log starts at ${localStartOffset}`, async () => {
       await using w = await reusedOffsets({ kept, segmentBytes })
       const { cluster } = w
       const expected = await w.read()
@@ -366,6 +366,8 @@ for (const [localStartOffset, segmentBytes] of [
       await cluster.startBroker(1)
       await cluster.time.run(1000)
       assert.deepEqual([w.held(1).logStartOffset, w.held(1).log.logStartOffset], [0, localStartOffset])
+      cluster.crashBroker(1, { power: true })
+      await cluster.startBroker(1)
       await cluster.time.run(5000)
       await cluster.stopBroker(2)
       await cluster.time.run(5000)

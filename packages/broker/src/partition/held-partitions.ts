@@ -80,6 +80,9 @@ export function lowerCheckpoints({ partition, directory }: Held, offset: number)
     const start = log.changes.restartOffset ?? -1
     if (partition.logStart.hasRemoteStart && start >= log.logStartOffset) remoteStarts.set(topic, index, start)
     else if (offset <= (remoteStarts.get(topic, index) ?? -1)) remoteStarts.remove(topic, index)
+  } else if ((log.changes.restartOffset ?? Infinity) < (remoteStarts.get(topic, index) ?? 0)) {
+    // After a crash, the old start offset would delete the records that the log is about to receive below it.
+    remoteStarts.remove(topic, index)
   }
   return directory.checkpoints.lower({ topic, partition: index }, offset)
 }

@@ -88,11 +88,13 @@ export class FollowerRole implements FollowingLog {
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */
   get fetchPosition(): FetchPosition {
     const { log, removedTombstones, rules } = this.#host
-    // The leader admits a follower to the ISR only if the follower has applied the leader's start offset. Report 0 while the partition's
-    // start offset is unknown, because the local log start offset would wrongly pass that check.
-    const logStartOffset = this.#host.isStartUnknown() ? 0 : this.#host.logStartOffset
     const fetchOffset = log.logEndOffset
     const lastFetchedEpoch = fetchOffset > 0 ? log.leaderEpochs.epochAt(fetchOffset - 1) : -1
+    // The leader must recognize a log that has neither records nor history (`LeaderRole.needsReset`).
+    const isBlank = lastFetchedEpoch < 0 && log.logStartOffset === fetchOffset
+    // The leader admits a follower to the ISR only if the follower has applied the leader's start offset. Report 0 while the partition's
+    // start offset is unknown, because the local log start offset would wrongly pass that check.
+    const logStartOffset = this.#host.isStartUnknown() && !isBlank ? 0 : this.#host.logStartOffset
     const cleanOffset = rules.compacted ? removedTombstones.cleanOffset : -1
     const position = { fetchOffset, lastFetchedEpoch, logStartOffset, cleanOffset }
     if (!rules.compacted || removedTombstones.endOffset === 0) return position
