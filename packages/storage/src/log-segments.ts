@@ -153,7 +153,11 @@ export class LogSegments {
   }
 
   /** Durably deletes all segments, and creates a new one at `offset`. Reads in the meantime return nothing. */
-  async replaceAll(offset: number, nowMs: number): Promise<void> {
+  async replaceAll(
+    offset: number,
+    nowMs: number,
+    { beforeCreate }: { beforeCreate?: () => Promise<void> } = {},
+  ): Promise<void> {
     const { logFiles } = this.#options
     this.#invalidateReads()
     this.#truncations++
@@ -163,6 +167,7 @@ export class LogSegments {
     }
     this.#removeLater()
     await logFiles.syncNames()
+    await beforeCreate?.()
     this.#invalidateReads()
     this.#segments.splice(0, this.#segments.length, Segment.create(logFiles, { baseOffset: offset, nowMs }))
     this.#sealedBytes = 0

@@ -63,14 +63,16 @@ export async function restartLog(
   producers.clear()
   leaderEpochs.clear()
   await leaderEpochs.save()
-  await segments.replaceAll(offset, clock.wallMs())
-  if (history !== null) {
-    // Assign the epochs last. If they were saved while the old segments still existed, recovery would apply them to the wrong records.
+  const saveHistory = async (): Promise<void> => {
+    if (history === null) return
+    // If the history were saved earlier, recovery could apply it to the old records. If it were saved later, the new log could lack it.
     for (const { epoch, startOffset } of history.epochs) leaderEpochs.assign(epoch, startOffset)
     const file = history.producers && producers.begin(history.producers, offset)
     if (file !== null) await logFiles.syncs.sync(file).finally(() => file.close())
     await leaderEpochs.save()
+    await logFiles.syncNames()
   }
+  await segments.replaceAll(offset, clock.wallMs(), { beforeCreate: saveHistory })
   await logFiles.syncNames()
   return { logStartOffset: offset, logEndOffset: offset }
 }
