@@ -1,9 +1,9 @@
-/** Tests how a fetch divides its byte limit among partitions whose records are in the object store. */
+/** Tests how the byte limit and the remote fetch quota apply to partitions whose records are in the object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { BrokerFixture, batchOf, produceError } from '../../testing/broker-fixture.ts'
-import { TIERED_BROKER } from '../../testing/tiered-broker.ts'
+import { BrokerFixture, batchOf, fetchOne, produceError } from '../../testing/broker-fixture.ts'
+import { openTieredBroker, TIERED_BROKER } from '../../testing/tiered-broker.ts'
 
 const PARTITIONS = [0, 1, 2, 3, 4, 5]
 const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.retention.ms': '1000' }
@@ -32,4 +32,23 @@ test('a nearly full response does not download the segments of its remaining par
   assert.deepEqual(await served(PARTITIONS), [0, 1])
   assert.equal(downloaded.size, 2)
   assert.deepEqual(await served([2, 3, 4, 5, 0, 1]), [2, 3])
+})
+
+test('appends do not make a throttled fetch spend the quota on records that it does not return', async () => {
+  const settings = { 'remote.log.manager.fetch.max.bytes.per.second': '1000' }
+  await using opened = await openTieredBroker({ configs: TIERED, settings })
+  const { fixture, client: producer } = opened
+  const { time } = fixture
+  const batch = batchOf({ records: [{ value: 'v'.repeat(2000) }] })
+  assert.equal(await produceError(producer, batch), 'NONE')
+  await time.run(20_000)
+  const consumer = await fixture.connect({ allowsDelay: true })
+  const fetchedBytes = async (maxWaitMs: number) => (await fetchOne(consumer, { maxWaitMs })).records?.length
+  assert.equal(await time.until(fetchedBytes(0)), batch.length)
+  assert.equal(await time.until(fetchedBytes(0)), 0)
+
+  const fetching = fetchedBytes(2000)
+  await time.run(1500)
+  assert.equal(await produceError(producer, batchOf()), 'NONE')
+  assert.equal(await time.until(fetching), batch.length)
 })

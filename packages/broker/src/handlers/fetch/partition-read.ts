@@ -15,6 +15,7 @@ import {
   LATE_LEASE,
   type ReadLease,
   RemoteLogError,
+  THROTTLED_LEASE,
   type WhenFull,
 } from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
@@ -208,6 +209,8 @@ function revalidateAfterRead(
   partition: Partition,
   loaded: { read: ReadRequest; lease: ReadLease },
 ): Reading {
+  // A throttled partition must not wake a sessionless fetch, whose size check would spend the quota and discard the records.
+  if (loaded.lease === THROTTLED_LEASE && fetch.request.session.sessionId === 0) target.found(null)
   const rejection = currentError(fetch, partition, target.requested)
   if (rejection === null) return skipEmptyBatches(fetch, target, partition, loaded)
   loaded.lease.release()
