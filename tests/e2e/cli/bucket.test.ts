@@ -112,7 +112,8 @@ test('bucket attach does not report success if it leaves records behind, and nam
   rmSync(segment)
   const given = ['--config', 'retention.ms=3600000']
   assert.match(await ottla([...attach, ...given, '--skip-lost']), /no objects for partitions 1, 2/)
-  assert.match(await ottla([...attach, ...given]), /already attached.*\n.*lost: offsets 1 to 1/)
+  writeFileSync(path, JSON.stringify({ ...descriptor, partitions: 4 }))
+  assert.match(await ottla([...attach, ...given]), /already attached, 3 partitions\n.*lost: offsets 1 to 1/)
   assert.match(await ottla([...attach, '--config', 'retention.ms=-1'], { code: 1 }), /without retention.ms=-1/)
   writeFileSync(segment, content)
   assert.match(await ottla(attach, { code: 1 }), /without offsets 1 to 1 of partition 0/)

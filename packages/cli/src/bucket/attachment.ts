@@ -121,7 +121,10 @@ async function plan(
   const own = all.filter((one) => one.origin === origin)
   const [existing] = await describeTopics(client, [topic.name], { signal })
   const created = own.find(({ topicId }) => topicId === existing?.topicId)
-  if (created !== undefined) return { attachment, topic, origin, staged: created, isDone: true }
+  if (created !== undefined) {
+    const partitions = existing!.partitions.length
+    return { attachment, topic: { ...topic, partitions }, origin, staged: created, isDone: true }
+  }
   const trial = { ...topic, configs: { ...defaults, ...topic.configs, [ATTACHMENT]: TRIAL } }
   const [checked] = await createTopics(client, [trial], { validateOnly: true, signal })
   const error = checked?.error ?? null
@@ -278,7 +281,7 @@ function resultText(
         : `${offsetsText(one)}, ${bytesText(one.bytes)}`
     return `  partition ${one.partition}: ${held}${one.lost.map((range) => `; lost: ${offsetsText(range)}`).join('')}\n`
   })
-  const absent = partitionsWithoutObjects(topic.partitions, attachment.partitions)
+  const absent = partitionsWithoutObjects(attachment.topic.partitions, attachment.partitions)
   if (absent.length > 0) lines.push(`  ${withoutObjectsText(absent)}\n`)
   return `${printable(topic.name)}: ${state}, ${countOf(topic.partitions, 'partition')}\n${lines.join('')}`
 }
