@@ -119,3 +119,29 @@ for (const count of [1, 2]) {
     assert.deepEqual(await w.read(), numbers(7).toSpliced(2, count))
   })
 }
+
+for (const isRestored of [true, false]) {
+  test(`with a corrupt manifest, a ${isRestored ? 'restored leader waits for a rebuild' : 'restarted leader accepts records'}`, async () => {
+    await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
+    const { cluster } = w
+    const { time } = cluster
+    await w.put(2)
+    const backup = copyOf(cluster.disk(2), DATA_DIRECTORY)
+    await w.put(5)
+    await time.run(10_000)
+    await cluster.stopBroker(2)
+    const bucket = new Bucket(cluster)
+    const { id } = cluster.image.topicsByName.get(TOPIC)!
+    await time.until(bucket.write(new Map([[bucket.prefixOf(id) + MANIFEST_NAME, Buffer.from('{\n')]])))
+    if (isRestored) {
+      cluster.replaceDisk(2)
+      restore(cluster.disk(2), backup)
+    }
+    await cluster.startBroker(2)
+    await time.run(30_000)
+    assert.equal(w.held(2).isEndUnknown, isRestored)
+    await time.until(bucket.rebuild(id))
+    await w.put(1)
+    assert.deepEqual(await w.read(), [...numbers(isRestored ? 6 : 7), '7'])
+  })
+}

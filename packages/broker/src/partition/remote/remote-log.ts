@@ -11,6 +11,7 @@ import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { type Log, RemoteLogError } from '@ottla/storage'
 import {
   coveredEndOffset,
+  ManifestError,
   ManifestObjects,
   type ManifestPage,
   MissingPageError,
@@ -30,6 +31,7 @@ import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
 import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
+import { findUploaded } from './unlisted-segments.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
 
@@ -63,6 +65,8 @@ export class RemoteLog implements RemoteRecords {
   /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string
   #isClosed = false
+  /** The last leader epoch in which the objects were listed because the manifest is corrupt. */
+  #searchedEpoch = -1
   /**
    * The start offset of the segment list when this leader took it over. An earlier leader may only have inferred this offset, so it does
    * not prove that the records below it were deleted.
@@ -192,7 +196,7 @@ export class RemoteLog implements RemoteRecords {
 
   /** The new leader writes its epoch into the manifest, which fences all earlier leaders. */
   async #takeOver(leaderEpoch: number): Promise<View> {
-    const view = await this.#reconcile(await this.#find(), leaderEpoch)
+    const view = await this.#reconcile(await this.#findForTakeover(leaderEpoch), leaderEpoch)
     try {
       if (view.isDirty) await this.update((all) => all, leaderEpoch)
     } catch (error) {
@@ -210,6 +214,19 @@ export class RemoteLog implements RemoteRecords {
     if (view.leaderEpoch !== this.partition.leaderEpoch) return
     this.#view = null
     if (isRefused(error) || error instanceof GapError) this.#unwritten = view
+  }
+
+  /** If the manifest is corrupt, the object names still show whether the log is behind. Appends then wait for a rebuild. */
+  async #findForTakeover(leaderEpoch: number): Promise<Found> {
+    try {
+      return await this.#find()
+    } catch (error) {
+      if (error instanceof ManifestError && !this.comparison.isVerified && this.#searchedEpoch !== leaderEpoch) {
+        await findUploaded(this, null, leaderEpoch)
+        this.#searchedEpoch = leaderEpoch
+      }
+      throw error
+    }
   }
 
   async #find(): Promise<Found> {
