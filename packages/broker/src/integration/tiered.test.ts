@@ -344,6 +344,21 @@ test('uploads stay within the copy quota on average, and the quota can be raised
   assert.equal((await offsets(client))['-6'], 10)
 })
 
+test('a partition with a backlog does not use up the copy quota of other partitions', async () => {
+  const settings = {
+    'remote.log.manager.copy.max.bytes.per.second': '100',
+    'remote.log.manager.copier.thread.pool.size': '1',
+  }
+  await using opened = await open({}, settings)
+  const { fixture, client } = opened
+  await fixture.createTopic(client, 'u', { configs: { ...TIERED, 'remote.storage.enable': 'true' } })
+  const batch = batchOf({ records: [{ value: '.'.repeat(600) }] })
+  for (const topic of ['t', 'u']) for (let count = 0; count < 10; count++) await produceOne(client, batch, { topic })
+  await fixture.time.run(25_000)
+  const localStarts = Array.from(fixture.broker.partitions(), ({ log }) => log.logStartOffset)
+  assert.deepEqual(localStarts, [2, 2])
+})
+
 test('a closed segment is uploaded once it is older than remote.copy.lag.ms', async () => {
   const lag = { 'remote.copy.lag.ms': '60000', 'remote.copy.lag.bytes': '100000', 'local.retention.bytes': '200000' }
   await using opened = await open(lag)

@@ -61,6 +61,8 @@ interface Work {
   leaderEpoch: number
   /** The leader epoch in which the manifest was last taken over ahead of a remote writer run. */
   takeoverEpoch: number
+  /** The sequence number of the last run that attempted an upload, or 0. */
+  uploadTurn: number
 }
 
 export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
@@ -87,6 +89,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #heldLease = false
   #leaseWarnedMs = Number.NEGATIVE_INFINITY
   #takeovers = 0
+  #uploadTurns = 0
   #isSweeping = false
   #isOver = false
 
@@ -137,7 +140,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
       : null
     const writer = new RemoteWriter(remote)
-    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1, takeoverEpoch: -1 }
+    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1, takeoverEpoch: -1, uploadTurn: 0 }
     this.#works.set(partition, { partition, remote, writer, ...neverRan })
     return { remote, diskless }
   }
@@ -180,6 +183,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const hasAcquired = this.holdsLease && !this.#heldLease
     this.#heldLease = this.holdsLease
     const nowMs = clock.monotonicMs()
+    const due: Work[] = []
     for (const partition of partitions()) {
       const work = this.#works.get(partition)
       if (work === undefined || this.#busy.has(partition)) continue
@@ -193,8 +197,10 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         work.leaderEpoch = -1
         work.takeoverEpoch = -1
       }
-      if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) this.#due.add(work)
+      if (nowMs >= work.dueMs || work.leaderEpoch !== partition.leaderEpoch) due.push(work)
     }
+    // The least recently uploaded partitions run first. In a fixed order, the same partitions would always use up the copy quota.
+    for (const work of due.sort((left, right) => left.uploadTurn - right.uploadTurn)) this.#due.add(work)
     this.#beginNext()
     this.#takeOverNext()
     this.#track(this.#shared.sweepIfDue())
@@ -304,12 +310,14 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.working.add(1)
     const run = async (): Promise<void> => {
       let waitMs = this.#intervalMs
+      const copiesBefore = work.remote.traffic.copies.value
       try {
         waitMs = Math.min(waitMs, (await work.writer.run()) ?? waitMs)
       } catch (error) {
         this.#failed(work, error)
       } finally {
         this.#busy.delete(partition)
+        if (work.remote.traffic.copies.value > copiesBefore) work.uploadTurn = ++this.#uploadTurns
         work.dueMs = this.#options.clock.monotonicMs() + waitMs
         this.working.add(-1)
         if (waitMs === 0) this.#due.add(work)
