@@ -207,10 +207,7 @@ export class LogChanges {
     return this.#restartOffset
   }
 
-  /**
-   * Durably removes all batches; the log continues at `offset`. Rejects like `truncateTo`. After a crash, the state passed in
-   * `history` may be lost.
-   */
+  /** Durably removes all batches; the log continues at `offset`. Rejects like `truncateTo`. */
   async truncateFullyAndStartAt(offset: number, history: LogHistory | null = null): Promise<void> {
     assert(Number.isSafeInteger(offset) && offset >= 0, 'A log start offset must be a non-negative integer')
     this.#parts.state.assertUsable()

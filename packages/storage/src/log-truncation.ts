@@ -60,19 +60,22 @@ export async function restartLog(
   history: LogHistory | null = null,
 ): Promise<LogRange> {
   await dropRecoveryCheckpoint(logFiles)
-  producers.clear()
-  leaderEpochs.clear()
-  await leaderEpochs.save()
-  const saveHistory = async (): Promise<void> => {
-    if (history === null) return
-    // If the history were saved earlier, recovery could apply it to the old records. If it were saved later, the new log could lack it.
-    for (const { epoch, startOffset } of history.epochs) leaderEpochs.assign(epoch, startOffset)
-    const file = history.producers && producers.begin(history.producers, offset)
+  const resetEpochs = (): void => {
+    leaderEpochs.clear()
+    for (const { epoch, startOffset } of history?.epochs ?? []) leaderEpochs.assign(epoch, startOffset)
+  }
+  // The history is replaced while the directory has no segments, so that a crash leaves neither log with a missing or foreign history.
+  const replaceHistory = async (): Promise<void> => {
+    producers.clear()
+    const file = history?.producers ? producers.begin(history.producers, offset) : null
     if (file !== null) await logFiles.syncs.sync(file).finally(() => file.close())
+    resetEpochs()
     await leaderEpochs.save()
     await logFiles.syncNames()
   }
-  await segments.replaceAll(offset, clock.wallMs(), { beforeCreate: saveHistory })
+  await segments.replaceAll(offset, clock.wallMs(), { beforeCreate: replaceHistory })
   await logFiles.syncNames()
+  // A leader change in the meantime has added or removed epochs at the old log end offset. A new leader assigns its epoch again.
+  resetEpochs()
   return { logStartOffset: offset, logEndOffset: offset }
 }
