@@ -108,10 +108,11 @@ export class FollowerRole implements FollowingLog {
     // reports a new log start offset only once.
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
-    const wasEmpty = log.logStartOffset === log.logEndOffset
+    const restarts = this.#startsInsideFirstBatch(records[0], leader)
+    const wasEmpty = restarts || log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
       return this.#runExclusive(() => this.#lowerCleanOffset(leader.cleanOffset!))
-    if (this.#startsInsideFirstBatch(records[0])) await this.#beginWith(records)
+    if (restarts) await this.#beginWith(records)
     else for (const buffer of records) this.#appendAll(buffer)
     if (records.length > 0) probes?.reach('follower.appended')
     if (wasEmpty && records.length > 0) this.#beginCopy(leader)
@@ -226,10 +227,11 @@ export class FollowerRole implements FollowingLog {
   /**
    * Whether the log is empty and starts inside the first fetched batch. This happens if DeleteRecords has moved the leader's start offset
    * into the batch. A follower appends whole batches, so its log must start at that batch's base offset (KAFKA-6361).
+   * Records that the leader has deleted do not count: after an unclean election, they may end inside one of the leader's batches.
    */
-  #startsInsideFirstBatch(records: Buffer | undefined): boolean {
+  #startsInsideFirstBatch(records: Buffer | undefined, leader: LeaderMarks): boolean {
     const { logStartOffset, logEndOffset } = this.#host.log
-    if (records === undefined || logStartOffset !== logEndOffset) return false
+    if (records === undefined || Math.max(logStartOffset, leader.logStartOffset) < logEndOffset) return false
     const next = nextBatchAt(records, 0)
     if (next === BATCH_INCOMPLETE || next === BATCH_MALFORMED || !checkCrc(records, 0)) return false
     return batchBaseOffset(records, 0) < logEndOffset && batchLastOffset(records, 0) >= logEndOffset
