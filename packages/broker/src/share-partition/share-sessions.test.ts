@@ -42,3 +42,19 @@ test('rotates the partition order with each fetch, even if acknowledgements are 
   }
   assert.deepEqual(first, [0, 1, 0, 1])
 })
+
+test('every partition gets a turn even if only every nth fetch returns records', () => {
+  const sessions = new ShareSessions({
+    sessionsMax: () => 1,
+    capacity: new SessionCapacity(() => 0),
+    onEnded: () => {},
+  })
+  const added = Array.from({ length: 8 }, (_, partition) => ({ topicId: 't', partition }))
+  const { signal: closed } = new AbortController()
+  for (let period = 1; period <= 32; period++) {
+    const session = sessions.fetch({ groupId: 'g', memberId: 'a', epoch: 0, added, forgotten: [], closed })
+    assert.ok(typeof session !== 'string')
+    const first: number[] = Array.from({ length: 80 * period }, () => partitionsInTurn(session)[0]!.partition)
+    assert.equal(new Set(first.filter((_, index) => index % period === 0)).size, added.length, `period ${period}`)
+  }
+})

@@ -9,6 +9,8 @@ import type { ErrorName } from '@ottla/protocol'
 import type { SessionCapacity } from '../quotas/session-capacity.ts'
 
 const INT32_MAX = 0x7fff_ffff
+/** The constant of Knuth's multiplicative hash. */
+const HASH_MULTIPLIER = 0x9e37_79b1
 /** A request with this epoch creates a session, replacing the consumer's existing session. */
 const INITIAL_EPOCH = 0
 /** A request with this epoch ends the session. */
@@ -154,7 +156,12 @@ export class ShareSessions {
  */
 export function partitionsInTurn(session: ShareSession): readonly TopicPartitionId[] {
   const ids = [...session.partitions.values()]
-  const first = session.turns++ % Math.max(1, ids.length)
+  const count = Math.max(1, ids.length)
+  // Under the remote fetch quota, only every nth fetch returns records, so a strictly periodic order could starve partitions. After every
+  // second round, the rotation therefore restarts at a pseudorandom partition.
+  const seed = Math.floor(session.turns / (2 * count))
+  const shift = Math.imul(Math.imul(seed, seed), HASH_MULTIPLIER) >>> 16
+  const first = (session.turns++ + shift) % count
   return [...ids.slice(first), ...ids.slice(0, first)]
 }
 
