@@ -109,6 +109,38 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'empty-replica-keeps-start',
+    focus: 'packages/simulator/src/tiered-start.test.ts',
+    what: 'An empty replica keeps its start offset after an unclean election, and deletes the new records below it when it is elected',
+    edits: [
+      {
+        file: 'broker/src/partition/leader/leader-role.ts',
+        from: 'this.#hasUnverifiedStart(replica, position)',
+        to: 'false',
+      },
+    ],
+  },
+  {
+    name: 'diverged-replica-keeps-start',
+    focus: 'packages/simulator/src/tiered-start.test.ts',
+    what: 'A tiered follower resets its log after an unclean election, but keeps a start offset above that of its leader',
+    edits: [
+      { file: 'broker/src/partition/follower/follower-role.ts', from: 'if (startsAfterLeader)', to: 'if (false)' },
+    ],
+  },
+  {
+    name: 'corrupt-manifest-reuses-offsets',
+    focus: 'packages/simulator/src/tiered-lost-object.test.ts',
+    what: 'A restored leader treats a corrupt manifest as an outage, and reuses the offsets of uploaded records',
+    edits: [
+      {
+        file: 'broker/src/partition/remote/remote-log.ts',
+        from: 'this.#findForTakeover(leaderEpoch)',
+        to: 'this.#find()',
+      },
+    ],
+  },
+  {
     name: 'deleted-segment-returns',
     focus: 'tiered',
     what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',
