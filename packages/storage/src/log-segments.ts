@@ -162,6 +162,8 @@ export class LogSegments {
     this.#invalidateReads()
     this.#truncations++
     for (const segment of this.#segments.toReversed()) {
+      // A crash may undo any individual rename. Recovery truncates at a gap, but would mistake a missing first segment for retention.
+      if (segment === this.#segments[0] && segment !== this.active) await logFiles.syncNames()
       segment.retire()
       this.#retired.add(segment)
     }

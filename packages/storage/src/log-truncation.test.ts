@@ -30,3 +30,21 @@ test('an interrupted restart keeps the old producer state and leader epochs exac
     assert.ok(operation > 10)
   }
 })
+
+test('a power failure during a restart never leaves the old log without its first records', async () => {
+  for (let seed = 0; seed < 300; seed++) {
+    const fixture = new LogFixture({ random: seededRandom(seed) })
+    const { disk } = fixture
+    const log = await fixture.finished(fixture.open())
+    for (let segment = 0; segment < 3; segment++) {
+      fixture.append(log)
+      log.roll()
+    }
+    await fixture.finished(log.whenSynced())
+    disk.syncAll()
+    disk.crashAtOperation(disk.operations + 1 + (seed % 15))
+    await assert.rejects(fixture.finished(log.changes.truncateFullyAndStartAt(0)))
+    disk.crash()
+    assert.equal((await fixture.finished(fixture.open())).logStartOffset, 0, `seed ${seed}`)
+  }
+})
