@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { type Deferred, deferred, seededRandom } from '@ottla/base'
+import { type Deferred, deferred, freeBuffer, seededRandom } from '@ottla/base'
 import { type ObjectSource, ObjectStoreError } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
@@ -186,6 +186,19 @@ describe('ObjectWriter', () => {
     uploads[0]!.resolve()
     await time.settle()
     assert.deepEqual([hasCapacity, writer.whenWritable], [true, null])
+  })
+
+  test('a hedged upload that outlives its chunks ends without replacing the object', async () => {
+    const { time, store, uploads, outcomes, add } = fixture({ stored: (_, [chunk]) => freeBuffer(chunk!) })
+    add('a1')
+    await time.untilTrue(() => uploads.length === 2)
+    for (const upload of uploads.toReversed()) {
+      upload.resolve()
+      await time.settle()
+    }
+    const [object] = await store.list('')
+    const { content } = await store.get(object!.key, { position: 0, bytesMax: 100 })
+    assert.deepEqual([outcomes, content.toString()], [['a1'], 'a1'])
   })
 
   test('close uploads the buffered batches, and waits until all uploads have finished', async () => {

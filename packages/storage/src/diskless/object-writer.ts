@@ -237,7 +237,10 @@ function sourceOf(chunks: readonly Buffer[]): ObjectSource {
   const read = async (into: Uint8Array, position: number): Promise<number> => {
     let done = 0
     for (let at = position; done < into.length && at < size; at = position + done) {
-      done += chunks[Math.floor(at / CHUNK_BYTES)]!.copy(into, done, at % CHUNK_BYTES)
+      const chunk = chunks[Math.floor(at / CHUNK_BYTES)]!
+      // Another attempt has stored the object, and the cache has freed the chunk since. The short read fails this attempt.
+      if (chunk.length === 0) break
+      done += chunk.copy(into, done, at % CHUNK_BYTES)
     }
     return done
   }
