@@ -21,6 +21,7 @@ import {
 } from '@ottla/protocol/records'
 import { Journal } from '../journal/journal.ts'
 import type { Log } from '../log.ts'
+import { OpenSegments } from '../segment/open-segments.ts'
 import {
   compactionFixture,
   forgetTails,
@@ -367,7 +368,10 @@ function mayBeGone(record: ModelRecord, { records }: Model, nowMs: number): bool
 /** Opens the log, and checks the state in which the previous incarnation left it. */
 async function opened(model: Model, fixture: LogFixture, journal: Journal): Promise<Log> {
   const { cleanShutdown, recoveryPoint, logStartOffset } = model
-  const log = await fixture.finished(fixture.open({ cleanShutdown, recoveryPoint, logStartOffset, journal }))
+  // Each process has its own cache. A shared cache would evict a crashed process's segment, which then writes its stale index entries.
+  const openSegments = new OpenSegments({ filesMax: 2 })
+  const options = { cleanShutdown, recoveryPoint, logStartOffset, journal, openSegments }
+  const log = await fixture.finished(fixture.open(options))
   model.cleanShutdown = false
   log.verify()
   model.recoverAt(log.logEndOffset)
