@@ -1,7 +1,7 @@
 /** Tests retention on a broker whose tiered partitions are blocked by an object store outage. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createTopics } from '@ottla/client/admin'
+import { createTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { tieredFixture } from './testing/tiered-fixture.ts'
 
@@ -21,4 +21,27 @@ test('an object store outage does not delay retention for a non-tiered topic', a
   await time.run(6_000)
   const local = Array.from(cluster.broker(2).partitions()).find(({ topicName }) => topicName === 'local')!
   assert.deepEqual([local.logStartOffset, fixture.held(2).log.logStartOffset], [1, 0])
+})
+
+test('a broker whose shutdown waits for the object store does not apply a retention limit that has since been raised', async () => {
+  await using fixture = await tieredFixture({ replicas: [1, 2] })
+  const { cluster, client } = fixture
+  const { time } = cluster
+  await time.until(
+    createTopics(client, [{ name: 'local', assignments: [[1, 2]], configs: { 'retention.ms': '1500' } }]),
+  )
+  await time.run(6_000)
+  cluster.objects.isDown = true
+  await time.run(1_500)
+  const producer = new Producer(client)
+  await time.until(producer.send('local', { partition: 0, value: 'retained' }))
+  await time.until(producer[Symbol.asyncDispose]())
+  const local = Array.from(cluster.broker(2).partitions()).find(({ topicName }) => topicName === 'local')!
+  const changes = [{ name: 'retention.ms', operation: 'set', value: '-1' } as const]
+  const raising = time
+    .sleep(300)
+    .then(() => incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: 'local' }, changes }]))
+  await cluster.stopBroker(2)
+  await time.until(raising)
+  assert.equal(local.logStartOffset, 0)
 })

@@ -229,10 +229,15 @@ export class LogRetention implements AsyncDisposable {
     )
   }
 
-  /** Resolves when all pending deletions have completed. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  /** Starts no further deletions. */
+  stop(): void {
     this.#isStopped = true
     for (const timer of this.#timers.values()) timer.cancel()
+  }
+
+  /** Resolves when all pending deletions have completed. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.stop()
     await Promise.all(Object.values(this.#checking))
   }
 
