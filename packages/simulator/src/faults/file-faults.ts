@@ -1,6 +1,6 @@
 /** Faults of individual files on one broker: persistent read errors, bit flips and missing files. */
 import { basename, dirname } from 'node:path'
-import { nextBatchAt } from '@ottla/protocol/records'
+import { batchBaseOffset, batchLeaderEpoch, nextBatchAt } from '@ottla/protocol/records'
 import { JOURNAL_PREFIX } from '@ottla/storage'
 import { copyOf } from '../disk-copy.ts'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
@@ -62,7 +62,8 @@ export class FileFaults {
 
   /**
    * Flips a bit that recovery must handle. Like Kafka, the broker does not verify the files that recovery skips, so the bit is restored if
-   * it is still flipped when the broker starts serving.
+   * it is still flipped when the broker starts serving. A leader epoch that recovery has adopted is not restored, because that would
+   * corrupt the running log.
    */
   #flipBit(id: number, paths: RegExp): void {
     const { cluster, events, random, log } = this.#host
@@ -72,12 +73,19 @@ export class FileFaults {
       // Choose among the non-zero bytes, because most of a journal file is zero padding.
       const used = [...file.content.keys()].filter((index) => file.content[index] !== 0)
       const bit = 8 * this.#host.pick(used) + random.below(8)
+      const name = basename(dirname(file.path))
       const restore = cluster.flipBit(id, file.path, bit)
-      if (paths === SEGMENT && precedesChecksum(Buffer.from(file.content), bit >> 3))
-        cluster.corruptHeaders.add(basename(dirname(file.path)))
+      if (paths === SEGMENT && uncheckedBatchAt(Buffer.from(file.content), bit >> 3) !== null)
+        cluster.corruptHeaders.add(name)
       events.count('flipped bit')
       log(`bit ${bit} of ${file.path} on broker ${id} is flipped`)
-      const poll = (): void => (cluster.serving(id) === null ? void cluster.time.after(POLL_MS, poll) : restore())
+      const flipped = paths === SEGMENT ? flippedEpoch(Buffer.from(file.content), bit) : null
+      const poll = (): void => {
+        const broker = cluster.serving(id)
+        if (broker === null) return void cluster.time.after(POLL_MS, poll)
+        const held = broker.partitions().find(({ topicName, index }) => `${topicName}-${index}` === name)
+        if (flipped === null || held?.log.leaderEpochs.epochAt(flipped.offset) !== flipped.epoch) restore()
+      }
       poll()
     }
     this.#restart(id, { isLoss: true, change })
@@ -113,9 +121,20 @@ export class FileFaults {
   }
 }
 
-function precedesChecksum(segment: Buffer, position: number): boolean {
+/** Returns the position of the batch whose unchecked header fields contain this byte, or null. */
+function uncheckedBatchAt(segment: Buffer, position: number): number | null {
   for (let at = 0; at >= 0 && at <= position; at = nextBatchAt(segment, at)) {
-    if (position < at + UNCHECKED_BYTES) return true
+    if (position < at + UNCHECKED_BYTES) return at
   }
-  return false
+  return null
+}
+
+/** If the bit is in a batch's leader epoch, returns the batch's offset and its epoch after the flip. */
+function flippedEpoch(segment: Buffer, bit: number): { readonly offset: number; readonly epoch: number } | null {
+  const at = uncheckedBatchAt(segment, bit >> 3)
+  if (at === null || at + UNCHECKED_BYTES > segment.length) return null
+  const header = Buffer.from(segment.subarray(at, at + UNCHECKED_BYTES))
+  header[(bit >> 3) - at]! ^= 1 << (bit & 7)
+  const epoch = batchLeaderEpoch(header, 0)
+  return epoch === batchLeaderEpoch(segment, at) ? null : { offset: batchBaseOffset(header, 0), epoch }
 }
