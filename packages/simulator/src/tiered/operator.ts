@@ -82,6 +82,8 @@ export class Operator {
   readonly #running = new Set<Promise<unknown>>()
   #created = 0
   #isStopped = false
+  /** The topics for which a request to disable tiering has an unknown outcome. */
+  readonly #unconfirmed = new Map<TopicLoad, TopicLoad['untiered']>()
 
   constructor(options: OperatorOptions) {
     this.#options = options
@@ -129,6 +131,7 @@ export class Operator {
     await this.#retry(() => this.#configure('', { 'log.cleanup.policy': null }))
     for (const topic of this.topics) {
       await this.#retry(async () => topic.passForgottenEpoch())
+      await this.#undoLateDisabling(topic)
       await this.#retry(() => this.#configure(topic.name, FINAL))
       await this.#retry(async () => {
         const leader = topic.replica(topic.state.leader)
@@ -239,9 +242,19 @@ export class Operator {
       await this.#drain(DRAIN_MS)
     }
     await this.#enableTieringAfter(topic, async () => {
-      await this.#configure(topic.name, { ...disabled, ...(isDrained && COPY_ENABLED) })
+      const isConfirmed = await this.#configure(topic.name, { ...disabled, ...(isDrained && COPY_ENABLED) })
+      if (!isConfirmed) this.#unconfirmed.set(topic, mode)
       await (isDrained ? this.#awaitCleanup() : cluster.time.sleep(forMs))
     })
+  }
+
+  /** A request that has timed out may disable tiering after the request that enables it again. */
+  async #undoLateDisabling(topic: TopicLoad): Promise<void> {
+    const mode = this.#unconfirmed.get(topic)
+    const configs = this.#options.cluster.image.topicsById.get(topic.id)?.configs
+    if (mode === undefined || configs?.get('remote.storage.enable') !== 'false') return
+    topic.untiered = mode
+    await this.#enableTieringAfter(topic, async () => {})
   }
 
   /** Faults can delay the deletion of a topic's objects indefinitely, so this method first waits for the faults to end. */
