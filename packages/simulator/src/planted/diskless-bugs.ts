@@ -8,7 +8,7 @@ const NO_QUARANTINE: Edit = { file: SWEEP, from: 'nowMs - entry.sinceMs >= this.
 export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'sweep-deletes-first-objects',
-    focus: 'tiered',
+    focus: 'sweeps',
     what: 'A sweep that began before its broker had a writer lists the objects after querying the leaders, and deletes them all',
     edits: [
       {
@@ -22,7 +22,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'old-process-sweeps-successor',
-    focus: 'tiered',
+    focus: 'sweeps',
     what: 'A replaced process sweeps without a session or lease, and mistakes its successor for an earlier writer',
     edits: [
       NO_QUARANTINE,

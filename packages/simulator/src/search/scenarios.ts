@@ -5,12 +5,13 @@ import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
-import { TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
+import { SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
 
 export const SCENARIOS: readonly Scenario[] = [
   ...CLUSTER_SCENARIOS,
   TIERED_SCENARIO,
+  SWEEPS_SCENARIO,
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   COPY_SCENARIO,

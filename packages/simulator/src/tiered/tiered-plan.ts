@@ -28,6 +28,17 @@ const EMPHASES: { readonly [name: string]: Emphasis } = {
     never: [...DISRUPTIVE, ...DISRUPTIVE_OPERATIONS, 'operation:preferred-election', 'tiered-later', 'created-later'],
   },
 }
+/** Aims at the deletion of shared objects. It omits the disk cache and the permitted losses, which would mask a wrong deletion. */
+export const SWEEPS: Emphasis = {
+  always: ['diskless', 'created-later', 'large-segments', 'disaster:replaced-process'],
+  often: ['always-slow-list'],
+  never: [
+    ...DISRUPTIVE_OPERATIONS,
+    ...['unclean-elections', 'store-quirk', 'retention'],
+    ...['disaster:restored-backup', 'disaster:bucket-rollback', 'disaster:lost-object'],
+  ],
+  settings: { 'diskless.cache.bytes': '0' },
+}
 /** The areas that a run may focus on. Two out of six runs have no focus. */
 const CHOICES = [null, null, ...Object.keys(EMPHASES)]
 
@@ -84,8 +95,8 @@ const SLOW_GET_MS = 400
 const SLOW_LIST_MS = 2000
 const SEGMENT_UPLOAD_MS = 1500
 
-export function planOf(trial: Trial): TieredPlan {
-  const has = drawEmphasis(trial)
+export function planOf(trial: Trial, emphasis = drawEmphasis(trial)): TieredPlan {
+  const has = featuresOf(trial, emphasis)
   const isUnclean = has('unclean-elections', 5)
   const topics = (has('second-topic') ? ['a', 'b'] : ['a']).map((name) => topicPlanOf(trial, { name, isUnclean, has }))
   const latencyMs = trial.pick('object-latency', [0, 5, 20])
@@ -95,7 +106,7 @@ export function planOf(trial: Trial): TieredPlan {
   return {
     has,
     brokers: has('fourth-broker', 3) ? 4 : 3,
-    settings: { ...SETTINGS, ...settingsOf(trial) },
+    settings: { ...SETTINGS, ...settingsOf(trial), ...emphasis.settings },
     isUnclean,
     topics,
     latencyMs: { get, put: 4 * latencyMs, list, delete: latencyMs },
@@ -149,11 +160,12 @@ function topicPlanOf(
 /** Like `Trial.has`. For a per-topic feature such as `a/diskless`, the run's focus is matched against the name after the slash. */
 type HasFeature = (feature: string, oneIn?: number) => boolean
 
-interface Emphasis {
+export interface Emphasis {
   readonly always: readonly string[]
   /** The features that are enabled in half of the runs. */
   readonly often?: readonly string[]
   readonly never: readonly string[]
+  readonly settings?: Configs
 }
 
 /**
@@ -161,10 +173,13 @@ interface Emphasis {
  * scenarios prematurely. If all features were drawn independently, hardly any run would have the five or six features that a rare state
  * needs.
  */
-function drawEmphasis(trial: Trial): HasFeature {
+function drawEmphasis(trial: Trial): Emphasis {
   const name = CHOICES[trial.random('emphasis').below(CHOICES.length)] ?? null
   if (name !== null) trial.log(`this run emphasizes ${name}`)
-  const { always, often = [], never }: Emphasis = name === null ? { always: [], never: [] } : EMPHASES[name]!
+  return name === null ? { always: [], never: [] } : EMPHASES[name]!
+}
+
+function featuresOf(trial: Trial, { always, often = [], never }: Emphasis): HasFeature {
   return (feature, oneIn) => {
     const isIn = (names: readonly string[]): boolean => names.includes(feature.slice(feature.indexOf('/') + 1))
     return !isIn(never) && trial.has(feature, isIn(always) ? 1 : isIn(often) ? 2 : oneIn)

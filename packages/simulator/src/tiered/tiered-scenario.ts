@@ -1,6 +1,7 @@
 /** Tiered and diskless topics under faults of brokers and of the object store, and under the actions of an operator. */
 import { REMOTE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
+import { SWEEPS } from './tiered-plan.ts'
 import { runTieredTrial } from './tiered-trial.ts'
 
 export const TIERED_SCENARIO: Scenario = {
@@ -17,4 +18,12 @@ export const TIERED_SCENARIO: Scenario = {
   ],
   knownFaults: [],
   run: runTieredTrial,
+}
+
+export const SWEEPS_SCENARIO: Scenario = {
+  ...TIERED_SCENARIO,
+  name: 'sweeps',
+  summary: 'the deletion of diskless objects, with slow listings and replaced processes',
+  expected: ['diskless.sweep-begun', 'diskless.sweep-listed', 'process replaced'],
+  run: (trial) => runTieredTrial(trial, SWEEPS),
 }

@@ -12,7 +12,7 @@ import { Bucket } from './bucket.ts'
 import { Anomaly, FinalChecks } from './final-checks.ts'
 import { type Operation, Operator } from './operator.ts'
 import { tieredFaults } from './tiered-faults.ts'
-import { planOf, type TieredPlan } from './tiered-plan.ts'
+import { type Emphasis, planOf, type TieredPlan } from './tiered-plan.ts'
 import { rackOf } from './topic-load.ts'
 
 /** The interval between checks of the brokers' invariants and logs. */
@@ -31,8 +31,8 @@ const ROLLBACKS = /^disaster:(.*-rollback|restored-backup|lost-manifest)$/
 const TRIGGERS = new Set<StateName>([...REMOTE_PROBES.states, 'partition.leading', 'cleaner.compacted'])
 
 /** Runs one trial and returns the anomalies that the checkers found. */
-export async function runTieredTrial(trial: Trial): Promise<readonly string[]> {
-  const plan = planOf(trial)
+export async function runTieredTrial(trial: Trial, emphasis?: Emphasis): Promise<readonly string[]> {
+  const plan = planOf(trial, emphasis)
   const { brokers, settings, latencyMs, listPageLength, quirk } = plan
   const brokerSettings = Array.from({ length: brokers }, (_, at) => ({ 'broker.rack': rackOf(at + 1) }))
   const cluster = await SimulatedCluster.start({ seed: trial.seed, trial, brokers, settings, brokerSettings })
