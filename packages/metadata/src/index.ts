@@ -51,6 +51,7 @@ export {
 export {
   checkFinalized,
   featureRanges,
+  hasHistory,
   hasManifestPages,
   hasShareGroups,
   hasStreamsGroups,

@@ -11,7 +11,7 @@ import { SimulatedCluster } from './cluster.ts'
 import type { Version } from './machine.ts'
 
 const FEATURE = 'ottla.metadata'
-const NOW = 4
+const NOW = 5
 const TOPIC = 't'
 const TIERED = { 'remote.log.storage.system.enable': 'true', 'object.store': 'file:///objects' }
 
@@ -113,16 +113,13 @@ test('a rolling upgrade keeps the metadata level until all brokers are upgraded,
   await assert.rejects(w.raise(), {
     error: 'INVALID_UPDATE_VERSION',
     // Broker 3 may be the controller, in which case the message refers to the controller.
-    message: /ottla\.metadata to level 4: (broker 3 supports only 1 to 3|the supported levels are 1 to 3)/,
+    message: /ottla\.metadata to level 5: (broker 3 supports only 1 to 4|the supported levels are 1 to 4)/,
   })
   assert.equal(w.level, NOW - 1)
   await w.restart(3, 'current')
   assert.equal(w.level, NOW - 1, 'only an operator raises the level')
-  // Diskless topics must be rejected, because a broker of the previous version would misread object references as records.
-  assert.match(String(await w.diskless()), /cluster features --set ottla\.metadata=4/)
   await w.raise()
   assert.equal(w.level, NOW)
-  assert.equal(await w.diskless(), null)
   await w.restart(1, 'current')
   await w.nothingIsLost()
 })
@@ -150,7 +147,7 @@ test('a downgraded broker re-registers with the older version, replacing its pre
   await using w = await Fixture.start('previous')
   for (const id of [1, 2, 3]) await w.restart(id, 'current')
   await w.restart(2, 'previous')
-  await assert.rejects(w.raise(), { error: 'INVALID_UPDATE_VERSION', message: /broker 2 supports only 1 to 3/ })
+  await assert.rejects(w.raise(), { error: 'INVALID_UPDATE_VERSION', message: /broker 2 supports only 1 to 4/ })
 })
 
 test('a new cluster starts at the latest metadata level, and a broker that does not support that level fails to start', async () => {
@@ -160,19 +157,22 @@ test('a new cluster starts at the latest metadata level, and a broker that does 
   w.cluster.install(3, 'previous')
   await assert.rejects(w.cluster.startBroker(3), {
     name: 'UnsupportedFeatureError',
-    message: /supports levels 1 to 3/,
+    message: /supports levels 1 to 4/,
   })
   await w.nothingIsLost()
 })
 
-test('cluster links cannot be created until the metadata level supports them', async () => {
+test('cluster links and diskless topics cannot be created until the metadata level supports them', async () => {
   await using w = await Fixture.start('current')
   await w.force(2)
   await w.cluster.time.untilTrue(() => w.level === 2)
   // Links must be rejected, because a broker of the previous version would let producers write to mirror topics.
   assert.match(String(await w.link()), /cluster features --set ottla\.metadata=3/)
+  // Such a broker would also misread the object references of a diskless topic as records.
+  assert.match(String(await w.diskless()), /cluster features --set ottla\.metadata=4/)
   await w.raise()
   assert.equal(await w.link(), null)
+  assert.equal(await w.diskless(), null)
 })
 
 test('brokers shut down and fail to restart if the metadata level is higher than they support', async () => {
@@ -181,6 +181,6 @@ test('brokers shut down and fail to restart if the metadata level is higher than
   await w.cluster.time.untilTrue(() => w.cluster.ids.every((id) => !w.cluster.isRunning(id)))
   await assert.rejects(w.cluster.startBroker(1), {
     name: 'UnsupportedFeatureError',
-    message: /feature ottla\.metadata is at level 5, and this version of Ottla supports levels 1 to 4/,
+    message: /feature ottla\.metadata is at level 6, and this version of Ottla supports levels 1 to 5/,
   })
 })

@@ -38,6 +38,12 @@ const LINKS_LEVEL = 3
  */
 const MANIFEST_PAGES_LEVEL = 4
 
+/**
+ * The first level at which the metadata records its own history, so that a restore is detected. Earlier versions would change the metadata
+ * without advancing the history.
+ */
+const HISTORY_LEVEL = 5
+
 const TRANSACTION_FEATURE = 'transaction.version'
 
 const SHARE_FEATURE = 'share.version'
@@ -72,9 +78,9 @@ export const SUPPORTED_FEATURES: readonly SupportedFeature[] = [
   {
     name: METADATA_FEATURE,
     minVersion: 1,
-    maxVersion: MANIFEST_PAGES_LEVEL,
-    initialLevel: MANIFEST_PAGES_LEVEL,
-    metadataChanges: [2, LINKS_LEVEL, MANIFEST_PAGES_LEVEL],
+    maxVersion: HISTORY_LEVEL,
+    initialLevel: HISTORY_LEVEL,
+    metadataChanges: [2, LINKS_LEVEL, MANIFEST_PAGES_LEVEL, HISTORY_LEVEL],
   },
 ]
 
@@ -129,6 +135,11 @@ export function hasManifestPages({ levels }: Pick<FeaturesImage, 'levels'>): boo
  */
 export function supportsJournal({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
   return (levels.get(METADATA_FEATURE) ?? 0) >= MANIFEST_PAGES_LEVEL
+}
+
+/** Whether the cluster is at level 5 of `ottla.metadata` or above, so that every broker can read the formats of that level. */
+export function hasHistory({ levels }: Pick<FeaturesImage, 'levels'>): boolean {
+  return (levels.get(METADATA_FEATURE) ?? 0) >= HISTORY_LEVEL
 }
 
 export function featureRanges(features: readonly SupportedFeature[]): ReadonlyMap<string, FeatureRange> {
