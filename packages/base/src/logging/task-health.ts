@@ -23,6 +23,7 @@ const SHOWN_MS = {
   journal: 5 * MINUTE_MS,
   link: UNTIL_RECOVERY,
   'log-cleaner': 5 * MINUTE_MS,
+  'log-deletion': UNTIL_RECOVERY,
   'log-retention': 15 * MINUTE_MS,
   'metadata-compaction': 15 * MINUTE_MS,
   'oauth-keys': UNTIL_RECOVERY,

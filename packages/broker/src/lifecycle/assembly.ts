@@ -163,6 +163,7 @@ export async function assemble(
     cluster: {
       network,
       session,
+      confirm,
       imageFreshness: new ImageFreshness(confirm, clock),
       controller: {
         alterPartitions: (request) => forwarding.client.alterPartitions(request),
@@ -180,8 +181,8 @@ export async function assemble(
   })
   const { partitions, remoteStorage } = logs
   const watcher = lifetime.parts.use(await openWatcher(basis))
-  // Retention stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
-  lifetime.parts.defer(() => partitions.retention.stop())
+  // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
+  lifetime.parts.defer(() => partitions.stopDeleting())
   const previousIncarnation: string | undefined = watcher.image.brokers.get(brokerId)?.incarnation
   const controller = lifetime.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
   const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => lifetime.isStopping })

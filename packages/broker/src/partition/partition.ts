@@ -20,6 +20,7 @@ import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.
 import type { AppendOutcome, AppendRequest } from './leader/partition-requests.ts'
 import { type BatchSequence, sequenceOf } from './leader/rejected-batches.ts'
 import { LogStart } from './log-start.ts'
+import type { DeletionGate } from './maintenance/deletion-gate.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
@@ -69,6 +70,7 @@ export interface PartitionCluster extends LeaderCluster {
   /** See `LogObserver`. */
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<void>
+  readonly deletionGate: Pick<DeletionGate, 'permits'>
   /** Called when a follower has a new log start offset that it has not reported to the leader yet. */
   readonly logStartMoved: (partition: Partition) => void
   /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
@@ -446,6 +448,11 @@ export class Partition implements FollowedPartition, TieredPartition {
   isNearlyInSync(replicaId: number): boolean {
     if (this.#follower !== null) return replicaId === this.#localBrokerId && this.#follower.hasCommitted
     return this.#leader!.isNearlyInSync(replicaId)
+  }
+
+  /** See `DeletionGate.permits`. */
+  mayDelete(sinceMs: number): Promise<boolean> {
+    return this.#cluster.deletionGate.permits(this.#log.directory, sinceMs)
   }
 
   #logStartMoved(): void {

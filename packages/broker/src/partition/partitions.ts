@@ -13,6 +13,7 @@ import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } 
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
 import { type Held, lowerCheckpoints } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
+import { DeletionGate } from './maintenance/deletion-gate.ts'
 import { DirectoryHealth } from './maintenance/directory-health.ts'
 import { LogRetention } from './maintenance/log-retention.ts'
 import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
@@ -48,6 +49,7 @@ export class Partitions implements AsyncDisposable {
   readonly #removals: DelayedRemovals
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
+  readonly #deletionGate: DeletionGate
   readonly #replication: Replication
   readonly #held = new Map<string, (Held | undefined)[]>()
   #image: MetadataImage | null = null
@@ -67,6 +69,7 @@ export class Partitions implements AsyncDisposable {
     this.#directories = new PartitionDirectories({ ...options, removals: this.#removals, isCordoned })
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
+    this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.lostFiles = new LostFiles({ ...options, held, onEmptied: (directory) => void this.health.probe(directory) })
@@ -96,6 +99,7 @@ export class Partitions implements AsyncDisposable {
       isLost: (topicId, index) => this.isLost(topicId, index),
       lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
       advanceLogStart: (partition, offset) => this.#advanceLogStart(partition, offset),
+      deletionGate: this.#deletionGate,
     })
   }
 
@@ -216,6 +220,12 @@ export class Partitions implements AsyncDisposable {
   keepRetention(config: BrokerConfig): void {
     const initialDelayMs = config.int('log.initial.task.delay.ms')
     this.retention.start({ initialDelayMs, intervalMs: config.retentionCheckIntervalMs })
+  }
+
+  /** Starts no further deletions. */
+  stopDeleting(): void {
+    this.retention.stop()
+    this.#deletionGate[Symbol.dispose]()
   }
 
   /** The checkpoints of the partition's log directory. */
@@ -401,6 +411,7 @@ export class Partitions implements AsyncDisposable {
 
   async #close(): Promise<void> {
     this.#opener.stop()
+    this.stopDeleting()
     this.lostFiles[Symbol.dispose]()
     this.health[Symbol.dispose]()
     await this.#replication[Symbol.asyncDispose]()

@@ -15,6 +15,7 @@ export function noCluster(): ClusterPorts {
   return {
     network: new NodeNetwork(),
     session: LIVE_SESSION,
+    confirm: async () => true,
     imageFreshness: CURRENT_IMAGE,
     controller: { alterPartitions: unexpected, reportFailedLogs: unexpected },
     onRefused: unexpected,
@@ -33,6 +34,7 @@ export function aloneInCluster(): PartitionCluster {
     scheduleRecheck: () => {},
     lowerCheckpoints: unexpected,
     advanceLogStart: unexpected,
+    deletionGate: { permits: async () => true },
     logStartMoved: unexpected,
     epochNeeded: unexpected,
   }

@@ -65,6 +65,7 @@ export async function leader(
     logStart: { remoteStartsAt: () => {} },
     truncatedRecords: { save: async () => null },
     reads: { failed: () => {} },
+    mayDelete: async () => true,
     needsEpochAbove: () => {},
     restartAfter: async () => assert.fail('the log must not be restarted'),
   }

@@ -459,6 +459,7 @@ test('skips a log that is truncated while the cleaner is selecting logs to compa
   const other = {
     rules: { compacted: true, compaction: { maxLagMs: 1 } },
     isOffline: false,
+    mayDelete: async () => true,
     log: { isUsable: true, segmentCount: 1, activeBaseOffset: 0, segmentTimestamps: truncateMeanwhile },
   } as unknown as Partition
   const all = [partition, other]

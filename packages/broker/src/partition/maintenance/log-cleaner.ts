@@ -3,6 +3,8 @@
  * packages/storage/src/compaction/compact-log.ts performs the compaction in a worker thread. `cleaner-offset-checkpoint` records its
  * progress.
  *
+ * A log is compacted only while deletion-gate.ts permits it.
+ *
  * As in Kafka, a log whose cleaning has failed is skipped until the next start, unless the cause was a full disk. If a log is deleted or
  * truncated during its cleaning, the cleaning is aborted.
  */
@@ -150,13 +152,15 @@ export class LogCleaner implements AsyncDisposable {
     let dirtiest: Candidate | null = null
     let dirtyRatioMax = 0
     const { clock, partitions } = this.#options
-    let turnMs = clock.monotonicMs()
+    const sinceMs = clock.monotonicMs()
+    let turnMs = sinceMs
     for (const partition of partitions.all()) {
       if (!partition.rules.compacted || tried.has(partition) || this.#uncleanable.has(partition)) continue
       if (clock.monotonicMs() - turnMs >= TURN_MS_MAX) {
         await nextTurn(this.#options.timers)
         turnMs = clock.monotonicMs()
       }
+      if (!(await partition.mayDelete(sinceMs)) || !partition.rules.compacted) continue
       const { log } = partition
       const cleanable = await this.#examine(partition)
       if (cleanable === null) continue

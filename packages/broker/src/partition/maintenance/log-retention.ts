@@ -9,6 +9,8 @@
  * - The active segment is deleted only if a new segment can be created.
  * - DeleteRecords moves the log start offset into the middle of a segment, and the new offset must be checkpointed.
  *
+ * The topic's limits apply only while deletion-gate.ts permits it. Segments below the log start offset are always deleted.
+ *
  * Each log directory is checked independently, so that a slow disk does not block the other directories. A log that is closed, is being
  * truncated, or has failed for another reason is skipped until the next check.
  *
@@ -86,6 +88,8 @@ export interface LogRetentionOptions {
 interface Check extends RetainedPartition {
   /** Only segments that end at or below this offset are deleted. If null, the topic's retention settings apply. */
   readonly belowOffset: number | null
+  /** The monotonic time at which the round was requested. */
+  readonly sinceMs: number
 }
 
 /** A new log start offset, requested by a client or the leader. */
@@ -207,13 +211,15 @@ export class LogRetention implements AsyncDisposable {
   /** Deletes only the segments below the new start offsets. The periodic check applies the other retention rules. */
   #removeBelow(moves: readonly Move[]): Promise<void> {
     const last = new Map(moves.map((move) => [move.partition, move]))
-    const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset }))
+    const sinceMs = this.#options.clock.monotonicMs()
+    const checks = Array.from(last.values(), (move) => ({ ...move, belowOffset: move.offset, sinceMs }))
     return this.#enqueue('local', checks)
   }
 
   /** Applies retention to these logs. Never rejects. */
   async check(held: Iterable<RetainedPartition>): Promise<void> {
-    const all = Array.from(held, (one) => ({ ...one, belowOffset: null }))
+    const sinceMs = this.#options.clock.monotonicMs()
+    const all = Array.from(held, (one) => ({ ...one, belowOffset: null, sinceMs }))
     this.#logStoreless(all.filter(isStoreless))
     await Promise.all(Array.from(Map.groupBy(all, queueOf), ([queue, checks]) => this.#enqueue(queue, checks)))
   }
@@ -342,7 +348,8 @@ export class LogRetention implements AsyncDisposable {
   }
 
   /** Selects the segments to delete. Resolves to null if there is nothing to delete. */
-  async #decide({ belowOffset, directory, partition }: Check): Promise<Decision | null> {
+  async #decide({ belowOffset, directory, partition, sinceMs }: Check): Promise<Decision | null> {
+    const appliesLimits = belowOffset === null && (await partition.mayDelete(sinceMs))
     const { log } = partition
     for (let queried = -1; log.changes.canShrink; ) {
       const nowMs = this.#options.clock.wallMs()
@@ -353,7 +360,7 @@ export class LogRetention implements AsyncDisposable {
       // remote-writer.ts rolls the segments of diskless partitions.
       const canRoll = log.canRoll && !directory.isOffline && !partition.rules.isDiskless
       const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
-      const rules = belowOffset === null ? rulesOf(partition) : ONLY_BELOW_START
+      const rules = appliesLimits ? rulesOf(partition) : ONLY_BELOW_START
       const result = decideRetention(now, rules, nowMs)
       if (result.kind === 'decided') {
         return result.deletions.length === 0

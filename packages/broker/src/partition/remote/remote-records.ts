@@ -61,6 +61,8 @@ export interface TieredPartition {
   }
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   readonly reads: { failed(error: Error): void }
+  /** See `DeletionGate.permits`. */
+  mayDelete(sinceMs: number): Promise<boolean>
   /**
    * Called when the object store already contains this leader epoch. If this broker is the leader, the controller bumps the partition's
    * leader epoch above the given one.

@@ -7,6 +7,7 @@ import type { RemoteLog } from './remote-log.ts'
 export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Promise<void> {
   const { partition, parts } = remote
   const { log } = partition
+  let isPermitted = false
   for (let lookedUp = -1; remote.leads(leaderEpoch); ) {
     const { segments, localFrom, copied } = allSegments(remote)
     const { logStartOffset, highWatermark } = partition
@@ -24,6 +25,12 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
     const endOffset =
       copied[segments.findIndex(({ baseOffset }) => baseOffset === nextOffset) - 1]?.endOffset ?? nextOffset
     if (endOffset <= logStartOffset) return
+    if (!isPermitted) {
+      // The settings may change during the confirmation, so the decision is made again.
+      isPermitted = await partition.mayDelete(parts.clock.monotonicMs())
+      if (isPermitted) continue
+      return
+    }
     if (verdict.rolls) log.roll()
     parts.probes?.reach('remote.retention')
     return await parts.advanceLogStart(partition, endOffset)

@@ -28,6 +28,8 @@ const CONNECT_BACKOFF_MS = 50
 export interface ClusterPorts {
   readonly network: Network
   readonly session: BrokerSession
+  /** See `confirmSession`. */
+  readonly confirm: () => Promise<boolean>
   readonly imageFreshness: PartitionCluster['imageFreshness']
   readonly controller: Pick<ControllerClient, 'alterPartitions' | 'reportFailedLogs'>
   /** Called when the broker's address refuses connections. */
@@ -48,6 +50,7 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
   readonly isLost: (topicId: string, index: number) => boolean
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<unknown>
+  readonly deletionGate: PartitionCluster['deletionGate']
 }
 
 /**
@@ -96,6 +99,7 @@ export class Replication implements AsyncDisposable {
       scheduleRecheck: (recheck) => this.#scheduleRecheck(recheck),
       lowerCheckpoints: options.lowerCheckpoints,
       advanceLogStart: async (partition, offset) => void (await options.advanceLogStart(partition, offset)),
+      deletionGate: options.deletionGate,
       logStartMoved: (partition) => this.#fetchers.changed(partition),
       epochNeeded: () => this.failedLogReports.logFailed(),
     }
