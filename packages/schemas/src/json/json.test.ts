@@ -29,11 +29,11 @@ test('validates a value in its serialized form, as consumers will see it', () =>
   assert.equal(moved(true, 5), 5)
 })
 
-test('supports JSON Schema draft 6 and later, and rejects an older draft', () => {
-  const drafts = ['http://json-schema.org/draft-06/schema#', 'http://json-schema.org/draft-07/schema#']
+test('supports JSON Schema draft 4 and later', () => {
+  const drafts = ['04', '06', '07'].map((draft) => `http://json-schema.org/draft-${draft}/schema#`)
   drafts.push(...['2019-09', '2020-12'].map((draft) => `https://json-schema.org/draft/${draft}/schema`))
   for (const $schema of drafts) assert.throws(() => moved({ $schema, type: 'integer' }, 'x'), /must be integer/)
-  assert.throws(() => moved({ $schema: 'http://json-schema.org/draft-04/schema#' }, 5), /draft 4/)
+  assert.throws(() => moved({ $schema: drafts[0], maximum: 5, exclusiveMaximum: true }, 5), /must be < 5/)
 })
 
 test('validation time is bounded for any record', () => {
