@@ -20,6 +20,8 @@ export interface PrintableRecord {
   readonly transaction?: 'aborted' | 'open'
   /** Whether the key and the value have been decoded to JSON text. */
   readonly isJson?: { readonly key: boolean; readonly value: boolean }
+  /** The stored key and value, if `key` and `value` are decoded. */
+  readonly stored?: Pick<PrintableRecord, 'key' | 'value'>
 }
 
 export type RecordWriter = (record: PrintableRecord, sink: ByteSink) => void
@@ -43,8 +45,8 @@ const WRITERS: Readonly<Record<string, PartWriter>> = {
   k: (record, sink, shown) => record.key !== null && sink.bytes(shown(record.key)),
   v: (record, sink, shown) => record.value !== null && sink.bytes(shown(record.value)),
   s: (record, sink, shown) => record.value !== null && sink.bytes(shown(record.value)),
-  K: (record, sink) => sink.text(String(record.key?.length ?? -1)),
-  S: (record, sink) => sink.text(String(record.value?.length ?? -1)),
+  K: (record, sink) => sink.text(String((record.stored ?? record).key?.length ?? -1)),
+  S: (record, sink) => sink.text(String((record.stored ?? record).value?.length ?? -1)),
   h: writeHeaders,
   '%': (_record, sink) => sink.text('%'),
 }

@@ -3,6 +3,7 @@
  * folder.
  */
 import type { ByteReader } from './byte-reader.ts'
+import type { Input } from './json-input.ts'
 import type { Longs } from './plain-values.ts'
 
 export type SchemaType = 'AVRO' | 'JSON' | 'PROTOBUF'
@@ -26,6 +27,12 @@ export interface KindOptions {
   readonly longs: Longs
   /** The message to use from a Protobuf file, or null for the first. */
   readonly message: string | null
+  /** The names of decoded Protobuf fields. Default: `json`. */
+  readonly fieldNames?: 'json' | 'legacy' | undefined
+  /** Whether an Avro schema that is only a decimal has a length prefix, as in Ottla 0.2.0. Default: false. */
+  readonly decimalPrefix?: boolean | undefined
+  /** Default: `values`. */
+  readonly input?: Input | undefined
 }
 
 export interface SchemaWriter {

@@ -32,7 +32,7 @@ export class RecordDecoder {
     const [key, value] = [await this.#json(record, 'key'), await this.#json(record, 'value')]
     const isJson = { key: key !== null, value: value !== null }
     const { topic, partition, offset, timestampMs, headers, transaction } = record
-    const parts = { key: key ?? record.key, value: value ?? record.value }
+    const parts = { key: key ?? record.key, value: value ?? record.value, stored: record }
     return { topic, partition, offset, timestampMs, headers, ...parts, isJson, ...(transaction && { transaction }) }
   }
 

@@ -11,7 +11,6 @@ import {
   InvalidSchemaError,
   isInstance,
   type KindOptions,
-  type Longs,
   type RegisteredSchema,
   readMark,
   type SchemaKind,
@@ -68,8 +67,7 @@ export interface RegistryFormatParts {
   readonly type: SchemaType
   /** The schema text, a registered schema id, or `latest` for the subject's latest version. */
   readonly schema: string | number | 'latest'
-  readonly longs: Longs
-  readonly message: string | null
+  readonly codec: Omit<KindOptions, 'wanted'>
   readonly options: RegistryFormatOptions
 }
 
@@ -148,8 +146,8 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   async #findOwn(subject: string): Promise<OwnSchema> {
     try {
       const schema = await this.#ownSchema(subject)
-      const { type, longs, message } = this.#parts
-      return { kind: await loadKind(type, { wanted: schema, longs, message }), schema }
+      const { type, codec } = this.#parts
+      return { kind: await loadKind(type, { ...codec, wanted: schema }), schema }
     } catch (cause) {
       // If the application's schema is invalid, no record can be decoded, and each would wrongly appear invalid.
       if (cause instanceof SchemaRegistryError) throw cause
@@ -285,7 +283,7 @@ function textOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-/** Loads the implementation of a schema type on first use, because protobufjs and ajv are large. */
+/** Loads the implementation of a schema type on first use, because their parsers are large. */
 async function loadKind(type: SchemaType, options: KindOptions): Promise<SchemaKind> {
   if (type === 'AVRO') return new (await import('@ottla/schemas/avro')).AvroKind(options)
   if (type === 'JSON') return new (await import('@ottla/schemas/json')).JsonKind(options)

@@ -36,11 +36,23 @@ export interface AvroOptions extends RegistryFormatOptions {
    * `number`.
    */
   readonly longs?: Longs
+  /**
+   * If a whole Avro schema is a decimal, reads and writes it with a length prefix, as Ottla 0.2.0 did. Set it for a topic that has such
+   * records. Other clients cannot read this form. Default: false.
+   */
+  readonly decimalPrefix?: boolean
+  /** Whether values are parsed from the JSON that `ottla consume --decode` prints. @internal */
+  readonly input?: 'values' | 'json'
 }
 
 export interface ProtobufOptions extends AvroOptions {
   /** The message to use if the file defines several, with or without its package. Default: the first message. */
   readonly message?: string
+  /**
+   * The names of decoded fields. `json`: protoc's JSON names, such as `addressLine1`. `legacy`: those of Ottla 0.2.0, such as
+   * `addressLine_1`. With `json`, the legacy names are also available, but are not enumerable. `send` accepts both. Default: `json`.
+   */
+  readonly fieldNames?: 'json' | 'legacy'
 }
 
 /**
@@ -116,9 +128,10 @@ export class SchemaRegistry {
   }
 
   #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
-    const { longs = 'number', message = null } = options
+    const { longs = 'number', message = null, decimalPrefix, fieldNames, input } = options
+    const codec = { longs, message, decimalPrefix, fieldNames, input }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
-    const format = new RegistryFormat({ registry: this.#registry, type, schema: text, longs, message, options })
+    const format = new RegistryFormat({ registry: this.#registry, type, schema: text, codec, options })
     return format as AsyncFormat<unknown> as AsyncFormat<T> & LateFormat<T>
   }
 }

@@ -1,5 +1,6 @@
 /**
- * Encodes JSON text with a registered schema. Numbers keep as much precision as the format allows. A bytes field takes `{"base64": "…"}`.
+ * Encodes JSON text with a registered schema. It accepts all that the schema decoders print. Numbers keep as much precision as the format
+ * allows. A bytes field takes text, `"0x01ff"` or `{"base64": "…"}`.
  */
 import type { AsyncFormat } from '@ottla/client'
 import { SchemaRegistryError } from '@ottla/client/errors'
@@ -17,8 +18,9 @@ export function jsonEncoder(
   registry: SchemaRegistry,
   { id, type, message }: { readonly id: number; readonly type: unknown; readonly message?: string | undefined },
 ): JsonEncoder {
-  const protobuf = () => registry.protobuf(id, message === undefined ? {} : { message })
-  const format = type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id)
+  const protobuf = () => registry.protobuf(id, { input: 'json', ...(message === undefined ? {} : { message }) })
+  const format =
+    type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id, { input: 'json' })
   const parse = type === 'JSON' ? parseVerbatim : parseExact
   return async (json, part) => {
     const value = parse(json)

@@ -27,6 +27,7 @@ const jsonMaker: ValueMaker<string> = {
   float: floatJson,
   double: numberJson,
   bytes: bytesJson,
+  bytesBesideText: (value) => `{"base64":"${value.toString('base64')}"}`,
   string: (value) => JSON.stringify(value),
   decimal: decimalText,
   time: (value, time) => `"${timeText(value, time)}"`,

@@ -11,9 +11,9 @@ import {
   type SchemaKind,
   type SchemaWriter,
 } from '../schema-kind.ts'
-import { avroReader } from './avro-reader.ts'
+import { avroReader, nestedReader } from './avro-reader.ts'
 import { type AvroType, parseAvro } from './avro-schema.ts'
-import { avroWriter } from './avro-writer.ts'
+import { avroWriter, nestedWriter } from './avro-writer.ts'
 
 export class AvroKind implements SchemaKind {
   readonly type = 'AVRO'
@@ -27,7 +27,7 @@ export class AvroKind implements SchemaKind {
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const type = typeOf(schema)
-    const write = avroWriter(type)
+    const write = (this.#isPrefixed(type) ? nestedWriter : avroWriter)(type, this.#options.input)
     const to = new ByteWriter()
     const encode = (value: unknown): Buffer => {
       to.reset()
@@ -39,12 +39,20 @@ export class AvroKind implements SchemaKind {
 
   reader(written: RegisteredSchema): Decode {
     const type = compiled(() => typeOf(written))
-    const read = avroReader(plainValues(this.#options.longs), type, this.#wanted ?? type)
+    const read = (this.#isPrefixed(type) ? nestedReader : avroReader)(
+      plainValues(this.#options.longs),
+      type,
+      this.#wanted ?? type,
+    )
     return (_head: ByteReader, body: ByteReader) => {
       const value = read(body)
       body.end()
       return value
     }
+  }
+
+  #isPrefixed(type: AvroType): boolean {
+    return this.#options.decimalPrefix === true && type.kind === 'bytes' && type.logical !== null
   }
 }
 

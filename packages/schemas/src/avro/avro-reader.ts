@@ -8,6 +8,7 @@
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { integerFromBytes } from '../decimal-text.ts'
+import { rejectPrefixedDecimal } from '../legacy/prefixed-decimal.ts'
 import { uuidText, type ValueMaker } from '../value-maker.ts'
 import { defaultBytes } from './avro-defaults.ts'
 import {
@@ -35,16 +36,24 @@ export type Read<T> = (from: ByteReader) => T
 
 /** `written` is the writer schema, and `wanted` the reader schema. Throws FormatError if they are incompatible. */
 export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
-  if (written.kind !== 'bytes' || written.logical !== null) return new Compiler(make).read(written, wanted)
-  // Confluent's serializer omits the length prefix if the top-level type is `bytes`.
-  if (wanted.kind === 'bytes' && wanted.logical === null) return (from) => make.bytes(from.take(from.left))
-  const read = new Compiler(make).read(written, wanted)
+  const read = nestedReader(make, written, wanted)
+  if (written.kind !== 'bytes') return read
+  // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
+  if (wanted.kind === 'bytes' && wanted.logical === null && written.logical === null)
+    return (from) => make.bytes(from.take(from.left))
   return (from) => {
+    const bytes = from.take(from.left)
+    if (written.logical?.as === 'decimal') rejectPrefixedDecimal(bytes, written.logical.precision)
     const to = new ByteWriter()
-    to.zigzag(from.left)
-    to.bytes(from.take(from.left))
+    to.zigzag(bytes.length)
+    to.bytes(bytes)
     return read(new ByteReader(to.take()))
   }
+}
+
+/** Like `avroReader`, but for a value inside another value, where `bytes` always have a length prefix. */
+export function nestedReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
+  return new Compiler(make).read(written, wanted)
 }
 
 class Compiler<T> {
@@ -79,7 +88,7 @@ class Compiler<T> {
   /** A writer branch that does not match the reader type causes an error only when a value of that branch is read. */
   #fromUnion(written: UnionType, wanted: AvroType): Read<T> {
     const readers = written.branches.map((branch, index): Read<T> => {
-      if (written === wanted) return this.#named(this.read(branch, branch), written.names[index]!)
+      if (written === wanted) return this.#named(this.#branch(branch, written), written.names[index]!)
       try {
         if (branch.kind === 'record' && hasSeveralRecords(written)) checkRecordIsWanted(branch, wanted)
         return this.read(branch, wanted)
@@ -88,6 +97,15 @@ class Compiler<T> {
       }
     })
     return (from) => oneOf(readers, Number(from.zigzag()))(from)
+  }
+
+  #branch(branch: AvroType, { branches }: UnionType): Read<T> {
+    const { bytesBesideText } = this.#make
+    const isBytes = (branch.kind === 'bytes' || branch.kind === 'fixed') && branch.logical === null
+    const isText = (type: AvroType): boolean =>
+      type.kind === 'string' || type.kind === 'enum' || ('logical' in type && type.logical !== null)
+    if (bytesBesideText === undefined || !isBytes || !branches.some(isText)) return this.read(branch, branch)
+    return new Compiler({ ...this.#make, bytes: bytesBesideText }).read(branch, branch)
   }
 
   #intoUnion(written: AvroType, wanted: UnionType): Read<T> {

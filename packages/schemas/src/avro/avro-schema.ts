@@ -68,6 +68,8 @@ const PRIMITIVES: readonly string[] = ['null', 'boolean', 'int', 'long', 'float'
 const DIGITS: Readonly<Record<string, StoredTime['digits']>> = { millis: 3, micros: 6, nanos: 9 }
 const UUID_BYTES = 16
 const SCALE_MAX = 1_000
+/** Matches a string, which is kept, or what is not part of the JSON. */
+const IGNORED = /("[^"\\]*(?:\\.[^"\\]*)*"?)|^\ufeff|\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/g
 
 /**
  * `references` are the schemas whose types this schema uses, in dependency order. Throws SyntaxError or FormatError if the schema is
@@ -81,9 +83,9 @@ export function parseAvro(schema: string, references: readonly string[] = []): A
   return type
 }
 
-/** A primitive type may be given as a bare word, without JSON quotes. */
+/** A primitive type may be given as a bare word, without JSON quotes. Like the registry, skips comments and a byte-order mark. */
 function readJson(schema: string): unknown {
-  return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema, withBigints)
+  return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema.replaceAll(IGNORED, '$1'), withBigints)
 }
 
 /** Parses large integers as bigints, because the default of a long may have more digits than a JavaScript number can hold. */

@@ -8,13 +8,14 @@ import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
 import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
+import { fromJson, type Input } from '../json-input.ts'
 import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import type { StoredTime } from '../value-maker.ts'
 import { rounded } from '../written-number.ts'
 import { defaultBytes } from './avro-defaults.ts'
-import { avroReader } from './avro-reader.ts'
+import { nestedReader } from './avro-reader.ts'
 import type {
   AvroField,
   AvroType,
@@ -34,15 +35,27 @@ const INT_MAX = 2 ** 31 - 1
 const LONG_BITS = 64
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 
-export function avroWriter(type: AvroType): Write {
-  // Confluent's serializers omit the length prefix if the top-level type is `bytes`.
-  if (type.kind === 'bytes' && type.logical === null) return (to, value) => to.bytes(bytesFrom(value))
-  return new Compiler().write(type)
+export function avroWriter(type: AvroType, input: Input = 'values'): Write {
+  if (type.kind !== 'bytes') return nestedWriter(type, input)
+  // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
+  const { logical } = type
+  if (logical !== null) return (to, value) => to.bytes(decimalBytes(logical, value))
+  return (to, value) => to.bytes(bytesFrom(input === 'json' ? fromJson('bytes', value) : value))
+}
+
+/** Like `avroWriter`, but for a value inside another value, where `bytes` always have a length prefix. */
+export function nestedWriter(type: AvroType, input: Input = 'values'): Write {
+  return new Compiler(input).write(type)
 }
 
 class Compiler {
+  readonly #input: Input
   /** The writers of record types are cached, because a record may be recursive. */
   readonly #records = new Map<RecordType, { write: Write | null }>()
+
+  constructor(input: Input) {
+    this.#input = input
+  }
 
   write(type: AvroType): Write {
     switch (type.kind) {
@@ -57,10 +70,14 @@ class Compiler {
       case 'enum':
         return symbolWriter(type)
       case 'fixed':
-        return fixedWriter(type)
+        return this.#converting(type, fixedWriter(type))
       default:
-        return primitiveWriter(type)
+        return this.#converting(type, primitiveWriter(type))
     }
+  }
+
+  #converting({ kind, logical }: PrimitiveType | FixedType, write: Write): Write {
+    return this.#input === 'json' && logical === null ? (to, value) => write(to, fromJson(kind, value)) : write
   }
 
   #record(type: RecordType): Write {
@@ -135,7 +152,8 @@ class Compiler {
 
   #union(type: UnionType): Write {
     const writers = type.branches.map((branch) => this.write(branch))
-    const branchOf = branchChooser(type, writers)
+    const chooser = branchChooser(type, writers)
+    const branchOf = this.#input === 'json' ? withJsonForms(type, chooser) : chooser
     const names = type.names.map((name, index) => ({ short: name, full: fullName(type.branches[index]!) }))
     const hasNames = names.some(({ short }) => short !== null)
     return (to, value) => {
@@ -168,6 +186,17 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
   return (value) => order.find(({ fits }) => fits(value))?.index ?? -1
 }
 
+/** A JSON form, such as text for bytes, selects a branch only if no branch takes the value as it is. */
+function withJsonForms({ branches }: UnionType, branchOf: (value: unknown) => number): (value: unknown) => number {
+  const tests = branches.map((branch) => ({ kind: branch.kind, fits: testOf(branch) }))
+  // A double is preferred to a float, as in `branchChooser`.
+  const order = tests.toSorted((a, b) => Number(a.kind === 'float') - Number(b.kind === 'float'))
+  return (value) => {
+    const index = branchOf(value)
+    return index >= 0 ? index : tests.indexOf(order.find(({ kind, fits }) => fits(fromJson(kind, value)))!)
+  }
+}
+
 /**
  * Returns a test of whether a matching value round-trips unchanged, or null if the type never converts values. The values of logical types
  * are strings or Dates.
@@ -175,7 +204,7 @@ function branchChooser({ branches }: UnionType, writers: readonly Write[]): (val
 function roundTripTest(type: AvroType, write: Write): ((value: unknown) => boolean) | null {
   if (type.kind === 'float') return (value) => Math.fround(value as number) === value
   if (!('logical' in type) || type.logical === null) return null
-  const read = avroReader(plainValues('bigint'), type)
+  const read = nestedReader(plainValues('bigint'), type)
   const to = new ByteWriter()
   return (value) => {
     if (typeof value !== 'string') return msOfDate(value) !== null

@@ -6,6 +6,7 @@ import avsc from 'avsc'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { type Longs, plainValues } from '../plain-values.ts'
+import { AvroKind } from './avro-kind.ts'
 import { avroReader } from './avro-reader.ts'
 import { parseAvro } from './avro-schema.ts'
 import { avroWriter } from './avro-writer.ts'
@@ -407,4 +408,31 @@ test('does not mistake an inherited method for the value of a missing field', ()
   ])
   assert.deepEqual(moved({}, schema, schema), { constructor: null, valueOf: 7 })
   assert.deepEqual(moved({ constructor: 'Lotus', valueOf: 1 }, schema, schema), { constructor: 'Lotus', valueOf: 1 })
+})
+
+const DECIMAL = { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 0 }
+
+test('a decimal that is the whole schema has no length prefix, as in Confluent’s serializers', () => {
+  assert.equal(encode(DECIMAL, '517').toString('hex'), '0205')
+  assert.equal(decode(DECIMAL, Buffer.from([2, 5])), '517')
+  assert.equal(decode(DECIMAL, Buffer.from([2, 5]), { as: ['null', DECIMAL] }), '517')
+  assert.equal(encode(['null', 'string', DECIMAL].toReversed(), '517').toString('hex'), '00040205')
+  fc.assert(
+    fc.property(fc.integer({ min: -999_999_999, max: 999_999_999 }), (value) => {
+      assert.equal(decode(DECIMAL, encode(DECIMAL, value)), String(value))
+    }),
+  )
+})
+
+test('decimalPrefix reads and writes the decimals of Ottla 0.2.0', () => {
+  const schema = { type: 'AVRO', text: JSON.stringify(DECIMAL), references: [] }
+  const kind = new AvroKind({ wanted: null, longs: 'number', message: null, decimalPrefix: true })
+  assert.equal(Buffer.from(kind.writer(schema).encode('517')).toString('hex'), '040205')
+  const from = new ByteReader(Buffer.from([2, 5]))
+  assert.equal(kind.reader(schema)(from, from), '5')
+  assert.throws(() => decode(DECIMAL, Buffer.from('08075bcd15', 'hex')), /use decimalPrefix: true/)
+})
+
+test('reads a schema with comments or a byte-order mark, as the registry does', () => {
+  assert.equal(parseAvro('\ufeff// The id\r\n{ "type": /* 64 bits */ "long" }').kind, 'long')
 })

@@ -3,33 +3,37 @@ import { getOrInsert } from '@ottla/base'
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
+import type { Input } from '../json-input.ts'
 import { plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
 import { isMapEntry, MessageReader } from './protobuf-reader.ts'
 import { type NamedMessage, namedMessage, parseProtobuf, readMessageType } from './protobuf-schema.ts'
-import { encodeMessage } from './protobuf-writer.ts'
+import { MessageWriter } from './protobuf-writer.ts'
 
 export class ProtobufKind implements SchemaKind {
   readonly type = 'PROTOBUF'
+  readonly #input: Input
   readonly #message: string | null
   readonly #reader: MessageReader<unknown>
   readonly #wanted: protobuf.Type | null
 
-  constructor({ wanted, longs, message }: KindOptions) {
+  constructor({ wanted, longs, message, fieldNames = 'json', input = 'values' }: KindOptions) {
+    this.#input = input
     this.#message = message
-    this.#reader = new MessageReader(plainValues(longs), { names: 'camel', showsEmpty: true })
+    this.#reader = new MessageReader(plainValues(longs), { names: fieldNames, showsEmpty: true })
     this.#wanted = wanted === null ? null : this.#own(wanted).type
   }
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const { type, place } = this.#own(schema)
+    const writer = new MessageWriter(this.#input)
     return {
       recordName: type.fullName.replace(/^\./, ''),
       place: placeBytes(place),
       placeDependsOnText: isNestedInTypeWithMap(type),
-      encode: (value) => encodeMessage(type, value),
+      encode: (value) => writer.write(type, value),
     }
   }
 

@@ -1,10 +1,11 @@
 /** Decodes Protobuf messages with protobufjs. The decoded values are converted by a ValueMaker. */
 import protobuf, { type Field, type Message } from 'protobufjs'
+import { legacyAccessors } from '../legacy/field-names.ts'
 import type { ValueMaker } from '../value-maker.ts'
+import { fieldNames, type NameStyle } from './field-names.ts'
 
 export interface MessageStyle {
-  /** `proto`: field names as in the schema. `camel`: in camel case, as is usual in JavaScript. */
-  readonly names: 'proto' | 'camel'
+  readonly names: NameStyle
   /** Whether empty lists and maps are included rather than omitted. */
   readonly showsEmpty: boolean
 }
@@ -56,9 +57,11 @@ export class MessageReader<T> {
 
   /** Inspects the type once, because protobufjs computes names and features on each access. */
   #compile(type: protobuf.Type): (stored: Stored) => T {
+    const nameOf = fieldNames(type, this.#style.names)
+    const accessors = this.#style.names === 'json' ? legacyAccessors(nameOf) : null
     const fields = type.fieldsArray.map((field) => ({
       key: field.name,
-      name: fieldName(field, this.#style.names),
+      name: nameOf.get(field)!,
       absent: this.#default(field),
       read: this.#fieldReader(field),
     }))
@@ -71,7 +74,8 @@ export class MessageReader<T> {
         names.push(name)
         values.push(read(value))
       }
-      return this.#make.map(names, values)
+      const message = this.#make.map(names, values)
+      return accessors === null ? message : Object.defineProperties(message, accessors)
     }
     const read =
       type.fullName === '.google.protobuf.Timestamp' ? (stored: Stored) => this.#timestamp(stored) : readFields
@@ -159,12 +163,6 @@ export function entriesOf({ keyType }: protobuf.MapField, map: object): (readonl
 function keyText(keyType: string, key: string): string {
   if (!keyType.endsWith('64') || key === '0') return key
   return String(protobuf.util.longFromHash(key, /^u|^fixed/.test(keyType)))
-}
-
-/** A field such as `user_id` is not converted to camel case if the message also has a field named `userId`. */
-export function fieldName({ name, parent }: Field, names: MessageStyle['names']): string {
-  const camel = names === 'proto' ? name : protobuf.util.camelCase(name)
-  return camel !== name && Object.hasOwn((parent as protobuf.Type).fields, camel) ? name : camel
 }
 
 /** protobufjs represents a 64-bit integer as an object. */

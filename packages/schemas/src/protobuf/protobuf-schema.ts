@@ -4,7 +4,11 @@
  */
 import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
+import { addFileLeniently } from '../legacy/protobufjs-parser.ts'
 import type { ReferencedSchema } from '../schema-kind.ts'
+import { parseProto } from './compiler/parser.ts'
+import type { SourceFile } from './compiler/source-file.ts'
+import { type AddedFile, addFile } from './protobuf-file.ts'
 import { type FileImports, resolveTypes } from './protobuf-types.ts'
 import { addGoogleTypes } from './well-known-imports.ts'
 import { wellKnownText } from './well-known-texts.ts'
@@ -19,16 +23,12 @@ export function parseProtobuf(schema: string, references: readonly ReferencedSch
   const root = new protobuf.Root()
   const imported = new Map(references.map(({ name, text }) => [name, text]))
   const files = new Map<string, FileImports>()
-  const parse = (filename: string, text: string): protobuf.IParserResult => {
-    // protobufjs copies this name to each declaration, and then resets it.
-    const parsed = Object.assign(protobuf.parse, { filename })(text, root, { keepCase: true })
-    files.set(filename, { all: importsOf(parsed), public: publicImportsOf(text) })
-    return parsed
+  const parse = (filename: string, text: string): AddedFile => {
+    const file = addText(root, text, filename)
+    files.set(filename, file.imports)
+    return file
   }
-  const own = parse('', schema)
-  const file = own.package === undefined ? root : root.lookup(own.package)
-  // Types from other files of the same package are added after these messages.
-  const messages = file instanceof protobuf.Namespace ? messagesOf(file) : []
+  const { messages, imports } = parse('', schema)
   const known = new Set<string>()
   const add = (names: readonly string[]): void => {
     for (const name of names) {
@@ -36,21 +36,28 @@ export function parseProtobuf(schema: string, references: readonly ReferencedSch
       known.add(name)
       const text = imported.get(name) ?? wellKnownText(name)
       if (text === null) addGoogleTypes(root, name)
-      else add(importsOf(parse(name, text)))
+      else add(parse(name, text).imports.all)
     }
   }
-  add(importsOf(own))
+  add(imports.all)
   resolveTypes(root, files)
   return { messages }
 }
 
-function importsOf({ imports = [], weakImports = [] }: protobuf.IParserResult): string[] {
-  return [...imports, ...weakImports]
-}
-
-/** protobufjs does not report which imports are public. */
-function publicImportsOf(text: string): string[] {
-  return Array.from(text.matchAll(/\bimport\s+public\s*["']([^"']*)/g), ([, name]) => name!)
+/** If neither parser accepts the text, throws the error of Ottla's parser, which has a position and a remedy. */
+function addText(root: protobuf.Root, text: string, filename: string): AddedFile {
+  let file: SourceFile
+  try {
+    file = parseProto(text)
+  } catch (error) {
+    try {
+      return addFileLeniently(root, text, filename)
+    } catch {
+      if (/[;{]/.test(text)) throw error
+      throw new FormatError('the schema is not the text of a .proto file. For a registered descriptor, pass its id')
+    }
+  }
+  return addFile(root, file, filename)
 }
 
 /** Whether the enum is closed, as proto2 enums are. Readers skip a number that a closed enum does not declare. */

@@ -1,12 +1,15 @@
 /** Encodes application values as Protobuf messages. A value that does not match, or a field that the message lacks, is an error. */
-import { nearest } from '@ottla/base'
+import { getOrInsert, nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import protobuf, { type Field } from 'protobufjs'
 import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
+import { fromJson, type Input } from '../json-input.ts'
+import { overridingNames } from '../legacy/field-names.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { rounded } from '../written-number.ts'
-import { fieldName, isMapEntry } from './protobuf-reader.ts'
+import { fieldNames } from './field-names.ts'
+import { isMapEntry } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
@@ -14,38 +17,96 @@ const NANOS_PER_SECOND = 1_000_000_000n
 /** The same nesting limit as in protobufjs. It prevents infinite recursion on circular values. */
 const DEPTH_MAX = 100
 
-/** Throws ValueError if the value does not match the message type. */
-export function encodeMessage(type: protobuf.Type, value: unknown): Uint8Array {
-  return type.encode(message(type, value, 0) as unknown as protobuf.Message).finish()
+/** The fields of a message by each name that a value may use. */
+interface Names {
+  readonly fields: ReadonlyMap<string, Field>
+  readonly json: ReadonlyMap<Field, string>
+  readonly overrides: ReadonlyMap<string, string>
 }
 
-function message(type: protobuf.Type, value: unknown, depth: number): Properties {
-  if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
-  if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
-  if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
-  const stored: Record<string, unknown> = {}
-  for (const [name, part] of [...Object.entries(value), ...gettersOf(type, value)]) {
-    if (part === undefined || part === null) continue
-    const field = fieldOf(type, name)
-    if (Object.hasOwn(stored, field.name))
-      throw new ValueError('the field is set twice, by its Protobuf name and its JSON name', [name])
-    try {
-      stored[field.name] = fieldValue(field, part, depth + 1)
-    } catch (error) {
-      throw errorWithin(name, error)
-    }
+export class MessageWriter {
+  readonly #input: Input
+  readonly #names = new Map<protobuf.Type, Names>()
+
+  constructor(input: Input) {
+    this.#input = input
   }
-  check(type, stored)
-  return stored
+
+  /** Throws ValueError if the value does not match the message type. */
+  write(type: protobuf.Type, value: unknown): Uint8Array {
+    return type.encode(this.#message(type, value, 0) as unknown as protobuf.Message).finish()
+  }
+
+  #message(type: protobuf.Type, value: unknown, depth: number): Properties {
+    if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
+    if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
+    if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
+    const names = getOrInsert(this.#names, type, () => namesOf(type))
+    // Without a prototype, protobufjs cannot mistake an inherited `constructor` for a field.
+    const stored: Record<string, unknown> = Object.create(null)
+    for (const [name, given] of [...Object.entries(value), ...gettersOf(names, value)]) {
+      if (given === undefined || given === null) continue
+      const field = names.fields.get(name)
+      const override = names.overrides.get(name)
+      if (override !== undefined && Object.prototype.propertyIsEnumerable.call(value, override)) continue
+      if (field === undefined) throw unknownField(name, { type, names })
+      if (field.name in stored)
+        throw new ValueError('the field is set twice, by its Protobuf name and its JSON name', [name])
+      stored[field.name] = part(name, () => this.#field(field, given, depth + 1))
+    }
+    check(type, stored)
+    return stored
+  }
+
+  #field(field: Field, value: unknown, depth: number): unknown {
+    if (field instanceof protobuf.MapField) {
+      if (!hasProperties(value)) throw wrongType('an object', value)
+      const items = Object.entries(value).map(([name, item]) => {
+        return [checkedKey(field.keyType, name), part(name, () => this.#single(field, item, depth))] as const
+      })
+      return Object.fromEntries(items)
+    }
+    if (!field.repeated) return this.#single(field, value, depth)
+    if (isMapEntry(field)) return this.#entries(field.resolvedType, value, depth)
+    if (!Array.isArray(value)) throw wrongType('a list', value)
+    return value.map((item, index) => part(index, () => this.#single(field, item, depth)))
+  }
+
+  #entries({ fields }: protobuf.Type, value: unknown, depth: number): unknown {
+    if (!hasProperties(value)) throw wrongType('an object', value)
+    const [keyField, valueField] = [fields['key']!, fields['value']!]
+    return Object.entries(value).map(([name, item]) => {
+      const text = checkedKey(keyField.type, name)
+      const key = keyField.type === 'string' ? text : keyField.type === 'bool' ? text === 'true' : BigInt(text)
+      return { key: scalar(keyField.type, key), value: part(name, () => this.#single(valueField, item, depth)) }
+    })
+  }
+
+  #single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
+    if (resolvedType instanceof protobuf.Type) return this.#message(resolvedType, value, depth)
+    if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
+    return scalar(type, this.#input === 'json' ? fromJson(type, value) : value)
+  }
+}
+
+function namesOf(type: protobuf.Type): Names {
+  const json = fieldNames(type, 'json')
+  const all = [json, fieldNames(type, 'legacy'), fieldNames(type, 'proto')]
+  return {
+    json,
+    overrides: overridingNames(json),
+    fields: new Map(all.flatMap((names) => Array.from(names, ([field, name]) => [name, field] as const))),
+  }
 }
 
 /** Returns the fields that a class instance exposes only through getters, with their values. */
-function gettersOf(type: protobuf.Type, value: Properties): (readonly [string, unknown])[] {
+function gettersOf({ fields }: Names, value: Properties): (readonly [string, unknown])[] {
   if (!isInstance(value)) return []
-  return type.fieldsArray.flatMap((field) => {
-    const names = [field.name, fieldName(field, 'camel')]
-    const name = names.some((one) => Object.hasOwn(value, one)) ? undefined : names.find((one) => hasGetter(value, one))
-    return name === undefined ? [] : [[name, value[name]] as const]
+  const seen = new Set(Object.keys(value).map((name) => fields.get(name)))
+  return [...fields].flatMap(([name, field]) => {
+    if (seen.has(field) || !hasGetter(value, name)) return []
+    seen.add(field)
+    return [[name, value[name]] as const]
   })
 }
 
@@ -56,12 +117,9 @@ function hasGetter(value: object | null, name: string): boolean {
   )
 }
 
-function fieldOf(type: protobuf.Type, name: string): Field {
-  const field = type.fieldsArray.find((one) => one.name === name || fieldName(one, 'camel') === name)
-  if (field !== undefined) return field
-  const names = type.fieldsArray.map((one) => fieldName(one, 'camel'))
-  const meant = nearest(name, names)
-  throw new ValueError(`${type.name} has no such field${meant === null ? '' : `: did you mean "${meant}"?`}`, [name])
+function unknownField(name: string, { type, names }: { type: protobuf.Type; names: Names }): ValueError {
+  const meant = nearest(name, [...names.json.values()])
+  return new ValueError(`${type.name} has no such field${meant === null ? '' : `: did you mean "${meant}"?`}`, [name])
 }
 
 function check(type: protobuf.Type, stored: Properties): void {
@@ -72,30 +130,6 @@ function check(type: protobuf.Type, stored: Properties): void {
     const given = oneof.filter((one) => Object.hasOwn(stored, one))
     if (given.length > 1) throw new ValueError(`only one of ${given.join(' and ')} may be set (oneof ${name})`)
   }
-}
-
-function fieldValue(field: Field, value: unknown, depth: number): unknown {
-  if (field instanceof protobuf.MapField) {
-    if (!hasProperties(value)) throw wrongType('an object', value)
-    const items = Object.entries(value).map(([name, item]) => {
-      return [checkedKey(field.keyType, name), part(name, () => single(field, item, depth))] as const
-    })
-    return Object.fromEntries(items)
-  }
-  if (!field.repeated) return single(field, value, depth)
-  if (isMapEntry(field)) return entries(field.resolvedType, value, depth)
-  if (!Array.isArray(value)) throw wrongType('a list', value)
-  return value.map((item, index) => part(index, () => single(field, item, depth)))
-}
-
-function entries({ fields }: protobuf.Type, value: unknown, depth: number): unknown {
-  if (!hasProperties(value)) throw wrongType('an object', value)
-  const [keyField, valueField] = [fields['key']!, fields['value']!]
-  return Object.entries(value).map(([name, item]) => {
-    const text = checkedKey(keyField.type, name)
-    const key = keyField.type === 'string' ? text : keyField.type === 'bool' ? text === 'true' : BigInt(text)
-    return { key: single(keyField, key, depth), value: part(name, () => single(valueField, item, depth)) }
-  })
 }
 
 function part<T>(name: string | number, make: () => T): T {
@@ -116,9 +150,7 @@ function checkedKey(keyType: string, name: string): string {
   return name
 }
 
-function single({ type, resolvedType }: Field, value: unknown, depth: number): unknown {
-  if (resolvedType instanceof protobuf.Type) return message(resolvedType, value, depth)
-  if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
+function scalar(type: string, value: unknown): unknown {
   switch (type) {
     case 'string':
       return utf8Text(value)

@@ -6,7 +6,7 @@ import { type Longs, plainValues } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { MessageReader, messageAt, parseProtobuf } from './index.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
-import { encodeMessage } from './protobuf-writer.ts'
+import { MessageWriter } from './protobuf-writer.ts'
 
 const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timestamp.proto";
   message Order {
@@ -233,7 +233,7 @@ test('a member of a oneof may be named like a property of Object.prototype', () 
 function decoded(hex: string, text: string, imports: Record<string, string> = {}): unknown {
   const proto3 = (body: string): string => `syntax = "proto3"; ${body}`
   const references = Object.entries(imports).map(([name, body]) => ({ name, text: proto3(body) }))
-  const reader = new MessageReader(plainValues('number'), { names: 'camel', showsEmpty: false })
+  const reader = new MessageReader(plainValues('number'), { names: 'json', showsEmpty: false })
   return reader.read(messageAt(parseProtobuf(proto3(text), references), [0]), Buffer.from(hex, 'hex'))
 }
 
@@ -289,10 +289,10 @@ test('an extension does not extend a message of the same name that is nested in 
     message Report { message Base {} }
     extend Base { optional int32 cents = 5; repeated int32 codes = 6; }`
   const type = messageAt(parseProtobuf(text, references), [0])
-  const reader = new MessageReader(plainValues('number'), { names: 'camel', showsEmpty: false })
+  const reader = new MessageReader(plainValues('number'), { names: 'json', showsEmpty: false })
   const value = { base: { '.shop.cents': 7, '.shop.codes': [1] } }
   assert.deepEqual(reader.read(type, Buffer.from('0a0428073001', 'hex')), value)
-  assert.equal(Buffer.from(encodeMessage(type, value)).toString('hex'), '0a0428073001')
+  assert.equal(Buffer.from(new MessageWriter('values').write(type, value)).toString('hex'), '0a0428073001')
 })
 
 test('rejects a list whose length the reader schema would change, even if the difference consists of zeros', () => {
