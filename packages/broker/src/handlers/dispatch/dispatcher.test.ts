@@ -141,11 +141,11 @@ test('a client that repeats the same bad request does not flood the log with err
 
 test('a handler’s protocol error is sent to the client and logged in one line', async () => {
   const { logger, served, call } = dispatcherWith(() => {
-    throw new ProtocolError('NOT_CONTROLLER')
+    throw new ProtocolError('POLICY_VIOLATION')
   })
   for (const { api, versions } of served) {
     const reply = await call(api, versions[1], minimalRequest(api.key, versions[1], { topics: true }))
-    assert.deepEqual(errorsIn(reply), new Set([errorCode('NOT_CONTROLLER')]), api.name)
+    assert.deepEqual(errorsIn(reply), new Set([errorCode('POLICY_VIOLATION')]), api.name)
     const logged = logger.lines
       .splice(0)
       .map(({ level, message }) => [level, message.startsWith(`Rejected ${api.name}`)])

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { errorCode } from '@ottla/protocol'
 import { allowAll } from '../../security/authorizer.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
 import { LINES_MAX } from './rate-limited-log.ts'
@@ -104,4 +105,18 @@ test('the principal of an authenticated client is logged', () => {
     topics: [{ name: 'a', errorCode: 29 }],
   })
   assert.match(JSON.stringify(logger.lines), /TOPIC_AUTHORIZATION_FAILED.*User:alice/)
+})
+
+test('errors that are a normal step of the protocol are logged at the debug level, and do not hide other errors', () => {
+  const logger = new MemoryLogger()
+  const log = new RejectionLog({ logger, clock: new FakeTime() })
+  const unknown = { name: 'new', errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
+  log.note('Metadata', client, { topics: [unknown] })
+  for (let i = 0; i < LINES_MAX; i++) log.note('EndTxn', client, { errorCode: errorCode('CONCURRENT_TRANSACTIONS') })
+  log.note('Metadata', client, {
+    topics: [unknown, { name: 'secret', errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED') }],
+  })
+  const visible = logger.lines.filter(({ level }) => level !== 'debug').map(({ message }) => message)
+  assert.deepEqual(visible, ['Rejected Metadata for "secret": TOPIC_AUTHORIZATION_FAILED'])
+  assert.equal(logger.lines[0]!.message, 'Rejected Metadata for "new": UNKNOWN_TOPIC_OR_PARTITION')
 })

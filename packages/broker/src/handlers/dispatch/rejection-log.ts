@@ -1,9 +1,12 @@
-/** Logs one line for each request that was rejected in whole or in part, so that an operator can see what a client is doing wrong. */
+/**
+ * Logs one line for each request that was rejected in whole or in part, so that an operator can see what a client is doing wrong. Errors
+ * that are a normal step of the protocol are logged at the debug level, so the log of a healthy broker is quiet.
+ */
 
 import { shortened } from '@ottla/base'
 import type { LogFields, Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
-import { errorName } from '@ottla/protocol'
+import { type ErrorName, errorName } from '@ottla/protocol'
 import { ANONYMOUS, type ClientIdentity } from '../request/client-identity.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 
@@ -22,6 +25,33 @@ const SUBJECT_FIELDS = ['name', 'topic', 'resourceName', 'topicId', 'key', 'grou
 const INDEX_FIELDS = ['index', 'partitionIndex', 'partition'] as const
 const MESSAGE_FIELDS = ['errorMessage', 'message'] as const
 
+/** The errors that well-behaved clients receive from a healthy cluster, or whose cause the broker logs once when it occurs. */
+const ROUTINE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  // The client's metadata is stale, or a leader or coordinator is taking over.
+  'NOT_LEADER_OR_FOLLOWER',
+  'LEADER_NOT_AVAILABLE',
+  'REPLICA_NOT_AVAILABLE',
+  'OFFSET_NOT_AVAILABLE',
+  'FENCED_LEADER_EPOCH',
+  'UNKNOWN_LEADER_EPOCH',
+  'NOT_CONTROLLER',
+  'NOT_COORDINATOR',
+  'COORDINATOR_NOT_AVAILABLE',
+  'COORDINATOR_LOAD_IN_PROGRESS',
+  // The client must wait for an operation to complete.
+  'CONCURRENT_TRANSACTIONS',
+  'UNSTABLE_OFFSET_COMMIT',
+  'REBALANCE_IN_PROGRESS',
+  // Clients use these errors to find out what exists, or which protocol a group uses.
+  'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+  'TOPIC_ALREADY_EXISTS',
+  'GROUP_ID_NOT_FOUND',
+  'ELECTION_NOT_NEEDED',
+  // The broker logs a full or failed disk once, instead of once for each retry.
+  'KAFKA_STORAGE_ERROR',
+])
+
 export interface Rejection {
   /** The topic, group or other resource that the error refers to. Empty if the whole request was rejected. */
   readonly subject: string
@@ -34,26 +64,34 @@ export type TopicNameOf = (topicId: string) => string | null
 
 export class RejectionLog {
   readonly #lines: RateLimitedLog
+  readonly #logger: Logger
   readonly #topicName: TopicNameOf
 
   constructor({ topicName, ...ports }: { logger: Logger; clock: Clock; topicName?: TopicNameOf }) {
     this.#lines = new RateLimitedLog(ports, 'rejected requests')
+    this.#logger = ports.logger
     this.#topicName = topicName ?? (() => null)
   }
 
   note(api: string, client: ClientIdentity, reply: object): void {
     const rejections = rejectionsIn(reply, this.#topicName)
     if (rejections.length === 0) return
-    const [{ subject, code, message }] = rejections as [Rejection]
+    const notable = rejections.find((one) => !isRoutine(api, errorName(one.code)))
+    const { subject, code, message } = notable ?? rejections[0]!
     const about = subject === '' ? api : `${api} for "${shortened(subject, NAME_LENGTH_MAX)}"`
     const others = rejections.length > 1 ? { others: rejections.length - 1 } : {}
     const why = message === null ? '' : `: ${message}`
-    this.#lines.info(`Rejected ${about}: ${errorName(code)}${why}`, {
-      event: 'request.rejected',
-      ...fieldsOf(client),
-      ...others,
-    })
+    const line = `Rejected ${about}: ${errorName(code)}${why}`
+    const fields = { event: 'request.rejected', ...fieldsOf(client), ...others }
+    if (notable === undefined) this.#logger.debug(line, fields)
+    else this.#lines.info(line, fields)
   }
+}
+
+/** A producer never probes for a topic with a Produce request, so an unknown topic means that its records are being rejected. */
+function isRoutine(api: string, error: ErrorName): boolean {
+  const isUnknownTopic = error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'UNKNOWN_TOPIC_ID'
+  return ROUTINE_ERRORS.has(error) && !(isUnknownTopic && api === 'Produce')
 }
 
 /** The log fields that identify the client of a request. */
