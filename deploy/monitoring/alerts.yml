@@ -89,7 +89,13 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.path }} of {{ $labels.instance }} has {{ $value | humanizePercentage }} left"
-          action: Free space before the logs fail. docs/operate/troubleshooting.md has the commands.
+          action: Free space before producers are rejected. docs/operate/troubleshooting.md has the commands.
+      - alert: OttlaDiskBelowReserve
+        expr: ottla_disk_below_reserve == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.path }} of {{ $labels.instance }} is almost full and rejects producers"
+          action: Free space. Producers are then accepted again automatically. docs/operate/troubleshooting.md has the commands.
       # The lag of NAME.retry-dead is the number of dead jobs of a queue.
       - alert: OttlaGroupStuck
         expr: changes(kafka_consumergroup_current_offset[5m]) == 0 and min_over_time(kafka_consumergroup_lag{consumergroup!~".*[.]retry-dead"}[5m]) > 0

@@ -106,6 +106,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The number of parts into which the memory of the log cleaner is divided, as in Kafka. Compaction always uses one thread. 0 pauses compaction.',
   'log.dir': 'The log directory, if log.dirs is not set.',
   'log.dirs': 'The log directories, which hold the data of the broker.',
+  'log.disk.reserve.bytes':
+    'The free disk space below which the partitions in a log directory reject producers, so that consumers, offset commits and deletions keep working. -1: 5 % of the disk, between 32 MiB and 1 GiB, but at most a quarter of the disk. 0 disables the reserve.',
   'log.flush.offset.checkpoint.interval.ms': 'How often the checkpoint files are written.',
   'log.initial.task.delay.ms': 'The delay between startup and the first retention check.',
   'log.journal':

@@ -27,6 +27,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
+  long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
   boolean('log.write.caching', 'false', { update: 'cluster-wide' }),

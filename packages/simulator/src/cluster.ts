@@ -247,7 +247,9 @@ export class SimulatedCluster implements AsyncDisposable {
   #settingsOf({ id, incarnations }: Machine): { readonly [name: string]: string } {
     const { settings, brokerSettings, hasJournal } = this.#options
     const journal = { 'log.journal': String(hasJournal?.(id, incarnations) ?? false) }
-    return { 'auto.create.topics.enable': 'false', ...journal, ...settings, ...brokerSettings?.[id - 1] }
+    // Without a reserve, a full disk makes writes fail, which is the fault that `fillDisk` injects.
+    const defaults = { 'auto.create.topics.enable': 'false', 'log.disk.reserve.bytes': '0' }
+    return { ...defaults, ...journal, ...settings, ...brokerSettings?.[id - 1] }
   }
 
   /** Returns the paths of the fsyncs that blocked the broker's event loop since the last call. */

@@ -139,6 +139,7 @@ export async function openLogs({
   partitions.health.keepCheckpoints(current.config.int('log.flush.offset.checkpoint.interval.ms'))
   partitions.keepRetention(current.config)
   partitions.lostFiles.start()
+  partitions.reserves.start()
   cleaner.start()
 }
 

@@ -255,7 +255,7 @@ export class LinkReader implements AsyncDisposable {
       mirror.fail(`The source sent a batch that overlaps the mirror's log: ${COPY_AGAIN}`, null)
     // Retry after the next metadata update or when the log is reopened, which resolves these errors.
     else if (rejection.error !== 'KAFKA_STORAGE_ERROR') mirror.state = 'waiting'
-    else mirror.fail("The mirror partition's log has failed", RETRY_MS)
+    else mirror.fail(rejection.message ?? "The mirror partition's log has failed", RETRY_MS)
   }
 
   #applyBackpressure({ log }: Partition, bytes: number): Promise<void> | null {
@@ -402,6 +402,8 @@ function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | n
   const baseOffset = batchBaseOffset(batch, 0)
   const isAfterLogEnd = baseOffset >= log.logEndOffset && batchLastOffset(batch, 0) >= baseOffset
   if (!isAfterLogEnd) return rejectBatch('CORRUPT_MESSAGE')
+  const noSpace = partition.checkSpace(batch.length)
+  if (noSpace !== null) return noSpace
   nullOnStorageFailure(() => log.appendAsFollower(batch, 0))
   return replicate(partition, baseOffset)
 }

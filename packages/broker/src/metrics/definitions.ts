@@ -72,6 +72,11 @@ const STORAGE = {
   ottla_log_removals_waiting: gauge('Deleted segments and topics whose files are not removed yet.'),
   ottla_disk_free_bytes: gauge('Free space on the disk of the log directory.', DIRECTORY),
   ottla_disk_total_bytes: gauge('Size of the disk of the log directory.', DIRECTORY),
+  ottla_disk_reserve_bytes: gauge('Free space below which the log directory rejects producers.', DIRECTORY),
+  ottla_disk_below_reserve: gauge(
+    '1 while the log directory rejects producers because its disk is almost full.',
+    DIRECTORY,
+  ),
   ottla_log_directory_cordoned: gauge(
     '1 if the log directory accepts no new partitions (LogDirectoryCordoned).',
     DIRECTORY,

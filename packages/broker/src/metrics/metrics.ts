@@ -153,7 +153,7 @@ function controllerMetrics({ isActive, changes }: MetricSources['controller']): 
   ].join('')
 }
 
-function diskMetrics({ directories }: Partitions, isCordoned: MetricSources['isCordoned']): string {
+function diskMetrics({ directories, reserves }: Partitions, isCordoned: MetricSources['isCordoned']): string {
   const spaces = directories.map((directory) => ({ labels: { path: directory.path }, ...directory.space() }))
   const known = spaces.filter(({ totalBytes }) => totalBytes >= 0)
   return [
@@ -164,6 +164,14 @@ function diskMetrics({ directories }: Partitions, isCordoned: MetricSources['isC
     metric(
       'ottla_disk_total_bytes',
       known.map(({ labels, totalBytes }) => [labels, totalBytes]),
+    ),
+    metric(
+      'ottla_disk_reserve_bytes',
+      directories.map((directory) => [{ path: directory.path }, reserves.of(directory).bytes]),
+    ),
+    metric(
+      'ottla_disk_below_reserve',
+      directories.map((directory) => [{ path: directory.path }, Number(reserves.of(directory).isLow)]),
     ),
     metric(
       'ottla_truncated_records_bytes',

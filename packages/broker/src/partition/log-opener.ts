@@ -19,6 +19,7 @@ import type { DirectoryHealth } from './maintenance/directory-health.ts'
 import { mayStartEmpty } from './maintenance/lost-files.ts'
 import { Partition, type PartitionCluster } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
+import type { DiskReserves } from './storage/disk-reserve.ts'
 import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import type { MissingDirectories } from './storage/missing-directories.ts'
@@ -58,6 +59,7 @@ export interface LogOpenerHost {
   readonly missing: MissingDirectories
   readonly removals: DelayedRemovals
   readonly health: DirectoryHealth
+  readonly reserves: DiskReserves
   readonly cluster: () => PartitionCluster
   readonly settings: () => TopicSettings
   /** The partition in the latest image; null if this broker has no replica of it. */
@@ -348,6 +350,7 @@ export class LogOpener implements AsyncDisposable {
         return cleanOffsets.flush()
       },
       truncatedRecords: directory.truncatedRecords,
+      reserve: this.#host.reserves.of(directory),
       isIntact: (cleanShutdown || this.#isStarted) && !this.isOffline(topic.id, image.index),
       isReopened: !this.#isStarted || this.isOffline(topic.id, image.index),
       remoteStartOffset: remoteStarts.get(topic.name, image.index),

@@ -7,13 +7,13 @@
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
-import type { PartitionImage } from '@ottla/metadata'
+import { isInternalTopic, type PartitionImage } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Scratch } from '@ottla/protocol/records'
 import { Log, type LogOptions } from '@ottla/storage'
 import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
-import { rejectBatch } from './leader/batch-validation.ts'
+import { type BatchRejection, rejectBatch } from './leader/batch-validation.ts'
 import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
 import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
@@ -24,6 +24,7 @@ import type { DeletionGate } from './maintenance/deletion-gate.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
+import { BELOW_RESERVE_MESSAGE, type DiskReserve } from './storage/disk-reserve.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { RemovedTombstones } from './storage/removed-tombstones.ts'
 import { nullOnStorageFailure } from './storage/storage-failures.ts'
@@ -49,6 +50,8 @@ export interface PartitionOptions {
   /** Resolves when the new value is durable. Rejects with DiskError. */
   readonly saveCleanOffset: (offset: number) => Promise<void>
   readonly truncatedRecords: TruncatedRecords
+  /** The reserve of the log's disk. Default: none. */
+  readonly reserve?: DiskReserve
   /** See `LogDirectoryCheckpoints.remoteStarts`. */
   readonly remoteStartOffset?: number | undefined
   /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
@@ -75,6 +78,8 @@ export interface PartitionCluster extends LeaderCluster {
   readonly logStartMoved: (partition: Partition) => void
   /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
   readonly epochNeeded: () => void
+  /** Called when a follower has no disk space for fetched records, so that producers must not wait for it. */
+  readonly outOfSpace: () => void
 }
 
 const NO_OBJECT_STORE_MESSAGE =
@@ -103,6 +108,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #cluster: PartitionCluster
   readonly #onOffline: (partition: Partition) => void
   readonly #log: Log
+  /** Null for the internal topics, for which the reserve is kept. */
+  readonly #reserve: DiskReserve | null
   readonly #highWatermark: HighWatermark
   #image: PartitionImage
   #rules: PartitionRules
@@ -148,6 +155,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#image = options.image
     this.#rules = options.rules
     this.#log = log
+    this.#reserve = isInternalTopic(options.topicName) ? null : (options.reserve ?? null)
     this.#isIntact = options.isIntact === true && isTrusted(options.image, options.localBrokerId)
     this.#cluster = options.cluster
     this.reads = new PartitionReads(this, { clock: this.#clock, logger: this.#logger })
@@ -440,6 +448,8 @@ export class Partition implements FollowedPartition, TieredPartition {
       removedTombstones,
       saveCleanOffset: this.#saveCleanOffset,
       truncatedRecords: this.truncatedRecords,
+      admit: (bytes) => this.#reserve?.admitReplicated(bytes) ?? true,
+      outOfSpace: this.#cluster.outOfSpace,
       follows: (role) => this.#follower === role && !this.#isResigned,
     }
   }
@@ -507,18 +517,31 @@ export class Partition implements FollowedPartition, TieredPartition {
     const appendError = this.appendError
     if (appendError === 'KAFKA_STORAGE_ERROR' && this.#lacksObjectStore)
       return rejectBatch(appendError, NO_OBJECT_STORE_MESSAGE)
-    const result = appendError === null ? this.#leader!.appends.append(request) : rejectBatch(appendError)
+    const rejection = appendError === null ? this.checkSpace(request.end - request.at) : rejectBatch(appendError)
+    const result = rejection ?? this.#leader!.appends.append(request)
     if (result.kind === 'refused')
       this.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)
     else this.traffic.inBytes += request.end - request.at
     return result
   }
 
+  /** Returns the rejection of a new batch of this size while the disk is below its reserve, and otherwise null. */
+  checkSpace(bytes: number): BatchRejection | null {
+    return this.#reserve?.admitProduced(bytes) === false
+      ? rejectBatch('KAFKA_STORAGE_ERROR', BELOW_RESERVE_MESSAGE)
+      : null
+  }
+
+  /** Whether this replica is a follower that had no disk space for the records of its last fetch. */
+  get isOutOfSpace(): boolean {
+    return this.#follower?.isOutOfSpace === true
+  }
+
   /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
   noteRejected(batch: BatchSequence, error: ErrorName, inspection?: AppendRequest['inspection']): void {
     // Schema id validation may have been disabled while the inspection waited for the registry.
     const isTracked = this.isTiered || this.#rules.schemas !== undefined || inspection?.kind === 'refused'
-    if (isTracked) this.#leader?.appends.rejected.add(batch, error)
+    if (isTracked || this.#reserve?.isLow === true) this.#leader?.appends.rejected.add(batch, error)
   }
 
   /** Called when the log or the object store contains this leader epoch, either from another cluster or from before a metadata restore. */

@@ -20,6 +20,7 @@ import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
 import type { Partition } from './partition.ts'
 import { failedLogs } from './replication/failed-log-reports.ts'
 import { type ClusterPorts, Replication } from './replication/replication.ts'
+import { DiskReserves } from './storage/disk-reserve.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
 import { type DeletedPartition, PartitionDirectories } from './storage/partition-directories.ts'
@@ -59,6 +60,7 @@ export class Partitions implements AsyncDisposable {
   /** Writes the checkpoints of the log directories. */
   readonly health: DirectoryHealth
   readonly lostFiles: LostFiles
+  readonly reserves: DiskReserves
   #disposing: Promise<void> | null = null
   #closedCleanly = false
 
@@ -66,7 +68,13 @@ export class Partitions implements AsyncDisposable {
     this.#options = options
     this.#removals = new DelayedRemovals(options)
     const isCordoned = ({ path }: LogDirectory): boolean => this.#config?.isCordoned(path) === true
-    this.#directories = new PartitionDirectories({ ...options, removals: this.#removals, isCordoned })
+    this.reserves = new DiskReserves({
+      ...options,
+      configuredBytes: () => this.#config!.int('log.disk.reserve.bytes'),
+      onLow: () => this.#removals.skipDelays(),
+    })
+    const isLow = (directory: LogDirectory): boolean => this.reserves.of(directory).isLow
+    this.#directories = new PartitionDirectories({ ...options, removals: this.#removals, isCordoned, isLow })
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
     this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
@@ -78,6 +86,7 @@ export class Partitions implements AsyncDisposable {
       missing: this.missing,
       removals: this.#removals,
       health: this.health,
+      reserves: this.reserves,
       cluster: () => this.#replication.cluster,
       settings: () => this.#settings,
       replicaOf: (topicId, index) => this.#replicaOf(topicId, index),
@@ -413,6 +422,7 @@ export class Partitions implements AsyncDisposable {
     this.#opener.stop()
     this.stopDeleting()
     this.lostFiles[Symbol.dispose]()
+    this.reserves[Symbol.dispose]()
     this.health[Symbol.dispose]()
     await this.#replication[Symbol.asyncDispose]()
     await this.#opener[Symbol.asyncDispose]()

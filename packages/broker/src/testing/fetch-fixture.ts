@@ -152,6 +152,7 @@ export class FetchFixture {
         lowerCheckpoints: async () => {},
         logStartMoved: () => {},
         epochNeeded: () => {},
+        outOfSpace: () => {},
         propose: ({ proposal }) => void fixture.proposed.push(proposal.isr.map(({ id }) => id)),
         imageFreshness: {
           get currentAtMs() {

@@ -37,5 +37,6 @@ export function aloneInCluster(): PartitionCluster {
     deletionGate: { permits: async () => true },
     logStartMoved: unexpected,
     epochNeeded: unexpected,
+    outOfSpace: unexpected,
   }
 }

@@ -57,6 +57,11 @@ export class DelayedRemovals implements AsyncDisposable {
     this.#removeNext()
   }
 
+  /** Ends the delay of everything that awaits removal. */
+  skipDelays(): void {
+    for (const takePaths of [...this.#waiting.keys()]) this.#take(takePaths)
+  }
+
   /** The number of files and directories awaiting removal. A pending `takePaths` callback is counted as one path. */
   get count(): number {
     return this.#waiting.size + this.#resolving.size + this.#due.length + this.#removing.size
@@ -75,7 +80,7 @@ export class DelayedRemovals implements AsyncDisposable {
 
   /** Removes all pending paths immediately, waiting for at most `STOP_MS_MAX`. */
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const takePaths of [...this.#waiting.keys()]) this.#take(takePaths)
+    this.skipDelays()
     const isTimeOver = deferred<void>()
     const timer = this.#options.timers.after(STOP_MS_MAX, isTimeOver.resolve)
     await Promise.race([this.idle(), isTimeOver.promise])

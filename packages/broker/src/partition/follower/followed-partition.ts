@@ -16,6 +16,9 @@ export interface FollowedPartition extends ThrottledPartition {
   readonly followerRole: FollowingLog
 }
 
+/** The fetched records were dropped to protect the disk reserve, which has logged the reason. */
+export class OutOfSpaceError extends Error {}
+
 /** The log of a follower, which replicates the leader's log. */
 export interface FollowingLog {
   /**
@@ -30,7 +33,7 @@ export interface FollowingLog {
   /**
    * Appends the complete batches that the leader has sent. Resolves once they are fsynced, or only written with `write.caching`; the next
    * fetch acknowledges them to the leader. The caller may reuse the records' memory as soon as the call returns. Rejects with
-   * LogOfflineError or CorruptMessageError.
+   * LogOfflineError, CorruptMessageError or OutOfSpaceError.
    */
   appendFetched(records: readonly Buffer[], leader: LeaderMarks): Promise<void>
   /** Updates the high watermark from a fetch response without records. */

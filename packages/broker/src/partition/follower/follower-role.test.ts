@@ -45,6 +45,8 @@ async function fixture(options: { writeCaching?: boolean; rules?: Partial<Follow
     removedTombstones: new RemovedTombstones({ endOffset: 0, cleanOffset: 0 }),
     saveCleanOffset: async (offset) => void reported.push(`clean ${offset}`),
     truncatedRecords: new TruncatedRecords(parts, '/data'),
+    admit: () => true,
+    outOfSpace: () => {},
     follows: () => follows.is,
   }
   const role = new FollowerRole(host)

@@ -23,7 +23,14 @@ import { RemoteLogError } from '@ottla/storage'
 import type { History } from '../remote/remote-records.ts'
 import type { RemovedTombstones } from '../storage/removed-tombstones.ts'
 import { nullOnStorageFailure } from '../storage/storage-failures.ts'
-import type { FetchPosition, FollowingLog, LeaderMarks, LeaderRange, SharedEnd } from './followed-partition.ts'
+import {
+  type FetchPosition,
+  type FollowingLog,
+  type LeaderMarks,
+  type LeaderRange,
+  OutOfSpaceError,
+  type SharedEnd,
+} from './followed-partition.ts'
 import { lossOf, saveLostRecords, type TruncatingReplica, type Truncation } from './lost-records.ts'
 
 export interface FollowerHost extends WithProbes, TruncatingReplica {
@@ -51,6 +58,10 @@ export interface FollowerHost extends WithProbes, TruncatingReplica {
   readonly removedTombstones: RemovedTombstones
   /** Resolves when the new value is durable. Rejects with DiskError. */
   saveCleanOffset(offset: number): Promise<void>
+  /** Whether the disk has space for fetched records of this size: see storage/disk-reserve.ts. */
+  admit(bytes: number): boolean
+  /** Called after fetched records were dropped for lack of space. */
+  outOfSpace(): void
   /** Whether the partition still has this role. */
   follows(role: FollowerRole): boolean
 }
@@ -67,6 +78,8 @@ export class FollowerRole implements FollowingLog {
   readonly #host: FollowerHost
   /** Whether the log has reached the high watermark that the leader last reported. */
   hasCommitted = false
+  /** Whether the records of the last response were dropped for lack of disk space. */
+  isOutOfSpace = false
 
   constructor(host: FollowerHost) {
     this.#host = host
@@ -108,6 +121,8 @@ export class FollowerRole implements FollowingLog {
     // reports a new log start offset only once.
     const isDropped = this.#host.work.inFlight !== null || probes?.buggify('follower.response-dropped')
     if (isDropped && records.length > 0) return
+    const bytes = records.reduce((sum, { length }) => sum + length, 0)
+    if (bytes > 0 && !this.#host.admit(bytes)) return this.#dropRecords(leader)
     const restarts = this.#startsInsideFirstBatch(records[0], leader)
     const wasEmpty = restarts || log.logStartOffset === log.logEndOffset
     if (!wasEmpty && this.#hasHigherCleanOffsetThan(leader))
@@ -123,6 +138,14 @@ export class FollowerRole implements FollowingLog {
     if (leader.logStartOffset > this.#host.logStartOffset) {
       await this.#runExclusive(() => this.#host.advanceLogStart(Math.min(leader.logStartOffset, log.logEndOffset)))
     }
+  }
+
+  /** Handles a response whose records do not fit on the disk. The leader's start offset still applies, because it frees space. */
+  async #dropRecords(leader: LeaderMarks): Promise<never> {
+    await this.appendFetched([], leader)
+    this.isOutOfSpace = true
+    this.#host.outOfSpace()
+    throw new OutOfSpaceError()
   }
 
   /**
@@ -161,6 +184,7 @@ export class FollowerRole implements FollowingLog {
   observeLeader({ highWatermark, logStartOffset, recoveredEpoch = -1 }: LeaderMarks): void {
     const { log, work } = this.#host
     this.#host.leaderStartsAt(logStartOffset)
+    this.isOutOfSpace = false
     this.hasCommitted = log.logEndOffset >= highWatermark
     if (this.hasCommitted || work.recoveredEpoch !== null) {
       work.recoveredEpoch = Math.max(work.recoveredEpoch ?? -1, recoveredEpoch)

@@ -19,7 +19,7 @@ import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
-import type { FollowedPartition, LeaderRange } from './followed-partition.ts'
+import { type FollowedPartition, type LeaderRange, OutOfSpaceError } from './followed-partition.ts'
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
 import type { SessionEntry } from './replica-session.ts'
 
@@ -430,9 +430,9 @@ export class ReplicaFetcher implements AsyncDisposable {
     return true
   }
 
-  /** Logs a partition's failure. Skips rejected fetches, which are expected during leader changes and have already been logged. */
+  /** Logs a partition's failure. Skips rejected fetches and a lack of disk space, which have already been logged. */
   #logFailure({ topicName: topic, index }: FollowedPartition, error: unknown): void {
-    if (this.#stop.signal.aborted || error instanceof FetchRejectedError) return
+    if (this.#stop.signal.aborted || error instanceof FetchRejectedError || error instanceof OutOfSpaceError) return
     const fields = { topic, partition: index, leader: this.#options.leaderId, error }
     this.#options.logger.warn(
       'Failed to append fetched records to a follower replica; retrying. If this persists, check the disk and, if the topic is tiered, the object store',

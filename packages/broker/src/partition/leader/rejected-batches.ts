@@ -3,7 +3,8 @@
  * number from an unknown producer, so a later batch would overtake the rejected one. The later batch is therefore rejected too, and the
  * producer retries both.
  *
- * Only partitions that depend on the object store or the schema registry record rejections. Other partitions behave as in Kafka.
+ * Only partitions that depend on the object store or the schema registry, or whose disk is below its reserve, record rejections. Other
+ * partitions behave as in Kafka.
  */
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'

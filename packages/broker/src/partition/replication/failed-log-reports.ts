@@ -4,6 +4,7 @@
  * an electable replica may have come back online. Reports are idempotent.
  *
  * Logs that were imported from another cluster are also reported, until their partition's leader epoch is higher than any epoch in the log.
+ * So are followers that have run out of disk space, until they have left the ISR.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -123,7 +124,7 @@ export class FailedLogReports implements Disposable {
   }
 }
 
-/** Yields the offline logs, given their keys, and the open logs whose partitions need a new leader epoch. */
+/** Yields the offline logs, given their keys, and the open logs that need a new leader epoch or lack disk space. */
 export function* failedLogs(
   offlineKeys: Iterable<string>,
   partitions: { find(topicId: Uuid, index: number): Partition | undefined; all(): Iterable<Partition> },
@@ -132,8 +133,8 @@ export function* failedLogs(
     const [topicId, index] = topicAndIndexOf(key)
     yield { topicId, index, failedEpoch: partitions.find(topicId, index)?.epochs.failed ?? NEVER_FAILED }
   }
-  for (const { topicId, index, epochs, isBelowImportedEpoch, awaitsNewEpoch } of partitions.all()) {
+  for (const { topicId, index, epochs, isBelowImportedEpoch, awaitsNewEpoch, isOutOfSpace } of partitions.all()) {
     if (isBelowImportedEpoch) yield { topicId, index, failedEpoch: epochs.copied, isCopied: true }
-    else if (awaitsNewEpoch) yield { topicId, index, failedEpoch: epochs.failed }
+    else if (awaitsNewEpoch || isOutOfSpace) yield { topicId, index, failedEpoch: epochs.failed }
   }
 }

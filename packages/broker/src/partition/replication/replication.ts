@@ -102,6 +102,7 @@ export class Replication implements AsyncDisposable {
       deletionGate: options.deletionGate,
       logStartMoved: (partition) => this.#fetchers.changed(partition),
       epochNeeded: () => this.failedLogReports.logFailed(),
+      outOfSpace: () => this.failedLogReports.logFailed(),
     }
   }
 

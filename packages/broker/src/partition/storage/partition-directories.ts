@@ -60,6 +60,8 @@ export interface PartitionDirectoriesOptions {
   readonly logger: Logger
   /** Whether the directory is cordoned. It then receives new partitions only if all other log directories are cordoned too. */
   readonly isCordoned: (directory: LogDirectory) => boolean
+  /** Whether the directory's disk is below its reserve. It then receives new partitions only if there is no alternative. */
+  readonly isLow: (directory: LogDirectory) => boolean
 }
 
 export interface PartitionName {
@@ -193,7 +195,8 @@ export class PartitionDirectories {
     if (this.#isRemembered(partition)) this.#reportLost(name, mayStartEmpty)
     const online = directories.filter(({ isOffline, journal }) => !isOffline && journal?.isRead !== false)
     const open = online.filter((one) => !this.#options.isCordoned(one))
-    const usable = [open, online, directories].find((some) => some.length > 0)!
+    const spacious = open.filter((one) => !this.#options.isLow(one))
+    const usable = [spacious, open, online, directories].find((some) => some.length > 0)!
     const least = usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
     this.#namesIn(least).add(name)
     this.#chosen.set(name, least)
