@@ -354,7 +354,7 @@ test('an application error does not cause records to be reported as invalid', as
     [registry.avro({ type: 'record' }), /The application.s schema cannot be used: .* without a name/],
     [registry.protobuf('message'), /cannot be used/],
     [registry.protobuf('syntax = "proto3"; message A {}', { message: 'B' }), /no message "B"; it defines A/],
-    [registry.json({ pattern: '(?=a)b' }), /the pattern "\(\?=a\)b" cannot be matched in linear time/],
+    [registry.json({ pattern: '(a)\\1' }), /cannot be matched in linear time: it has a backreference/],
     [registry.avro(99), /Cannot get schema 99: .*Schema not found/],
     [locked.avro(), /Cannot get a token for the registry: No identity provider/],
   ] as const) {
