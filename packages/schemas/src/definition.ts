@@ -16,8 +16,8 @@ export class InvalidSchemaError extends Error {
 
 export interface ParseOptions {
   /**
-   * Whether the schema is already registered. Avro defaults and protoc's rules are then not enforced, because other registries do not
-   * enforce them.
+   * Whether the schema is already registered. Avro's rules for names and defaults, and those against ambiguous Protobuf files, are then
+   * not enforced, because other registries do not always enforce them.
    */
   readonly isStored?: boolean
 }
@@ -41,10 +41,16 @@ export interface SchemaDefinition {
   readonly type: SchemaType
   /** The text to store without normalization, as Confluent prints it. */
   readonly text: string
+  /** The violations of the schema language's rules that Confluent's registry tolerates, and that other tools may reject. */
+  readonly warnings: readonly string[]
   /** Returns the text to store with normalization. */
   normalizedText(): string
-  /** Returns a lookup key. Two schemas with equal references must get the same id if and only if their keys are equal. */
+  /** Two schemas with equal references share an id across subjects if their identities are equal. Its hash is stored, so it must not change. */
   identity(): string
+  /** A subject's version matches a request if their keys are equal. For Avro, the key ignores the order of properties, and inlines references. */
+  lookupKey(): string
+  /** Returns the names of the fields of the outermost record, messages or object. */
+  topLevelFields(): string[]
   /** Returns the schema in the format that the `format` query parameter requests, or `text` if the schema type lacks that format. */
   format(name: string): string
   /**

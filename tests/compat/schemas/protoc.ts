@@ -1,6 +1,6 @@
 /**
- * Compares the registry's Protobuf compiler with protoc: `npm run interop -- protoc`. Both must accept the same files and produce equal
- * descriptors. The printed text must compile to the same descriptor, and protoc's descriptor must be identified as the same schema as the
+ * Compares the registry's Protobuf compiler with protoc: `npm run interop -- protoc`. protoc must accept exactly the files without
+ * errors or warnings, and produce equal descriptors. The printed text must compile to the same descriptor, and protoc's descriptor must be identified as the same schema as the
  * source text.
  */
 import { existsSync, globSync, readFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import {
   type SchemaDefinition,
 } from '@ottla/schemas/definition'
 import { mutated, RANDOM_REFERENCES, randomProto } from '@ottla/schemas/testing/random-proto.ts'
-import { INVALID_PROTOS, VALID_PROTOS } from '@ottla/schemas/testing/written-protos.ts'
+import { INVALID_PROTOS, TOLERATED_PROTOS, VALID_PROTOS } from '@ottla/schemas/testing/written-protos.ts'
 import { succeed } from '../../support/processes.ts'
 import { type Command, pythonProgram } from '../foreign/toolchains.ts'
 
@@ -43,7 +43,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 })
 const protoc = await pythonProgram('protoc_verdicts.py', [])
-const written = [...VALID_PROTOS, ...INVALID_PROTOS.map(([text]) => text)]
+const written = [...VALID_PROTOS, ...[...INVALID_PROTOS, ...TOLERATED_PROTOS].map(([text]) => text)]
 await compare(
   'written',
   written.map((text) => ({ name: text, text, references: RANDOM_REFERENCES })),
@@ -102,10 +102,11 @@ async function compare(title: string, cases: readonly Case[], [program, ...args]
   if (counts.different > 0) process.exitCode = 1
 }
 
-/** Returns the error message for an invalid schema. */
+/** Returns the error or the first warning for a file that protoc should reject. */
 function parsed(text: string, { references }: Case): SchemaDefinition | string {
   try {
-    return parseDefinition('PROTOBUF', text, references)
+    const schema = parseDefinition('PROTOBUF', text, references)
+    return schema.warnings[0] ?? schema
   } catch (error) {
     if (error instanceof InvalidSchemaError) return error.message
     throw error

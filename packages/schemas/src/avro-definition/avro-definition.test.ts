@@ -129,3 +129,14 @@ test('rejects a schema that exceeds a size or complexity limit', () => {
   const references = [{ name: 'chain', text: JSON.stringify(chain) }]
   assertInvalid(() => parseDefinition('AVRO', JSON.stringify(deep), references), /maximum depth of 500 levels/)
 })
+
+test('accepts a named type in an object, and stores it as a name', () => {
+  const kind = { type: 'enum', name: 'Kind', symbols: ['A'] }
+  assert.equal(avro(record({ a: kind, b: { type: 'Kind' } })).text, avro(record({ a: kind, b: 'Kind' })).text)
+  assertInvalid(() => avro(record({ a: { type: 'Missing' } })), /the type "Missing" is not defined/)
+})
+
+test('a stored schema may have names that Avro forbids', () => {
+  const text = JSON.stringify(record({ 'a-b': { type: 'enum', name: 'my-kind', symbols: ['1'] } }))
+  assert.equal(parseDefinition('AVRO', text, [], { isStored: true }).text, text)
+})

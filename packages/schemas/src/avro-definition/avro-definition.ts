@@ -1,12 +1,12 @@
 /** Implements the registry's operations on an Avro schema: validation, printing and compatibility checks. */
 import { assert } from '@ottla/base'
 import { checkWithinBudget, parseReference, WorkBudget } from '../bounded-work.ts'
-import type { Finding, ParseOptions, ReferencedSchema, SchemaDefinition } from '../definition.ts'
+import { type Finding, InvalidSchemaError, type ParseOptions, type ReferencedSchema, type SchemaDefinition } from '../definition.ts'
 import { readJson } from '../json-tree.ts'
 import { checkAvro } from './avro-compatibility.ts'
 import { DeclarationParser } from './declaration-parser.ts'
 import { printSchema } from './declaration-printer.ts'
-import type { TypeUse } from './declared-types.ts'
+import { resolve, type TypeUse } from './declared-types.ts'
 import { checkDefault } from './default-values.ts'
 
 export function parseAvroDefinition(
@@ -17,10 +17,10 @@ export function parseAvroDefinition(
   const budget = new WorkBudget('Validating the schema')
   const parser = new DeclarationParser(budget)
   const referenced = references.flatMap((reference) => {
-    const { root } = parseReference(reference, budget, () => parser.parse(readJson(reference.text)))
+    const { root } = parseReference(reference, budget, () => parser.parse(readJson(reference.text), { checksNames: false }))
     return 'name' in root ? [root.name.full] : []
   })
-  const { root, fields } = parser.parse(readJson(text))
+  const { root, fields } = parser.parse(readJson(text), { checksNames: !isStored })
   if (!isStored) for (const field of fields) checkDefault(field, budget)
   return new AvroDefinition(root, referenced)
 }
@@ -28,6 +28,7 @@ export function parseAvroDefinition(
 class AvroDefinition implements SchemaDefinition {
   readonly type = 'AVRO'
   readonly text: string
+  readonly warnings = []
   readonly #root: TypeUse
   readonly #referenced: readonly string[]
 
@@ -43,6 +44,21 @@ class AvroDefinition implements SchemaDefinition {
 
   identity(): string {
     return this.text
+  }
+
+  lookupKey(): string {
+    try {
+      return this.#print([], true)
+    } catch (error) {
+      if (!(error instanceof InvalidSchemaError)) throw error
+      // The inlined form exceeds a bound, so no request can contain it.
+      return this.normalizedText()
+    }
+  }
+
+  topLevelFields(): string[] {
+    const type = resolve(this.#root)
+    return type.kind === 'record' ? [...type.fields.keys()] : []
   }
 
   /** `resolved` inlines the types of referenced schemas. */

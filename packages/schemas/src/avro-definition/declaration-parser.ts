@@ -39,13 +39,15 @@ export class DeclarationParser {
   #forward: { readonly reference: Reference; readonly path: string }[] = []
   #fields: PlacedField[] = []
   #declaredHere = new Set<string>()
+  #checksNames = true
 
   constructor(budget: WorkBudget) {
     this.#budget = budget
   }
 
   /** Also returns the fields that have a default, which can be checked only after all names are resolved. */
-  parse(json: JsonValue): { readonly root: TypeUse; readonly fields: readonly PlacedField[] } {
+  parse(json: JsonValue, { checksNames }: { checksNames: boolean }): { readonly root: TypeUse; readonly fields: readonly PlacedField[] } {
+    this.#checksNames = checksNames
     this.#forward = []
     this.#fields = []
     this.#declaredHere = new Set()
@@ -69,8 +71,8 @@ export class DeclarationParser {
     if (isPrimitive(kind)) return { kind, properties: propertiesOf(json, TYPE_KEYS) }
     if (kind === 'array' || kind === 'map') return this.#collection(kind, json, place)
     if (['record', 'error', 'enum', 'fixed'].includes(kind)) return this.#declare(json, place)
-    const rule = '"type" in an object must be a primitive type, record, enum, array, map or fixed'
-    throw invalidAvro(place.path, `${rule}. To use the named type ${quoted(kind)}, write its name as a plain string`)
+    // Confluent's registry accepts `{"type": "Name"}` for a named type, and ignores the other attributes.
+    return this.#use(kind, place)
   }
 
   #use(text: string, { path, namespace }: Place): TypeUse {
@@ -101,11 +103,11 @@ export class DeclarationParser {
   #declare(json: JsonObject, around: Place): Named {
     const name = this.#name(requiredText(json, 'name', around.path), textOf(json, 'namespace') ?? around.namespace)
     const path = around.path || shortened(name.simple)
-    checkName(name.simple, 'name', path)
-    if (name.namespace !== '') for (const part of name.namespace.split('.')) checkName(part, 'namespace part', path)
+    this.#checkName(name.simple, 'name', path)
+    if (name.namespace !== '') for (const part of name.namespace.split('.')) this.#checkName(part, 'namespace part', path)
     if (isPrimitive(name.full)) throw invalidAvro(path, `"${name.full}" is a primitive type. Choose another name`)
     const aliases = aliasesOf(json, path).map((alias) => this.#name(alias, name.namespace))
-    for (const { simple } of aliases) checkName(simple, 'alias', path)
+    for (const { simple } of aliases) this.#checkName(simple, 'alias', path)
     const declaration = {
       name,
       aliases: [...new Map(aliases.map((alias) => [alias.full, alias])).values()],
@@ -120,7 +122,11 @@ export class DeclarationParser {
 
   #body(json: JsonObject, declaration: Declaration, path: string): Named {
     if (json.get('type') === 'fixed') return { ...declaration, kind: 'fixed', size: sizeOf(json, path) }
-    if (json.get('type') === 'enum') return { ...declaration, kind: 'enum', ...symbolsOf(json, path) }
+    if (json.get('type') === 'enum') {
+      const members = symbolsOf(json, path)
+      for (const symbol of members.symbols) this.#checkName(symbol, 'symbol', path)
+      return { ...declaration, kind: 'enum', ...members }
+    }
     const fields = requiredList(json, 'fields', path).map((field) => this.#field(field, declaration.name, path))
     const names = fields.map(({ name }) => name)
     checkDistinct(names, 'field', path)
@@ -148,7 +154,7 @@ export class DeclarationParser {
   #field(json: JsonValue, record: Name, recordPath: string): Field {
     if (!isObject(json)) throw invalidAvro(recordPath, 'each field must be an object with "name" and "type"')
     const name = requiredText(json, 'name', recordPath)
-    checkName(name, 'field name', recordPath)
+    this.#checkName(name, 'field name', recordPath)
     const path = `${recordPath}.${shortened(name)}`
     if (!json.has('type')) throw invalidAvro(path, 'the field needs a "type"')
     const type = this.#type(json.get('type'), { path, namespace: record.namespace })
@@ -167,6 +173,13 @@ export class DeclarationParser {
     }
     if (given !== undefined) this.#fields.push({ field, record, path })
     return field
+  }
+
+  /** Avro's Java implementation checks UTF-16 code units, so it rejects letters outside the Basic Multilingual Plane. */
+  #checkName(name: string, what: string, path: string): void {
+    if (!this.#checksNames || (/^[\p{L}_][\p{L}\p{Nd}_]*$/u.test(name) && !/[\uD800-\uDFFF]/.test(name))) return
+    const rule = 'must start with a letter or "_" and contain only letters, digits and "_"'
+    throw invalidAvro(path, `the ${what} ${quoted(name)} ${rule}`)
   }
 
   #name(text: string, enclosing: string): Name {
@@ -189,7 +202,6 @@ function sizeOf(json: JsonObject, path: string): number {
 function symbolsOf(json: JsonObject, path: string): { symbols: Set<string>; default: string | undefined } {
   const list = requiredList(json, 'symbols', path)
   if (!list.every((symbol) => typeof symbol === 'string')) throw invalidAvro(path, 'each symbol must be a string')
-  for (const symbol of list) checkName(symbol, 'symbol', path)
   checkDistinct(list, 'symbol', path)
   const fallback = textOf(json, 'default')
   if (fallback !== undefined && !list.includes(fallback))
@@ -201,13 +213,6 @@ function aliasesOf(json: JsonObject, path: string): string[] {
   const aliases = json.has('aliases') ? json.get('aliases') : []
   if (Array.isArray(aliases) && aliases.every((alias) => typeof alias === 'string')) return [...new Set(aliases)]
   throw invalidAvro(path, '"aliases" must be an array of strings')
-}
-
-/** Avro's Java implementation checks UTF-16 code units, so it rejects letters outside the Basic Multilingual Plane. */
-function checkName(name: string, what: string, path: string): void {
-  if (/^[\p{L}_][\p{L}\p{Nd}_]*$/u.test(name) && !/[\uD800-\uDFFF]/.test(name)) return
-  const rule = 'must start with a letter or "_" and contain only letters, digits and "_"'
-  throw invalidAvro(path, `the ${what} ${quoted(name)} ${rule}`)
 }
 
 function checkDistinct(names: readonly string[], what: string, path: string): void {

@@ -9,7 +9,7 @@ import {
   type ReferencedSchema,
   type SchemaDefinition,
 } from '../definition.ts'
-import { type JsonValue, printJson, readJson, sortKeys } from '../json-tree.ts'
+import { isObject, type JsonValue, printJson, readJson, sortKeys } from '../json-tree.ts'
 import { decimalOf, printDecimal } from './decimal.ts'
 import { JsonComparison } from './json-compatibility.ts'
 import type { Draft } from './keywords.ts'
@@ -54,6 +54,7 @@ function checkDistinctUris(references: readonly ReferencedSchema[]): void {
 class JsonDefinition implements SchemaDefinition {
   readonly type = 'JSON'
   readonly text: string
+  readonly warnings = []
   readonly #root: Subschema
 
   constructor(json: JsonValue, root: Subschema) {
@@ -69,6 +70,16 @@ class JsonDefinition implements SchemaDefinition {
 
   identity(): string {
     return this.text
+  }
+
+  lookupKey(): string {
+    return this.text
+  }
+
+  topLevelFields(): string[] {
+    const json = readJson(this.text)
+    const properties = isObject(json) ? json.get('properties') : undefined
+    return isObject(properties) ? [...properties.keys()] : []
   }
 
   format(): string {

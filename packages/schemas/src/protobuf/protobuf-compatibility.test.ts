@@ -78,8 +78,8 @@ test('allows reordering messages, but not changing the package', () => {
   )
 })
 
-test('a stored schema that protoc rejects is preserved and can still be checked for compatibility', () => {
-  const text = 'syntax = "proto3"; message A { int32 a_b = 1 [(unknown) = 1]; int32 aB = 2; }'
+test('a stored schema that is ambiguous is preserved and can still be checked for compatibility', () => {
+  const text = 'syntax = "proto3"; message A { int32 a_b = 1 [(unknown) = 1]; int32 aB = 2 [default = 1]; }'
   const stored = parseDefinition('PROTOBUF', text, [], { isStored: true })
   assert.deepEqual([stored.text, stored.normalizedText()], [text, text])
   const reader = parseDefinition('PROTOBUF', 'syntax = "proto3"; message A { string a_b = 1; }')

@@ -13,7 +13,7 @@ import {
 import { ProtobufKind } from './protobuf-kind.ts'
 import { parseProtobuf } from './protobuf-schema.ts'
 import { mutated, RANDOM_REFERENCES, randomProto } from './testing/random-proto.ts'
-import { INVALID_PROTOS, VALID_PROTOS } from './testing/written-protos.ts'
+import { INVALID_PROTOS, TOLERATED_PROTOS, VALID_PROTOS } from './testing/written-protos.ts'
 
 const P3 = 'syntax = "proto3";'
 const ORDER = `${P3} package shop; import "google/type/money.proto"; import "confluent/meta.proto";
@@ -168,6 +168,7 @@ test('valid files round-trip as text and as descriptors, and the client can pars
   const generated = Array.from({ length: 40 }, (_, seed) => randomProto(seededRandom(seed)))
   for (const text of [...VALID_PROTOS, ...generated]) {
     const schema = parse(text)
+    assert.deepEqual(schema.warnings, [])
     assertStable(schema)
     if (isReadable(text)) assert.ok(isReadable(schema.text), schema.text)
   }
@@ -177,6 +178,31 @@ test('an invalid file is rejected with the rule that it breaks', () => {
   for (const [text, message] of INVALID_PROTOS) assertRejected(text, message)
   assertRejected(' \n', 'The schema is empty')
   assertRejected('hello', 'neither .proto text nor a valid base64')
+})
+
+test('a file that only protoc rejects is accepted with a warning, and can be printed and converted to a descriptor', () => {
+  for (const [text, warning] of TOLERATED_PROTOS) {
+    const schema = parse(text)
+    assert.ok(schema.warnings.some((one) => one.includes(warning)), `expected "${warning}" for ${text}`)
+    assert.deepEqual([parse(schema.text).text, parse(schema.text).identity()], [schema.text, schema.identity()])
+    assert.equal(parse(schema.normalizedText()).normalizedText(), schema.normalizedText())
+    assert.deepEqual(parse(schema.format('serialized')).checkCanRead(schema, { policy: 'STRICT' }), [])
+  }
+})
+
+test('an undeclared option stays in the text and in the identity', () => {
+  const withOption = (value: string) => parse(`${P3} message A { int32 a = 1 [(my.rule)={min:${value}}]; }`)
+  assert.match(withOption('1').text, /a = 1 \[\(my.rule\) = \{ min:1 \}\];/)
+  assert.notEqual(withOption('1').identity(), withOption('2').identity())
+})
+
+test("Confluent's options need no import, in text or in a descriptor", () => {
+  const text = `${P3} import "confluent/type/decimal.proto";
+    message A { confluent.type.Decimal a = 1 [(confluent.field_meta) = { params: [{ value: "2", key: "scale" }] }]; }`
+  const schema = parse(text)
+  assertStable(schema)
+  assert.doesNotMatch(schema.text, /meta.proto/)
+  assert.match(parse(schema.format('serialized')).text, /field_meta\) = \{ params:? \{ key: "scale" value: "2" \} \}/)
 })
 
 test('corrupted text and descriptors either parse or are rejected with InvalidSchemaError', () => {

@@ -33,17 +33,19 @@ export function parseProtobufDefinition(
       text,
       references,
       isValid: true,
+      warnings: schema.file.warnings,
     })
   } catch (error) {
     if (!isStored || !(error instanceof InvalidSchemaError)) throw error
-    // Other registries accept files that protoc rejects. Compatibility checks against such a version must still work.
-    return new ProtobufDefinition(compileTypes(given, references), { text: given, references, isValid: false })
+    // Other registries also accept some ambiguous files. Compatibility checks against such a version must still work.
+    return new ProtobufDefinition(compileTypes(given, references), { text: given, references, isValid: false, warnings: [error.message] })
   }
 }
 
 class ProtobufDefinition implements SchemaDefinition {
   readonly type = 'PROTOBUF'
   readonly text: string
+  readonly warnings: readonly string[]
   readonly #schema: CompiledSchema
   readonly #references: readonly ReferencedSchema[]
   /** Whether the schema is valid. An invalid schema cannot be printed, so only its stored text is available. */
@@ -51,10 +53,11 @@ class ProtobufDefinition implements SchemaDefinition {
 
   constructor(
     schema: CompiledSchema,
-    parts: { text: string; references: readonly ReferencedSchema[]; isValid: boolean },
+    parts: { text: string; references: readonly ReferencedSchema[]; isValid: boolean; warnings: readonly string[] },
   ) {
     this.#schema = schema
     this.text = parts.text
+    this.warnings = parts.warnings
     this.#references = parts.references
     this.#isValid = parts.isValid
   }
@@ -70,6 +73,14 @@ class ProtobufDefinition implements SchemaDefinition {
     return createHash('sha256')
       .update(this.#isValid ? this.#runtimeText() : this.text)
       .digest('base64')
+  }
+
+  lookupKey(): string {
+    return this.identity()
+  }
+
+  topLevelFields(): string[] {
+    return this.#schema.file.proto.messageType.flatMap(({ field }) => field.map(({ name }) => name))
   }
 
   format(name: string): string {

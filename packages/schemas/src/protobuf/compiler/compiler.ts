@@ -1,14 +1,14 @@
 /** Compiles a schema, given as `.proto` text or as a base64 descriptor, together with the files that it imports. */
-import { createRegistry, fromBinary } from '@bufbuild/protobuf'
+import { create, createRegistry, fromBinary } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import { parseReference, quoted, WorkBudget } from '../../bounded-work.ts'
 import { InvalidSchemaError, type ReferencedSchema } from '../../definition.ts'
 import { wellKnownText } from '../well-known-texts.ts'
 import { link, type WrittenNames } from './linker.ts'
 import { type OptionTypes, optionTypesOf } from './option-types.ts'
-import { interpretOptions, type OptionContext } from './options.ts'
+import { interpretOptions, type OptionContext, optionOwners } from './options.ts'
 import { parseProto } from './parser.ts'
-import { type SourceFile, sourceFile } from './source-file.ts'
+import { addWarning, type SourceFile, sourceFile } from './source-file.ts'
 import { type DeclaredFile, Symbols } from './symbols.ts'
 import { validate } from './validation.ts'
 
@@ -24,6 +24,10 @@ const IMPORT_DEPTH_MAX = 100
 const FILES_MAX = 1000
 /** The name that Confluent's registry gives a schema's own file. */
 const FILE_NAME = 'default'
+
+const META_FILE = 'confluent/meta.proto'
+/** The field number of each option that META_FILE declares. */
+const META_NUMBER = 1088
 
 const DESCRIPTOR = wkt.file_google_protobuf_descriptor
 const GOOGLE_FILES: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
@@ -48,7 +52,7 @@ const GOOGLE_FILES: ReadonlyMap<string, wkt.FileDescriptorProto> = new Map(
 const STANDARD_TYPES = createRegistry(DESCRIPTOR)
 const STANDARD_SYMBOLS = standardSymbols()
 
-/** Throws InvalidSchemaError if the schema breaks a rule of protoc or exceeds a bound. */
+/** Throws InvalidSchemaError if the schema is ambiguous or exceeds a bound. Other violations of protoc's rules are warnings. */
 export function compile(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
   return new Compilation(references).compile(text, { validates: true })
 }
@@ -80,6 +84,7 @@ class Compilation {
   compile(text: string, { validates }: { validates: boolean }): CompiledSchema {
     const file = this.#declare(this.#read(text, FILE_NAME))
     const symbols = this.#symbols
+    if (usesMeta(file)) this.#importMeta(file)
     const writtenNames = this.#link(file)
     const optionTypes = optionTypesOf(
       [...this.#files.values(), file].map(({ proto }) => proto),
@@ -106,7 +111,9 @@ class Compilation {
     const names = new Set<string>()
     const imports = new Set<DeclaredFile>()
     for (const name of [...dependency, ...optionDependency]) {
-      if (names.has(name)) throw new InvalidSchemaError(`The file ${quoted(name)} is imported twice. Remove one import`)
+      if (names.has(name)) addWarning(source, () => `The file ${quoted(name)} is imported twice. Remove one import`)
+      if (!isBuiltIn(name) && !this.#references.has(name))
+        addWarning(source, () => `The import ${quoted(name)} is unknown. Register that file, and add a reference with this name`)
       names.add(name)
       const exported = this.#exported.get(name) ?? this.#import(name)
       this.#budget.spendOnScan(exported.size)
@@ -126,13 +133,9 @@ class Compilation {
     }
     // The option types are those of the built-in descriptor.proto, so a reference cannot replace that file.
     const text = name === DESCRIPTOR.proto.name ? null : (this.#references.get(name) ?? wellKnownText(name))
-    const builtIn = GOOGLE_FILES.get(name)
-    if (text === null && builtIn === undefined) {
-      throw new InvalidSchemaError(
-        `The import ${quoted(name)} is unknown. Register that file, and add a reference with this name`,
-      )
-    }
-    const file = text === null ? this.#declare(sourceFile(builtIn!)) : this.#reference({ name, text })
+    // An unknown file declares nothing, so linking fails if the schema uses one of its types.
+    const builtIn = GOOGLE_FILES.get(name) ?? create(wkt.FileDescriptorProtoSchema, { name })
+    const file = text === null ? this.#declare(sourceFile(builtIn)) : this.#reference({ name, text })
     path.pop()
     const { dependency, publicDependency } = file.proto
     const exported = new Set([
@@ -142,6 +145,16 @@ class Compilation {
     this.#files.set(name, file)
     this.#exported.set(name, exported)
     return exported
+  }
+
+  /** Confluent's converters use the options of META_FILE without importing it. The stored text does not gain the import. */
+  #importMeta(file: DeclaredFile): void {
+    const isTaken = ['.confluent.Meta', '.confluent.Rule'].some((name) => this.#symbols.find(name) !== undefined)
+    if (!isTaken && !this.#files.has(META_FILE)) this.#import(META_FILE)
+    const meta = this.#files.get(META_FILE)
+    if (meta === undefined || file.visible.has(meta.proto)) return
+    file.visible.add(meta.proto).add(meta.scope)
+    addWarning(file, () => `The file uses Confluent's options without importing "${META_FILE}". Add the import`)
   }
 
   /** A reference was validated when it was registered, so it is only linked here. */
@@ -162,6 +175,18 @@ class Compilation {
   #standardContext(file: DeclaredFile): OptionContext {
     return { file, symbols: this.#symbols, standard: STANDARD_SYMBOLS, optionTypes: () => STANDARD_TYPES }
   }
+}
+
+function usesMeta(file: DeclaredFile): boolean {
+  return optionOwners(file).some(
+    ({ proto }) =>
+      proto.options?.$unknown?.some(({ no }) => no === META_NUMBER) ||
+      file.options.get(proto)?.some(({ path }) => /^\(\.?confluent\.\w+_meta\)$/.test(path[0]!)),
+  )
+}
+
+function isBuiltIn(name: string): boolean {
+  return GOOGLE_FILES.has(name) || wellKnownText(name) !== null
 }
 
 export function checkLength(text: string): void {
@@ -201,5 +226,5 @@ function standardSymbols(): Symbols {
 
 /** Returns the imports of `.proto` text that need a reference, because they are not built in. Throws InvalidSchemaError. */
 export function importsToReference(text: string): string[] {
-  return parseProto(text).proto.dependency.filter((name) => !GOOGLE_FILES.has(name) && wellKnownText(name) === null)
+  return parseProto(text).proto.dependency.filter((name) => !isBuiltIn(name))
 }

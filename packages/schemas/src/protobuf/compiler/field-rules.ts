@@ -3,7 +3,7 @@ import { isFieldSet } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import { hasImplicitPresence, isClosed, isRequired } from './features.ts'
 import { defaultJsonName, entryNameOf, FIELD_NUMBER_MAX, has, Label, oneofIndexOf, Type } from './source-file.ts'
-import { type Declared, nameOf, outerMessage, reject, type Symbols } from './symbols.ts'
+import { type Declared, nameOf, outerMessage, reject, type Symbols, warn } from './symbols.ts'
 
 type Field = Declared<'field'>
 
@@ -15,12 +15,13 @@ export function checkField(field: Field, symbols: Symbols): void {
   const { syntax } = field.file.proto
   const fault =
     numberFault(field.proto) ??
-    optionFault(field.proto) ??
-    (syntax === 'proto3' ? proto3Fault(field, symbols) : null) ??
+    (syntax === 'proto3' ? proto3Fault(field) : null) ??
     (syntax === 'editions' ? (editionFault(field, symbols) ?? featureFault(field, symbols)) : null) ??
     nestedTypeFault(field, symbols) ??
     (field.proto.extendee === '' ? null : extensionFault(field, symbols))
   if (fault !== null) reject(field, fault)
+  const flaw = reservedNumberFlaw(field.proto) ?? optionFlaw(field.proto) ?? closedEnumFlaw(field, symbols)
+  if (flaw !== null) warn(field, flaw)
 }
 
 /** An extension's field number is limited by the extension ranges of the message that it extends. */
@@ -28,12 +29,16 @@ function numberFault({ number, extendee }: wkt.FieldDescriptorProto): string | n
   if (number < 1 || (number > FIELD_NUMBER_MAX && extendee === '')) {
     return `the number ${number} is out of range. Use a number from 1 to ${FIELD_NUMBER_MAX}`
   }
+  return null
+}
+
+function reservedNumberFlaw({ number }: wkt.FieldDescriptorProto): string | null {
   return number >= 19_000 && number <= 19_999
     ? 'Protobuf reserves the numbers 19000 to 19999. Use another number'
     : null
 }
 
-function optionFault(field: wkt.FieldDescriptorProto): string | null {
+function optionFlaw(field: wkt.FieldDescriptorProto): string | null {
   const { options, type } = field
   if (field.jsonName.includes('\0')) return 'a JSON name cannot contain a null character'
   if (options?.packed && !isPackable(field))
@@ -47,15 +52,19 @@ function isPackable({ label, type }: wkt.FieldDescriptorProto): boolean {
   return label === Label.REPEATED && !UNPACKABLE.includes(type)
 }
 
-function proto3Fault({ proto }: Field, symbols: Symbols): string | null {
+function proto3Fault({ proto }: Field): string | null {
   if (proto.label === Label.REQUIRED) return 'proto3 has no required fields. Remove "required"'
   if (has(proto, 'defaultValue')) return 'proto3 has no explicit defaults. Remove the default'
   if (proto.type === Type.GROUP) return 'proto3 has no groups. Use a nested message'
   if (proto.extendee !== '' && !/^\.google\.protobuf\.(\w+Options|FeatureSet)$/.test(proto.extendee)) {
     return 'proto3 allows extensions only as custom options. Use google.protobuf.Any'
   }
+  return null
+}
+
+function closedEnumFlaw({ proto, file }: Field, symbols: Symbols): string | null {
   const type = symbols.enumOf(proto)
-  return type !== null && isClosed(type)
+  return file.proto.syntax === 'proto3' && type !== null && isClosed(type)
     ? `proto3 cannot use the closed enum ${nameOf(type)}. Declare the enum in a proto3 file`
     : null
 }

@@ -1,4 +1,5 @@
 /** Prints the options of an element as `name = value`, in the order of their field numbers. */
+import { isUtf8 } from 'node:buffer'
 import {
   type DescExtension,
   type DescField,
@@ -16,6 +17,7 @@ import { InvalidSchemaError } from '../../definition.ts'
 import type { CompiledSchema } from './compiler.ts'
 import { literalText, type Scalar } from './literals.ts'
 import { optionsSchemaOf } from './options.ts'
+import { type OptionStatement, Type } from './source-file.ts'
 
 /**
  * The lowest field number of a custom option. Lower numbers belong to standard options, which are dropped if descriptor.proto no longer
@@ -37,6 +39,15 @@ export function optionTexts(options: Message | undefined, context: Context): str
     if (error instanceof InvalidSchemaError) throw error
     throw new InvalidSchemaError(`A custom option has an invalid value: ${(error as Error).message}`, { cause: error })
   }
+}
+
+/** Prints a statement that could not be interpreted as it was written, apart from whitespace and escapes. */
+export function uninterpretedText({ path, value }: OptionStatement): string {
+  const name = path.join('.')
+  if (value.kind === 'aggregate') return `${name} = ${value.text === '' ? '{}' : `{ ${value.text.trim()} }`}`
+  if (value.kind !== 'string') return `${name} = ${value.isNegative ? '-' : ''}${value.text}`
+  const { bytes } = value
+  return `${name} = ${isUtf8(bytes) ? literalText(bytes.toString(), Type.STRING) : literalText(bytes, Type.BYTES)}`
 }
 
 function assignments(type: DescMessage, context: Context & { message: Message }): string[] {

@@ -1,22 +1,31 @@
 /**
  * Interprets the option statements of a file, and stores them in its descriptor. Custom options become unknown fields of the options
  * messages. They are interpreted in a second pass, because their types depend on standard options such as `features`.
+ * As in Confluent's registry, a statement that cannot be interpreted stays in the text only, unless it affects the encoding.
  */
 import { type DescMessage, fromBinary, type Message, mergeFromBinary, toBinary } from '@bufbuild/protobuf'
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
 import { fromText } from '@bufbuild/protobuf/txtpb'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import * as wkt from '@bufbuild/protobuf/wkt'
+import { getOrInsert } from '@ottla/base'
 import { quoted } from '../../bounded-work.ts'
 import { InvalidSchemaError } from '../../definition.ts'
 import { isDelimited } from './features.ts'
 import { describeEnum, describeType, scalarOf } from './literals.ts'
 import type { OptionTypes } from './option-types.ts'
-import { keywordOf, Label, type Literal, type OptionStatement, Type } from './source-file.ts'
+import { addWarning, keywordOf, Label, type Literal, type OptionStatement, Type } from './source-file.ts'
 import { type Declaration, type Declared, type DeclaredFile, nameOf, type Scope, type Symbols } from './symbols.ts'
 import { positionOf } from './tokens.ts'
 
 type OwnerKind = Declaration['kind'] | 'range'
+
+/** The standard options that determine how records are encoded. */
+const ENCODING_OPTIONS = ['features', 'map_entry', 'message_set_wire_format', 'packed']
+
+class OptionError extends Error {
+  override readonly name = 'OptionError'
+}
 
 const Target = wkt.FieldOptions_OptionTargetType
 
@@ -66,7 +75,8 @@ export function interpretOptions(pass: 'standard' | 'custom', context: OptionCon
     const due = statements.filter(({ path }) => path.some((part) => part.startsWith('(')) === (pass === 'custom'))
     if (due.length === 0) continue
     const encoder = new OptionEncoder(owner, context)
-    const bytes = Buffer.concat(due.map((statement) => encoder.encode(statement)))
+    const bytes = Buffer.concat(due.flatMap((statement) => encoder.encode(statement) ?? []))
+    if (bytes.length === 0) continue
     const { schema } = OWNERS[owner.kind]
     const { options } = owner.proto
     owner.proto.options = options === undefined ? fromBinary(schema, bytes) : mergeFromBinary(schema, options, bytes)
@@ -79,16 +89,30 @@ class OptionEncoder {
   readonly #context: OptionContext
   /** The field number paths of the options that have already been set. */
   readonly #assigned = new Set<string>()
-  #statement!: OptionStatement
 
   constructor(owner: OptionOwner, context: OptionContext) {
     this.#owner = owner
     this.#context = context
   }
 
-  encode(statement: OptionStatement): Uint8Array {
-    this.#statement = statement
-    const path = this.#resolvePath()
+  /** Returns null if the statement stays uninterpreted. */
+  encode(statement: OptionStatement): Uint8Array | null {
+    try {
+      return this.#encode(statement)
+    } catch (error) {
+      if (!(error instanceof OptionError)) throw error
+      const { file } = this.#context
+      const { path, offset } = statement
+      const message = (): string => `${positionOf(file.text, offset)}, option ${quoted(path.join('.'))}: ${error.message}`
+      if (ENCODING_OPTIONS.includes(path[0]!)) throw new InvalidSchemaError(message())
+      addWarning(file, message)
+      getOrInsert(file.uninterpreted, this.#owner.proto, () => []).push(statement)
+      return null
+    }
+  }
+
+  #encode(statement: OptionStatement): Uint8Array {
+    const path = this.#resolvePath(statement)
     const leaf = path.at(-1)!
     let key = ''
     for (const field of path) {
@@ -100,15 +124,15 @@ class OptionEncoder {
     }
     const isMessage = leaf.proto.type === Type.MESSAGE || leaf.proto.type === Type.GROUP
     const value = isMessage
-      ? this.#nested(leaf, this.#aggregate(leaf.proto, key))
+      ? this.#nested(leaf, this.#aggregate(leaf.proto, statement.value, key))
       : this.#scalar(leaf.proto, statement.value)
     return path.slice(0, -1).reduceRight((bytes, field) => this.#nested(field, bytes), value)
   }
 
-  #resolvePath(): Declared<'field'>[] {
+  #resolvePath(statement: OptionStatement): Declared<'field'>[] {
     const { schema, target } = OWNERS[this.#owner.kind]
     const path: Declared<'field'>[] = []
-    for (const part of this.#statement.path) {
+    for (const part of statement.path) {
       const outer = path.at(-1)?.proto
       if (
         outer !== undefined &&
@@ -141,8 +165,7 @@ class OptionEncoder {
     return this.#fail(`${nameOf(found)} is not an extension of ${typeName.slice(1)}`)
   }
 
-  #aggregate({ typeName }: wkt.FieldDescriptorProto, key: string): Uint8Array {
-    const { value } = this.#statement
+  #aggregate({ typeName }: wkt.FieldDescriptorProto, value: Literal, key: string): Uint8Array {
     if (value.kind !== 'aggregate') this.#fail('the value must be a message, such as { name: "value" }')
     const registry = this.#context.optionTypes(value.text.split(/[{<]/).length)
     const schema = registry.getMessage(typeName.slice(1))!
@@ -184,10 +207,7 @@ class OptionEncoder {
   }
 
   #fail(message: string): never {
-    const { path, offset } = this.#statement
-    throw new InvalidSchemaError(
-      `${positionOf(this.#context.file.text, offset)}, option ${quoted(path.join('.'))}: ${message}`,
-    )
+    throw new OptionError(message)
   }
 }
 

@@ -6,7 +6,7 @@ import type { Message } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import type { CompiledSchema } from './compiler.ts'
 import { stringLiteral } from './literals.ts'
-import { optionTexts } from './option-printer.ts'
+import { optionTexts, uninterpretedText } from './option-printer.ts'
 import {
   containerOf,
   defaultJsonName,
@@ -200,7 +200,7 @@ class Printer {
       const output = `${method.serverStreaming ? 'stream ' : ''}${this.#name(method, method.outputType)}`
       const head = `rpc ${method.name} (${input}) returns (${output})`
       const options = this.#optionLines(method)
-      const hasBody = this.#style.runtimeOnly ? options.length > 0 : method.options !== undefined
+      const hasBody = options.length > 0 || (!this.#style.runtimeOnly && method.options !== undefined)
       return hasBody ? block(head, options) : [`${head};`]
     })
     return block(`service ${service.name}`, paragraphs([this.#optionLines(service), methods]))
@@ -210,8 +210,11 @@ class Printer {
     return this.#options(owner).map((text) => `option ${text};`)
   }
 
-  #options({ options }: { options?: Message | undefined }): string[] {
-    return optionTexts(options, { schema: this.#schema, runtimeOnly: this.#style.runtimeOnly })
+  #options(owner: { options?: Message | undefined }): string[] {
+    return [
+      ...optionTexts(owner.options, { schema: this.#schema, runtimeOnly: this.#style.runtimeOnly }),
+      ...(this.#schema.file.uninterpreted.get(owner) ?? []).map(uninterpretedText),
+    ]
   }
 }
 

@@ -16,6 +16,7 @@ export const FIELD_NUMBER_MAX = 2 ** 29 - 1
 export const INT32_MAX = 2 ** 31 - 1
 /** The maximum nesting depth of messages, as in protoc. */
 export const MESSAGE_DEPTH_MAX = 31
+const WARNINGS_MAX = 20
 
 /** The value of an option or default, before its type is resolved. An aggregate is in Protobuf's text format. */
 export type Literal =
@@ -39,10 +40,20 @@ export interface SourceFile {
   readonly defaults: Map<FieldDescriptorProto, Literal>
   /** The map entries that were written as `map<K, V>` instead of as messages. */
   readonly impliedEntries: Set<DescriptorProto>
+  /** The option statements that the descriptor lacks, because they are undeclared or invalid. The printed text keeps them. */
+  readonly uninterpreted: Map<object, OptionStatement[]>
+  /** The violations of protoc's rules that do not affect decoding. See `addWarning`. */
+  readonly warnings: string[]
 }
 
 export function sourceFile(proto: FileDescriptorProto, text = ''): SourceFile {
-  return { proto, text, offsets: new Map(), options: new Map(), defaults: new Map(), impliedEntries: new Set() }
+  const parsed = { offsets: new Map(), options: new Map(), defaults: new Map(), impliedEntries: new Set<DescriptorProto>() }
+  return { proto, text, ...parsed, uninterpreted: new Map(), warnings: [] }
+}
+
+/** The message is a function, because finding a position scans the text, and only the first warnings are kept. */
+export function addWarning({ warnings }: SourceFile, message: () => string): void {
+  if (warnings.length < WARNINGS_MAX) warnings.push(message())
 }
 
 /** A file or a message, as the container of types and extensions. */

@@ -3,7 +3,7 @@ import type * as wkt from '@bufbuild/protobuf/wkt'
 import { getOrInsert } from '@ottla/base'
 import { quoted } from '../../bounded-work.ts'
 import { InvalidSchemaError } from '../../definition.ts'
-import { containerOf, MESSAGE_DEPTH_MAX, type SourceFile } from './source-file.ts'
+import { addWarning, containerOf, MESSAGE_DEPTH_MAX, type SourceFile } from './source-file.ts'
 import { positionOf } from './tokens.ts'
 
 interface Protos {
@@ -40,7 +40,7 @@ export interface DeclaredFile extends SourceFile {
   /** All declarations except packages. A container precedes its members. */
   readonly declarations: readonly Declaration[]
   /** The files and packages whose names this file can use. */
-  readonly visible: ReadonlySet<object>
+  readonly visible: Set<object>
 }
 
 const FULL_NAME_LENGTH_MAX = 511
@@ -160,9 +160,11 @@ export class Symbols {
     const other = parent.members.get(name)
     if (other !== undefined) {
       const where = other.file === parts.file ? '' : ` in ${quoted(other.file.proto.name)}`
-      const isValue = kind === 'enum value' || other.kind === 'enum value'
-      const note = isValue ? '. Enum values belong to the scope that contains their enum' : ''
-      reject(declaration, `another ${other.kind}${where} has this name. Rename one of them${note}`)
+      const clash = `another ${other.kind}${where} has this name. Rename one of them`
+      if (kind !== 'enum value' && other.kind !== 'enum value') reject(declaration, clash)
+      // A value is always looked up in its own enum, so it never hides another declaration.
+      warn(declaration, `${clash}. Enum values belong to the scope that contains their enum`)
+      if (kind === 'enum value') return declaration
     }
     parent.members.set(name, declaration)
     if (parent !== this.#root) this.#nestedNames.add(name)
@@ -216,8 +218,17 @@ export function outerMessage({ parent }: Declaration): Declared<'message'> | nul
 
 /** Throws an error that names the declaration, and its position if the file is text. */
 export function reject(declaration: Declaration, message: string): never {
+  throw new InvalidSchemaError(located(declaration, message))
+}
+
+/** Records a violation of protoc's rules that leaves the meaning of every record intact. */
+export function warn(declaration: Declaration, message: string): void {
+  addWarning(declaration.file, () => located(declaration, message))
+}
+
+function located(declaration: Declaration, message: string): string {
   const { kind, proto, file } = declaration
   const offset = file.offsets.get(proto)
   const position = offset === undefined ? 'The' : `${positionOf(file.text, offset)},`
-  throw new InvalidSchemaError(`${position} ${kind} ${nameOf(declaration)}: ${message}`)
+  return `${position} ${kind} ${nameOf(declaration)}: ${message}`
 }

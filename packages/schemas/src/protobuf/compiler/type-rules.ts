@@ -4,7 +4,7 @@ import { EnumOptionsSchema } from '@bufbuild/protobuf/wkt'
 import { quoted } from '../../bounded-work.ts'
 import { hasLegacyJson, isClosed } from './features.ts'
 import { defaultJsonName, FIELD_NUMBER_MAX, has, INT32_MAX, Label } from './source-file.ts'
-import { type Declared, IDENTIFIER, reject, type Symbols } from './symbols.ts'
+import { type Declared, IDENTIFIER, reject, type Symbols, warn } from './symbols.ts'
 
 /** A range that includes both bounds. */
 export interface NumberRange {
@@ -44,14 +44,17 @@ export function checkEnum(type: Declared<'enum'>, symbols: Symbols): void {
   const { value: values, options } = type.proto
   if (values.length === 0) reject(type, 'an enum needs at least one value')
   if (!isClosed(type) && values[0]!.number !== 0) {
-    reject(type, 'the first value of an open enum must be 0. Add a first value such as UNSPECIFIED = 0')
+    warn(type, 'the first value of an open enum must be 0. Add a first value such as UNSPECIFIED = 0')
   }
   checkReserved(type, symbols)
   const numbers = new Map<number, string>()
+  const names = new Set<string>()
   for (const value of values) {
+    if (names.has(value.name)) reject(symbols.of(value), 'another value of the enum has this name. Rename one of them')
+    names.add(value.name)
     const other = numbers.get(value.number)
     if (other !== undefined && !options?.allowAlias) {
-      reject(
+      warn(
         symbols.of(value),
         `${other} also has the number ${value.number}. Use a free number, or set the option allow_alias`,
       )
@@ -63,7 +66,7 @@ export function checkEnum(type: Declared<'enum'>, symbols: Symbols): void {
     isFieldSet(options, EnumOptionsSchema.field.allowAlias) &&
     numbers.size === values.length
   ) {
-    reject(type, 'the enum has no aliases. Remove the option allow_alias')
+    warn(type, 'the enum has no aliases. Remove the option allow_alias')
   }
   if (!(options?.deprecatedLegacyJsonFieldConflicts && type.file.proto.syntax === '')) checkValueNames(type, symbols)
 }
@@ -100,12 +103,12 @@ function checkReserved(type: TypeDeclaration, symbols: Symbols): void {
     const before = ranges[index - 1]
     if (range.last < range.start) reject(type, `${describe(range)} ends before it starts. Swap its bounds`)
     if (before !== undefined && before.last >= range.start) {
-      reject(type, `${describe(range)} overlaps ${describe(before)}. Change one of them`)
+      warn(type, `${describe(range)} overlaps ${describe(before)}. Change one of them`)
     }
   }
   const names = new Set<string>()
   for (const name of type.proto.reservedName) {
-    if (names.has(name)) reject(type, `the name ${quoted(name)} is reserved twice. Remove one`)
+    if (names.has(name)) warn(type, `the name ${quoted(name)} is reserved twice. Remove one`)
     if (type.file.proto.syntax === 'editions' && !IDENTIFIER.test(name))
       reject(type, `the reserved name ${quoted(name)} is invalid`)
     names.add(name)
@@ -113,8 +116,8 @@ function checkReserved(type: TypeDeclaration, symbols: Symbols): void {
   for (const member of type.kind === 'message' ? type.proto.field : type.proto.value) {
     const range = rangeWith(ranges, member.number)
     if (range !== undefined)
-      reject(symbols.of(member), `the number ${member.number} is in ${describe(range)}. Use another number`)
-    if (names.has(member.name)) reject(symbols.of(member), 'the name is reserved. Use another name')
+      warn(symbols.of(member), `the number ${member.number} is in ${describe(range)}. Use another number`)
+    if (names.has(member.name)) warn(symbols.of(member), 'the name is reserved. Use another name')
   }
 }
 
@@ -133,7 +136,7 @@ function checkOneofs({ proto }: Declared<'message'>, symbols: Symbols): void {
     }
   }
   for (const [index, oneof] of proto.oneofDecl.entries()) {
-    if (!members.has(index)) reject(symbols.of(oneof), 'a oneof needs at least one field')
+    if (!members.has(index)) warn(symbols.of(oneof), 'a oneof needs at least one field')
   }
 }
 
@@ -146,12 +149,12 @@ function checkJsonNames(message: Declared<'message'>, symbols: Symbols): void {
       const isCustom = usesCustom && field.jsonName !== defaultJsonName(field.name)
       const jsonName = isCustom ? field.jsonName : defaultJsonName(field.name)
       if (jsonName.startsWith('[') && jsonName.endsWith(']')) {
-        reject(symbols.of(field), 'a JSON name in brackets denotes an extension. Remove the brackets')
+        warn(symbols.of(field), 'a JSON name in brackets denotes an extension. Remove the brackets')
       }
       const other = seen.get(jsonName)
       if (other === undefined) seen.set(jsonName, { name: field.name, isCustom })
       else if (!isLegacy || (isCustom && other.isCustom)) {
-        reject(
+        warn(
           symbols.of(field),
           `the field ${other.name} also has the JSON name ${quoted(jsonName)}. Rename one of them`,
         )
@@ -169,7 +172,7 @@ function checkValueNames({ proto }: Declared<'enum'>, symbols: Symbols): void {
     const other = seen.get(generated)
     if (other === undefined) seen.set(generated, value)
     else if (other.number !== value.number) {
-      reject(
+      warn(
         symbols.of(value),
         `the name equals ${other.name} if case and the enum's name are ignored. Rename one of them`,
       )

@@ -1,4 +1,7 @@
-/** Applies protoc's rules to a linked file. This module contains the rules that span several declarations. */
+/**
+ * Applies protoc's rules to a linked file. A violation is an error if it makes decoding ambiguous or impossible, and otherwise a warning,
+ * because Confluent's registry accepts such files. This module contains the rules that span several declarations.
+ */
 
 import { isFieldSet } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
@@ -6,6 +9,7 @@ import { getOrInsert } from '@ottla/base'
 import { InvalidSchemaError } from '../../definition.ts'
 import { checkField } from './field-rules.ts'
 import { type OptionOwner, optionOwners } from './options.ts'
+import { addWarning } from './source-file.ts'
 import { type Declaration, type Declared, type DeclaredFile, nameOf, reject, type Symbols } from './symbols.ts'
 import { checkEnum, checkMessage, type NumberRange, rangesOf, rangeWith } from './type-rules.ts'
 
@@ -20,7 +24,7 @@ export function validate(file: DeclaredFile, symbols: Symbols): void {
       throw new InvalidSchemaError(`The options of the file are invalid: ${fault}`)
     reject(symbols.of(owner.proto), fault)
   }
-  checkRemovedOptions(file.proto)
+  checkRemovedOptions(file)
   for (const declaration of file.declarations) {
     if (declaration.kind === 'message') checkMessage(declaration, symbols)
     else if (declaration.kind === 'enum') checkEnum(declaration, symbols)
@@ -44,7 +48,8 @@ function featureFault({ kind, proto }: OptionOwner, file: wkt.FileDescriptorProt
   return kind === 'package' && isRequired ? 'LEGACY_REQUIRED cannot be the default. Set it on single fields' : null
 }
 
-function checkRemovedOptions({ options, edition }: wkt.FileDescriptorProto): void {
+function checkRemovedOptions(file: DeclaredFile): void {
+  const { options, edition } = file.proto
   const { javaStringCheckUtf8, javaMultipleFiles } = wkt.FileOptionsSchema.field
   const removals = [
     [javaStringCheckUtf8, wkt.Edition.EDITION_2023],
@@ -52,9 +57,7 @@ function checkRemovedOptions({ options, edition }: wkt.FileDescriptorProto): voi
   ] as const
   for (const [option, since] of removals) {
     if (edition >= since && options !== undefined && isFieldSet(options, option)) {
-      throw new InvalidSchemaError(
-        `This edition has no option ${option.name}. Remove it, and use the features in (pb.java)`,
-      )
+      addWarning(file, () => `This edition has no option ${option.name}. Remove it, and use the features in (pb.java)`)
     }
   }
 }
