@@ -10,8 +10,8 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import type { RunCheck, Source } from './checks/check-types.ts'
 import { RegistryError, type RegistryErrorKind } from './errors.ts'
-import { SCHEMAS_TOPIC } from './store/reader.ts'
-import { isContextScope } from './subject-names.ts'
+import { SCHEMAS_TOPIC } from './store/topic.ts'
+import { contextOf, isContextScope } from './subject-names.ts'
 
 export type Operation = 'describe' | 'write' | 'delete' | 'alterConfigs'
 
@@ -98,13 +98,21 @@ export class Permissions {
       throw forbidden('the registry', 'AlterConfigs on the cluster')
   }
 
-  /** Rejects with SCHEMA_FORBIDDEN unless the caller may read at least one of the subjects that use the schema. */
-  async requireAnyReadable(versions: readonly { readonly subject: string }[]): Promise<void> {
+  /** Returns the first of a schema's versions that the caller may read. Rejects with SCHEMA_FORBIDDEN if there is none. */
+  async requireAnyReadable<T extends { readonly subject: string }>(versions: readonly T[]): Promise<T> {
     // The subjects are checked in batches, because thousands of them can share a schema.
     for (let from = 0; from < versions.length; from += TOPICS_PER_REQUEST_MAX) {
-      if ((await this.readable(versions.slice(from, from + TOPICS_PER_REQUEST_MAX))).length > 0) return
+      const [found] = await this.readable(versions.slice(from, from + TOPICS_PER_REQUEST_MAX))
+      if (found !== undefined) return found
     }
     throw forbidden('this schema', 'Describe on the topic of one of its subjects', 'SCHEMA_FORBIDDEN')
+  }
+
+  /** Returns the contexts in which the caller may read a subject. Without ACLs, this includes the empty contexts. */
+  async readableContexts(contexts: readonly string[], subjects: readonly string[]): Promise<string[]> {
+    if (!(await this.#probe.isEnforced())) return [...contexts]
+    const visible = new Set((await this.readable(subjects)).map(contextOf))
+    return contexts.filter((context) => visible.has(context))
   }
 
   /** Returns the items whose subject the caller may read. */

@@ -35,9 +35,12 @@ test('assigns one id to equivalent schemas across subjects, and finds the schema
     .digest('hex')
     .replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   const stored = { guid, schemaType: 'AVRO', ...V1 }
-  assert.deepEqual(await registry.ok('GET /schemas/ids/1?fetchMaxId=True'), { ...stored, maxId: 2 })
+  const { ts } = await registry.ok<{ ts: number }>('GET /subjects/a%2Fb/versions/1')
+  assert.ok(Math.abs(ts - registry.client.ports.clock.wallMs()) < 60_000, `ts is ${ts}`)
+  const first = { subject: 'a/b', version: 1, ts, ...stored }
+  assert.deepEqual(await registry.ok('GET /schemas/ids/1?fetchMaxId=True'), { ...first, maxId: 2 })
   assert.deepEqual(await registry.ok(`GET /schemas/guids/${guid}`), stored)
-  assert.deepEqual(await registry.ok('POST /subjects/a%2Fb', spaced), { subject: 'a/b', version: 1, id: 1, ...stored })
+  assert.deepEqual(await registry.ok('POST /subjects/a%2Fb', spaced), { id: 1, ...first })
   assert.equal((await registry.send('GET /subjects/a%2Fb/versions/latest/schema')).text, V2.schema)
   assert.deepEqual(await registry.ok('GET /schemas/ids/1/subjects'), ['__proto__', 'a/b'])
   assert.deepEqual(await registry.ok('GET /subjects?subjectPrefix=a&limit=-1'), ['a/b'])
@@ -152,12 +155,13 @@ test('requires a soft delete before a permanent delete, and never reuses the id 
   await registry.fails(40405, 'DELETE /subjects/s?permanent=true')
   assert.deepEqual(await registry.ok('DELETE /subjects/s'), [2, 3])
   await registry.fails(40404, 'DELETE /subjects/s')
-  await registry.fails(40408, 'GET /config/s')
+  assert.deepEqual(await registry.ok('GET /config/s'), { compatibilityLevel: 'FULL' })
   assert.deepEqual(
     [await registry.ok('GET /subjects'), await registry.ok('GET /subjects?deletedOnly=true')],
     [[], ['s']],
   )
   assert.deepEqual(await registry.ok('DELETE /subjects/s?permanent=true'), [2, 3])
+  await registry.fails(40408, 'GET /config/s')
   await registry.fails(40403, 'GET /schemas/ids/1')
   await registry.restart()
   assert.equal(await registry.register('s', V1), 3)
@@ -310,6 +314,17 @@ test('a takeover stores the highest id of a context that the other registry has 
     compacted.apply({ offset, key: String(key), value: value?.toString() ?? null, isOwn: true })
   })
   assert.deepEqual([compacted.highestId('.old'), [...compacted.contexts()]], [7, ['.']])
+})
+
+test('after a takeover, the default context does not assign the ids of subjects that only look qualified', async () => {
+  await using registry = await RegistryFixture.start()
+  await createTopics(registry.client, [{ name: '_schemas', configs: { 'cleanup.policy': 'compact' } }])
+  await using producer = new Producer(registry.client)
+  const version = { subject: ':.karapace:s', version: 1 }
+  const key = JSON.stringify({ keytype: 'SCHEMA', ...version, magic: 1 })
+  await producer.send('_schemas', { key, value: JSON.stringify({ ...version, id: 7, schema: '"int"' }) })
+  await registry.ok('POST /takeover')
+  assert.equal(await registry.register('s', V1), 8)
 })
 
 test('does not write to an empty schemas topic while another registry’s group is active', async () => {

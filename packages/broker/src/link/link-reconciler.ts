@@ -9,6 +9,7 @@ import { forEachAtOnce, Notifier } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Client } from '@ottla/client'
 import {
+  type ConfigChange,
   createPartitions,
   createTopics,
   describeConfigs,
@@ -233,9 +234,11 @@ export class LinkReconciler implements AsyncDisposable {
     const { signal } = this.#stop
     let failure: Error | null = null
     for (const { name } of topics) {
-      const changes = ['mirror.link', 'mirror.promote', 'mirror.source.id'].map((setting) => {
-        return { name: setting, operation: 'delete', value: null } as const
+      const changes: ConfigChange[] = ['mirror.link', 'mirror.promote', 'mirror.source.id'].map((setting) => {
+        return { name: setting, operation: 'delete', value: null }
       })
+      // A mirror has no deletion protection, and the registry would set it only at its first write.
+      if (name === '_schemas') changes.push({ name: 'deletion.protection', operation: 'set', value: 'true' })
       const resource = { type: 'topic', name } as const
       const [altered] = await incrementalAlterConfigs(own, [{ resource, changes }], { signal })
       if (altered!.error === null)

@@ -14,12 +14,14 @@ export interface Source {
 
 export type Check =
   | { readonly kind: 'parse'; readonly source: Source; readonly normalize: boolean }
+  | { readonly kind: 'fields'; readonly source: Source }
   | { readonly kind: 'format'; readonly source: Source; readonly format: string }
   | ({ readonly kind: 'can-read'; readonly source: Source; readonly writer: Source } & CompatibilityOptions)
 
 export interface CheckResults {
-  /** The text to store, and a hash that is equal for semantically equivalent schemas. */
-  readonly parse: { readonly text: string; readonly fingerprint: string }
+  /** The text to store, and the hashes of the schema's identity and lookup key. They differ only for Avro. */
+  readonly parse: { readonly text: string; readonly fingerprint: string; readonly lookupHash: string }
+  readonly fields: { readonly names: readonly string[]; readonly warnings: readonly string[] }
   readonly format: string
   readonly 'can-read': readonly Finding[]
 }

@@ -23,9 +23,12 @@ function resultOf(check: Check): CheckResults[Check['kind']] {
       const stored = check.normalize ? parse({ ...check.source, text: definition.normalizedText() }) : definition
       return {
         text: check.normalize ? definition.normalizedText() : definition.text,
-        fingerprint: fingerprintOf(stored),
+        fingerprint: hashOf(stored.type, stored.identity()),
+        lookupHash: hashOf(stored.type, stored.lookupKey()),
       }
     }
+    case 'fields':
+      return { names: definition.topLevelFields(), warnings: definition.warnings }
     case 'format':
       return definition.format(check.format)
     case 'can-read':
@@ -39,7 +42,7 @@ function parse({ type, text, references, isStored }: Source): SchemaDefinition {
   return parseDefinition(type, text, references, { isStored })
 }
 
-function fingerprintOf(definition: SchemaDefinition): string {
-  const hash = createHash('sha256').update(`${definition.type} `).update(definition.identity())
+function hashOf(type: string, key: string): string {
+  const hash = createHash('sha256').update(`${type} `).update(key)
   return hash.digest('base64url').slice(0, FINGERPRINT_LENGTH)
 }

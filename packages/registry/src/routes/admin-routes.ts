@@ -4,9 +4,10 @@ import { describeCluster } from '@ottla/client/admin'
 import { RegistryError } from '../errors.ts'
 import { deleteContext, highestIdEntry } from '../rules/deletion.ts'
 import { deleteConfig, deleteMode, effectiveConfig, effectiveMode, setMode, updateConfig } from '../rules/settings.ts'
-import type { Conflict, RegistryState } from '../store/state.ts'
+import type { Entry } from '../store/records.ts'
+import { type Conflict, RESERVED_ID_MAX, type RegistryState } from '../store/state.ts'
 import { DEFAULT_CONTEXT, describeScope } from '../subject-names.ts'
-import { configOf, modeOf } from './bodies.ts'
+import { configUpdateOf, modeOf } from './bodies.ts'
 import type { Call, Route } from './call.ts'
 
 const CONFLICTS_LISTED_MAX = 100
@@ -23,13 +24,14 @@ export const SETTING_ROUTES: readonly Route[] = [
     method: 'PUT',
     path: '/config/:subject?',
     about:
-      'Changes the settings in the body: `compatibility`, `compatibilityPolicy`, `compatibilityGroup`, `normalize`, `alias`, ' +
-      '`defaultMetadata`, `overrideMetadata`, `defaultRuleSet` and `overrideRuleSet`.',
+      'Changes the settings in the body: `compatibility`, `compatibilityPolicy`, `compatibilityGroup`, `normalize`, `alias`, `validateFields`, `validateNewSchemas`, ' +
+      '`defaultMetadata`, `overrideMetadata`, `defaultRuleSet` and `overrideRuleSet`. A null removes a setting.',
     async handle(call) {
       await call.permissions.require('alterConfigs', call.scope)
-      const update = configOf(call.body())
-      await call.change((state) => updateConfig(state, call.scope, update))
-      const { compatibilityLevel: compatibility, ...others } = update
+      const update = configUpdateOf(call.body())
+      const { compatibilityLevel: compatibility, ...others } = await call.change((state) =>
+        updateConfig(state, call.scope, update),
+      )
       return { compatibility, ...others }
     },
   },
@@ -53,23 +55,25 @@ export const SETTING_ROUTES: readonly Route[] = [
     method: 'PUT',
     path: '/mode/:subject?',
     query: ['force'],
-    about: 'Sets the `mode`: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT. IMPORT needs `force` if schemas exist.',
+    about:
+      'Sets the `mode`: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT. IMPORT needs `force` if schemas exist. A null restores the inherited mode.',
     async handle(call) {
       const mode = modeOf(call.body())
       // IMPORT mode requires an administrator, because an import chooses schema ids, which all subjects of a context share.
       if (mode === 'IMPORT') await call.permissions.requireAdministrator()
       else await call.permissions.require('alterConfigs', call.scope)
       await call.change((state) => setMode(state, call.scope, { mode, force: call.flag('force') }))
-      return { mode }
+      return mode === null ? {} : { mode }
     },
   },
   {
     method: 'DELETE',
     path: '/mode/:subject?',
-    about: 'Restores the inherited mode, and returns the previous one.',
+    query: ['recursive'],
+    about: 'Restores the inherited mode, and returns the previous one. `recursive` includes the subjects of a context.',
     async handle(call) {
       await call.permissions.require('alterConfigs', call.scope)
-      return { mode: await call.change((state) => deleteMode(state, call.scope)) }
+      return { mode: await call.change((state) => deleteMode(state, call.scope, call.flag('recursive'))) }
     },
   },
 ]
@@ -80,9 +84,13 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/contexts',
-    query: ['offset', 'limit'],
-    about: 'Lists the contexts.',
-    handle: async (call) => call.page([...(await call.store.read()).contexts()].sort()),
+    query: ['contextPrefix', 'offset', 'limit'],
+    about: 'Lists the contexts in which the caller may read a subject.',
+    async handle(call) {
+      const state = await call.store.read()
+      const contexts = [...state.contexts()].filter((one) => one.startsWith(call.query.get('contextPrefix') ?? ''))
+      return call.page(await call.permissions.readableContexts(contexts.sort(), [...state.subjects()]))
+    },
   },
   {
     method: 'DELETE',
@@ -106,9 +114,10 @@ export const REGISTRY_ROUTES: readonly Route[] = [
       const decide = (state: RegistryState) => {
         const discarded = state.conflicts()
         if (discarded.length > 0 && !call.flag('discard')) throw wouldDiscard(discarded)
-        const contexts = new Set([DEFAULT_CONTEXT, ...state.contextsWithIds()])
-        const highestIds = Array.from(contexts, (context) => highestIdEntry(state, context))
-        return { entries: [...highestIds, ...state.repairs()], result: { schemas: state.schemaCount, discarded } }
+        return {
+          entries: [...highestIdEntries(state), ...state.repairs()],
+          result: { schemas: state.schemaCount, discarded },
+        }
       }
       return await call.store.change(decide, { signal: call.checking.signal, takeover })
     },
@@ -126,11 +135,25 @@ export const REGISTRY_ROUTES: readonly Route[] = [
   },
   {
     method: 'GET',
+    path: '/v1/metadata/deployment',
+    about: 'Returns an empty list of deployment attributes.',
+    handle: () => ({ attributes: [] }),
+  },
+  {
+    method: 'GET',
     path: '/v1/metadata/version',
     about: "Returns Ottla's version.",
     handle: () => ({ version: VERSION, commitId: 'unknown' }),
   },
 ]
+
+/** Karapace has no contexts, so its clients look up the ids of subjects such as `:.eu:orders` in the default context too. */
+function highestIdEntries(state: RegistryState): Entry[] {
+  const others = [...state.contextsWithIds()].filter((context) => context !== DEFAULT_CONTEXT)
+  const counted = others.map((context) => state.highestId(context)).filter((id) => id <= RESERVED_ID_MAX)
+  const value = counted.reduce((a, b) => Math.max(a, b), state.highestId(DEFAULT_CONTEXT))
+  return [{ kind: 'highest-id', context: DEFAULT_CONTEXT, value }, ...others.map((one) => highestIdEntry(state, one))]
+}
 
 function wouldDiscard(conflicts: readonly Conflict[]): RegistryError {
   const listed = conflicts

@@ -1,20 +1,19 @@
 /**
- * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, and a null field is treated as
- * omitted.
+ * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that has a meaning in
+ * Confluent's registry is either honored or refused. A null field is treated as omitted, except in a config.
  */
 import { decodeText } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { LATEST, REFERENCES_MAX } from '../rules/references.ts'
-import { COMPATIBILITY_LEVELS, MODES } from '../rules/settings.ts'
+import { COMPATIBILITY_LEVELS, type ConfigUpdate, MODES } from '../rules/settings.ts'
 import type { SchemaRequest } from '../rules/submission.ts'
 import { type Config, INT32_MAX } from '../store/records.ts'
-import { isObject, type Metadata, type Reference, type RuleSet } from '../store/schema-content.ts'
+import { isObject, type Metadata, type Reference, RULE_PHASES, type RuleSet } from '../store/schema-content.ts'
 
 export type Body = Readonly<Record<string, unknown>>
 
 /** The maximum size of a request body. It allows for indentation and escapes, which a stored schema does not contain. */
 export const BODY_BYTES_MAX = 4 * 1024 * 1024
-const RULE_PHASES = ['migrationRules', 'domainRules', 'encodingRules']
 
 export function parseBody(bytes: Uint8Array): Body {
   if (bytes.length > BODY_BYTES_MAX) {
@@ -33,7 +32,9 @@ export function parseBody(bytes: Uint8Array): Body {
 export function schemaRequestOf(body: Body): SchemaRequest {
   const fields = new Fields(body, 'INVALID_SCHEMA')
   const text = fields.get('schema', isString, 'a string. Encode a JSON schema as a string')
-  // Some clients send 0 or -1 for a number that is not set.
+  for (const name of ['schemaTagsToAdd', 'schemaTagsToRemove', 'propagateSchemaTags'])
+    fields.refuse(name, 'Write the tags into the schema, or into its metadata')
+  // Some clients send 0 for a number that is not set, or -1 for an id.
   const positive = (name: string): number | null =>
     Math.max(0, fields.get(name, isInteger, 'a 32-bit integer') ?? 0) || null
   return {
@@ -44,30 +45,40 @@ export function schemaRequestOf(body: Body): SchemaRequest {
     ruleSet: ruleSetOf(body, 'ruleSet') ?? null,
     id: positive('id'),
     version: positive('version'),
+    mustBeLatest: body['version'] === LATEST,
   }
 }
 
-export function configOf(body: Body): Config {
+export function configUpdateOf(body: Body): ConfigUpdate {
   const fields = new Fields(body, 'INVALID_COMPATIBILITY')
-  return withoutOmitted({
+  fields.refuse('aliasForDeks', 'This registry stores no encryption keys')
+  fields.refuse('validateRules', 'This registry stores rules without interpreting them')
+  const given = {
     compatibilityLevel:
       fields.oneOf('compatibility', COMPATIBILITY_LEVELS) ?? fields.oneOf('compatibilityLevel', COMPATIBILITY_LEVELS),
     compatibilityPolicy: fields.oneOf('compatibilityPolicy', ['STRICT', 'LENIENT']),
     compatibilityGroup: fields.get('compatibilityGroup', isString, 'a string'),
     alias: fields.get('alias', isString, 'a string'),
     normalize: fields.get('normalize', isBoolean, 'true or false'),
+    validateFields: fields.get('validateFields', isBoolean, 'true or false'),
+    validateNewSchemas: fields.get('validateNewSchemas', isBoolean, 'true or false'),
+    validateRules: fields.get('validateRules', isBoolean, 'true or false'),
     defaultMetadata: metadataOf(body, 'defaultMetadata'),
     overrideMetadata: metadataOf(body, 'overrideMetadata'),
     defaultRuleSet: ruleSetOf(body, 'defaultRuleSet'),
     overrideRuleSet: ruleSetOf(body, 'overrideRuleSet'),
-  })
+  }
+  const removed = Object.keys(given).filter(
+    (name) => body[name === 'compatibilityLevel' ? 'compatibility' : name] === null,
+  )
+  return { ...Object.fromEntries(removed.map((name) => [name, null])), ...withoutOmitted<Config>(given) }
 }
 
-export function modeOf(body: Body): string {
+/** Returns null for a body without a mode, which removes the mode. A body with only other fields is more likely a mistake. */
+export function modeOf(body: Body): string | null {
   const mode = new Fields(body, 'INVALID_MODE').oneOf('mode', MODES)
-  if (mode === undefined)
-    throw new RegistryError('INVALID_MODE', `The field "mode" is missing: expected ${MODES.join(', ')}`)
-  return mode
+  if (mode !== undefined || 'mode' in body || Object.keys(body).length === 0) return mode ?? null
+  throw new RegistryError('INVALID_MODE', `The field "mode" is missing: expected ${MODES.join(', ')}`)
 }
 
 function referencesOf(items: readonly unknown[]): Reference[] {
@@ -131,6 +142,13 @@ class Fields {
     const value = this.#object[name] ?? undefined
     if (value === undefined || isValid(value)) return value as T | undefined
     throw new RegistryError(this.#kind, `Invalid "${name}": expected ${expected}`)
+  }
+
+  /** Throws if an unsupported field has a value other than its default. */
+  refuse(name: string, reason: string): void {
+    const value = this.#object[name]
+    if (!value || (Array.isArray(value) && value.length === 0)) return
+    throw new RegistryError(this.#kind, `The field "${name}" is not supported. ${reason}`)
   }
 
   /** Reads a field that must have one of the allowed values, ignoring case. */

@@ -3,7 +3,7 @@ import type { Client } from '@ottla/client'
 import { RegistryError } from '../errors.ts'
 import type { Operation, Permissions } from '../permissions.ts'
 import type { Checking } from '../rules/candidate.ts'
-import type { Visibility } from '../rules/lookups.ts'
+import { namesakesOf, type Visibility } from '../rules/lookups.ts'
 import { sourceOf } from '../rules/references.ts'
 import { resolveAlias } from '../rules/settings.ts'
 import { INT32_MAX, type StoredSchema } from '../store/records.ts'
@@ -75,6 +75,11 @@ export class Call {
     return qualify(this.params['subject'] ?? '', this.context)
   }
 
+  /** Whether the request leaves the context of the subject open. */
+  lacksContext(subject: string): boolean {
+    return this.params['context'] === undefined && !subject.startsWith(':.')
+  }
+
   get version(): number | 'latest' {
     const text = this.params['version'] ?? ''
     if (text.toLowerCase() === 'latest' || text === '-1') return 'latest'
@@ -121,13 +126,37 @@ export class Call {
     return { state, subject }
   }
 
+  /**
+   * Like `open`, for a lookup. If the request names no context and the default context lacks the subject, the result has the subjects of
+   * that name that the caller may read in other contexts. Never returns an empty list.
+   */
+  async openAnyContext(): Promise<{ state: RegistryState; subjects: string[] }> {
+    const state = await this.store.read()
+    const subject = resolveAlias(state, this.scope)
+    // Confluent's registry also searches on if the subject only lacks the version. Consumers would then resolve its id in the wrong context.
+    const searches = this.lacksContext(this.params['subject'] ?? '') && state.versionsOf(subject).length === 0
+    const subjects = searches ? await this.permissions.readable(namesakesOf(state, subject, this.visibility)) : []
+    if (subjects.length > 0) return { state, subjects }
+    await this.permissions.require('describe', subject)
+    return { state, subjects: [subject] }
+  }
+
   change<T>(decide: Decide<T>): Promise<T> {
     return this.store.change(decide, { signal: this.checking.signal })
   }
 
   /** The fields of a schema in a response. The text is in the requested `format`. */
   async showSchema(state: RegistryState, { schema, context }: { schema: StoredSchema; context: string }) {
-    const { guid, type, references, metadata, ruleSet } = schema
+    if (this.query.get('findTags'))
+      throw new RegistryError('BAD_REQUEST', 'The query parameter findTags is not supported')
+    const { guid, type, metadata, ruleSet } = schema
+    const references =
+      this.query.get('referenceFormat') === 'qualified' && context !== DEFAULT_CONTEXT
+        ? schema.references.map((one) => ({
+            ...one,
+            subject: one.subject.startsWith(':.') ? one.subject : qualify(one.subject, context),
+          }))
+        : schema.references
     return {
       guid,
       schemaType: type,
@@ -138,9 +167,9 @@ export class Call {
     }
   }
 
-  async showVersion(state: RegistryState, { subject, version, schema, isDeleted }: Version) {
+  async showVersion(state: RegistryState, { subject, version, schema, isDeleted, timestampMs }: Version) {
     const fields = await this.showSchema(state, { schema, context: contextOf(subject) })
-    return { subject, version, id: schema.id, ...fields, ...(isDeleted && { deleted: true }) }
+    return { subject, version, id: schema.id, ...fields, ts: timestampMs, ...(isDeleted && { deleted: true }) }
   }
 
   async #formatted(state: RegistryState, schema: StoredSchema, context: string): Promise<string> {

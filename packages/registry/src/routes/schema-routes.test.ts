@@ -99,3 +99,42 @@ test('lists the ids of a GUID only for the contexts in which the caller may read
   const route = SCHEMA_ROUTES.find((one) => one.path === '/schemas/guids/:guid/ids')!
   assert.deepEqual(await route.handle(new Call(options as unknown as CallOptions)), [{ context: '.open', id: 1 }])
 })
+
+test('marks an id as ambiguous if the subject does not determine its context', async () => {
+  await using registry = await RegistryFixture.start()
+  for (const subject of ['books', 'both', ':.same:both']) await registry.register(subject, BOOK)
+  const lookUp = async (path: string) => {
+    const { schema, ambiguous } = await registry.ok(`GET ${path}`)
+    return ambiguous === true ? 'ambiguous' : JSON.parse(`${schema}`).name
+  }
+  assert.deepEqual(
+    [await lookUp('/schemas/ids/1?subject=both'), await lookUp('/schemas/ids/1?subject=none')],
+    ['Book', 'Book'],
+  )
+  for (const subject of [':.eu:orders', ':.eu:both']) await registry.register(subject, ORDER)
+  await registry.ok('PUT /config/:.eu:nickname', { alias: 'orders' })
+  const expected = {
+    '/schemas/ids/1': 'Book',
+    '/schemas/ids/1?subject=books': 'Book',
+    '/schemas/ids/1?subject=orders': 'Order',
+    '/schemas/ids/1?subject=nickname': 'Order',
+    '/schemas/ids/1?subject=both': 'ambiguous',
+    '/schemas/ids/1?subject=none': 'ambiguous',
+    '/schemas/ids/1?subject=:.:both': 'Book',
+    '/contexts/:.:/schemas/ids/1?subject=orders': 'Book',
+    '/contexts/.eu/schemas/ids/1?subject=both': 'Order',
+  }
+  for (const [path, name] of Object.entries(expected)) assert.equal(await lookUp(path), name, path)
+})
+
+test('marks a GUID as ambiguous if its references lead to different schemas', async () => {
+  await using registry = await RegistryFixture.start()
+  await registry.register('books', BOOK)
+  await registry.register(':.eu:books', avro('Book', 'c'))
+  const { guid } = await registry.ok('POST /subjects/shelves/versions', SHELF)
+  await registry.register(':.eu:racks', SHELF)
+  const marks = await Array.fromAsync(['shelves', 'racks', 'other'], async (subject) => {
+    return (await registry.ok(`GET /schemas/guids/${guid}?subject=${subject}`))['ambiguous']
+  })
+  assert.deepEqual(marks, [undefined, undefined, true])
+})

@@ -1,8 +1,18 @@
 /** The routes below /schemas. */
 import { deferred } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
-import { findGuid, findId, isVisible, listSubjects, visibleVersions } from '../rules/lookups.ts'
-import { SCHEMA_TYPES } from '../rules/references.ts'
+import {
+  findGuid,
+  findId,
+  isVisible,
+  type LookupScope,
+  listSubjects,
+  registrationsOf,
+  visibleVersions,
+} from '../rules/lookups.ts'
+import { decodesAlike, SCHEMA_TYPES } from '../rules/references.ts'
+import { resolveAlias } from '../rules/settings.ts'
+import { rulesOf } from '../store/schema-content.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
 import { contextOf, DEFAULT_CONTEXT, qualify } from '../subject-names.ts'
 import { type Call, PlainText, type Route } from './call.ts'
@@ -12,24 +22,34 @@ const PAGE_LENGTH_MAX = 32_000_000
 /** How long the lookup of a cached schema waits for the reader to catch up with the end of the topic. */
 const FRESHNESS_WAIT_MS_MAX = 500
 
+/** The result of a lookup by id or GUID. */
+interface Found {
+  readonly state: RegistryState
+  /** The schemas that the request could mean. The first one is returned. */
+  readonly candidates: readonly Registered[]
+  /** A version with that schema which the caller may read. */
+  readonly version: Version
+}
+
 export const SCHEMA_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/schemas',
-    query: ['subjectPrefix', 'latestOnly', 'deleted', 'offset', 'limit'],
+    query: ['subjectPrefix', 'latestOnly', 'deleted', 'ruleType', 'aliases', 'offset', 'limit'],
     about: `Lists the versions that the caller may read, at most ${PAGE_SCHEMAS_MAX} in one response.`,
     async handle(call) {
       const state = await call.store.read()
       const { visibility } = call
       const subjects = await call.permissions.readable(listSubjects(state, call.subjectPrefix(''), 'all'))
       const from = call.flag('latestOnly') ? -1 : 0
-      const page = call.page(
-        subjects.flatMap((one) => visibleVersions(state, one, visibility).slice(from)),
-        PAGE_SCHEMAS_MAX,
-      )
+      const ruleType = call.query.get('ruleType')
+      const versions = subjects
+        .flatMap((one) => visibleVersions(state, one, visibility).slice(from))
+        .filter(({ schema }) => !ruleType || rulesOf(schema.ruleSet).some((rule) => rule['type'] === ruleType))
+      const aliases = await aliasesByTarget(call, state)
       let length = 0
-      return await Array.fromAsync(page, async (version) => {
-        const shown = await call.showVersion(state, version)
+      return await Array.fromAsync(call.page(versions, PAGE_SCHEMAS_MAX), async (version) => {
+        const shown = { ...(await call.showVersion(state, version)), aliases: aliases.get(version.subject) }
         length += JSON.stringify(shown).length
         if (length <= PAGE_LENGTH_MAX) return shown
         throw new RegistryError(
@@ -43,12 +63,14 @@ export const SCHEMA_ROUTES: readonly Route[] = [
   {
     method: 'GET',
     path: '/schemas/ids/:id',
-    query: ['subject', 'format', 'fetchMaxId'],
-    about: 'Returns the schema with an id, even if its versions are soft-deleted. `subject` selects the context.',
+    query: ['subject', 'format', 'referenceFormat', 'fetchMaxId'],
+    about:
+      'Returns the schema with an id, even if its versions are soft-deleted. `subject` selects the context. The response has `ambiguous: true` if the id could also denote a schema of another context.',
     async handle(call) {
-      const [state, registered] = await readSchema(call, (current) => byId(call, current))
-      const highest = call.flag('fetchMaxId') && { maxId: state.highestId(registered.context) }
-      return { ...(await showRegistered(call, [state, registered])), ...highest }
+      const found = await readSchema(call, byId)
+      const { subject, version, timestampMs: ts } = found.version
+      const highest = call.flag('fetchMaxId') && { maxId: found.state.highestId(contextOf(subject)) }
+      return { subject, version, ...(await showFound(call, found)), ts, ...highest }
     },
   },
   {
@@ -57,8 +79,7 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     query: ['subject', 'format'],
     about: 'Returns only the text of the schema with an id.',
     async handle(call) {
-      const { schema } = await call.showSchema(...(await readSchema(call, (current) => byId(call, current))))
-      return new PlainText(schema)
+      return new PlainText((await showFound(call, await readSchema(call, byId))).schema)
     },
   },
   {
@@ -80,14 +101,15 @@ export const SCHEMA_ROUTES: readonly Route[] = [
     path: '/schemas/guids/:guid',
     query: ['subject', 'format'],
     about: 'Returns the schema with a GUID. `subject` selects the context of its references.',
-    handle: async (call) => await showRegistered(call, await readSchema(call, (current) => byGuid(call, current))),
+    handle: async (call) => await showFound(call, await readSchema(call, byGuid)),
   },
   {
     method: 'GET',
     path: '/schemas/guids/:guid/ids',
     about: 'Lists the contexts and ids under which the caller may read the schema with a GUID.',
     async handle(call) {
-      const found = await authorized(call, byGuid(call, await call.store.read()))
+      const found = registrationsOf(await call.store.read(), guidIn(call))
+      await readableVersion(call, found)
       const readable = await call.permissions.readable(found.flatMap(({ versions }) => versions))
       const visible = new Set(readable.map(({ schema }) => schema))
       return found
@@ -101,16 +123,15 @@ export const SCHEMA_ROUTES: readonly Route[] = [
  * The schema for a given id never changes, so a cached schema is served even while `_schemas` is unavailable, and consumers keep running.
  * An up-to-date state is required to report a missing schema, or to rule out that the requested subject has the id in another context.
  */
-async function readSchema(
-  call: Call,
-  find: (state: RegistryState) => readonly Registered[],
-): Promise<[RegistryState, Registered]> {
+async function readSchema(call: Call, find: (call: Call, state: RegistryState) => Registered[]): Promise<Found> {
   const { cached } = call.store
-  const canUseCached = cached !== null && isConclusive(call, cached, find(cached)[0])
+  const canUseCached = cached !== null && isConclusive(call, cached, find(call, cached)[0])
   const reading = call.store.read()
   const state = canUseCached ? ((await ifPrompt(call, reading)) ?? cached) : await reading
-  const [registered] = await authorized(call, find(state))
-  return [state, registered!]
+  const candidates = find(call, state)
+  // All ids of a GUID have the same text, so any of them authorizes it.
+  const authorizing = call.params['guid'] === undefined ? candidates.slice(0, 1) : registrationsOf(state, guidIn(call))
+  return { state, candidates, version: await readableVersion(call, authorizing) }
 }
 
 /** Whether a result from a stale state remains valid even if the requested subject has since been registered in another context. */
@@ -118,16 +139,23 @@ function isConclusive(call: Call, state: RegistryState, found: Registered | unde
   if (found === undefined) return false
   // For a lookup by GUID, the context affects only how the schema's references are resolved.
   if (call.params['guid'] !== undefined && found.schema.references.length === 0) return true
-  const scope = lookupScope(call)
-  if (scope === '') return true
-  if (contextOf(scope) !== DEFAULT_CONTEXT) return found.context === contextOf(scope)
+  const { scope, searchesContexts } = lookupScope(call)
+  if (!searchesContexts) return scope === '' || found.context === contextOf(scope)
   return state.versionsOf(qualify(scope, found.context)).some(({ schema }) => schema.id === found.schema.id)
 }
 
-/** The response includes the context unless it is the default, because a client needs it to resolve the references. */
-async function showRegistered(call: Call, [state, registered]: [RegistryState, Registered]): Promise<object> {
-  const { context } = registered
-  return { ...(await call.showSchema(state, registered)), ...(context !== DEFAULT_CONTEXT && { context }) }
+/**
+ * The response includes the context unless it is the default, because a client needs it to resolve the references. Confluent's clients
+ * expect the first match of an ambiguous id, so the ambiguity is only marked. Ottla's client refuses to decode with such a response.
+ */
+async function showFound(call: Call, { state, candidates: [first, ...others] }: Found) {
+  const { context } = first!
+  const isAmbiguous = others.some((other) => !decodesAlike(state, first!, other))
+  return {
+    ...(await call.showSchema(state, first!)),
+    ...(context !== DEFAULT_CONTEXT && { context }),
+    ...(isAmbiguous && { ambiguous: true }),
+  }
 }
 
 async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {
@@ -136,35 +164,44 @@ async function ifPrompt<T>(call: Call, pending: Promise<T>): Promise<T | null> {
   return await Promise.race([pending.catch(() => null), timedOut.promise]).finally(() => timeout.cancel())
 }
 
-/** Never returns an empty list. */
-async function authorized(call: Call, found: readonly Registered[]): Promise<readonly Registered[]> {
+/** Prefers a version of the requested subject. Rejects if nothing was found, or if the caller may read none of the versions. */
+async function readableVersion(call: Call, found: readonly Registered[]): Promise<Version> {
   const { id, guid } = call.params
   if (found.length === 0) throw new RegistryError('SCHEMA_NOT_FOUND', `Schema ${id ?? guid} not found`)
-  await call.permissions.requireAnyReadable(
-    found.length === 1 ? found[0]!.versions : found.flatMap(({ versions }) => versions),
-  )
-  return found
+  const versions = found.length === 1 ? found[0]!.versions : found.flatMap((one) => one.versions)
+  const requested = qualify(lookupScope(call).scope, found[0]!.context)
+  const preferred = versions.findLast(({ subject }) => subject === requested)
+  return await call.permissions.requireAnyReadable(preferred === undefined ? versions : [preferred, ...versions])
 }
 
 function byId(call: Call, state: RegistryState): Registered[] {
   const id = call.params['id'] ?? ''
-  const found = /^\d+$/.test(id) ? findId(state, Number(id), lookupScope(call)) : undefined
-  return found === undefined ? [] : [found]
+  return /^\d+$/.test(id) ? findId(state, Number(id), lookupScope(call)) : []
 }
 
 function byGuid(call: Call, state: RegistryState): Registered[] {
-  return findGuid(state, call.params['guid']?.toLowerCase() ?? '', lookupScope(call))
+  return findGuid(state, guidIn(call), lookupScope(call))
 }
 
-/** Does not resolve an alias, which must not change how a record is decoded. */
-function lookupScope(call: Call): string {
-  return qualify(call.query.get('subject') ?? '', call.context)
+function guidIn(call: Call): string {
+  return call.params['guid']?.toLowerCase() ?? ''
+}
+
+function lookupScope(call: Call): LookupScope {
+  const subject = call.query.get('subject') ?? ''
+  return { scope: qualify(subject, call.context), searchesContexts: subject !== '' && call.lacksContext(subject) }
+}
+
+/** Returns the aliases that the caller may read, if the request asks for them. */
+async function aliasesByTarget(call: Call, state: RegistryState): Promise<Map<string, string[]>> {
+  if (!call.flag('aliases')) return new Map()
+  const aliases = [...state.configuredScopes().filter((scope) => resolveAlias(state, scope) !== scope)]
+  return Map.groupBy(await call.permissions.readable(aliases.sort()), (alias) => resolveAlias(state, alias))
 }
 
 async function versionsOfId(call: Call): Promise<Version[]> {
-  const [registered] = await authorized(call, byId(call, await call.store.read()))
-  const versions = await call.permissions.readable(
-    registered!.versions.filter((one) => isVisible(one, call.visibility)),
-  )
+  const found = byId(call, await call.store.read()).slice(0, 1)
+  await readableVersion(call, found)
+  const versions = await call.permissions.readable(found[0]!.versions.filter((one) => isVisible(one, call.visibility)))
   return versions.sort((a, b) => (a.subject === b.subject ? a.version - b.version : a.subject < b.subject ? -1 : 1))
 }

@@ -24,12 +24,14 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     path: '/subjects/:subject/versions',
     query: ['normalize', 'format'],
     about:
-      'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written.',
+      'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written, unless `version` is -1 and the schema is not the latest.',
     async handle(call) {
       const { state, subject } = await call.open('write')
       const submission = await submissionOf(call, subject)
-      const registered = await call.change((current) => submission.register(current))
-      return await call.showVersion(call.store.cached ?? state, registered)
+      const registered = await call.change((current, idGap) => submission.register(current, idGap))
+      const current = call.store.cached ?? state
+      const timestampMs = current.version(subject, registered.version)?.timestampMs
+      return await call.showVersion(current, { ...registered, timestampMs })
     },
   },
   {
@@ -38,25 +40,27 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['normalize', 'format', 'deleted'],
     about: 'Returns the version of the subject that has the schema in the body.',
     async handle(call) {
-      const { state, subject } = await call.open('describe')
-      const submission = await submissionOf(call, subject)
-      return await call.showVersion(state, await submission.lookUp(state, call.visibility))
+      const { state, subjects } = await call.openAnyContext()
+      const lookUp = async (subject: string) => (await submissionOf(call, subject)).lookUp(state, call.visibility)
+      return await call.showVersion(state, await firstFound(subjects, lookUp))
     },
   },
   {
     method: 'GET',
     path: '/subjects/:subject/versions',
-    query: ['deleted', 'deletedOnly', 'offset', 'limit'],
+    query: ['deleted', 'deletedOnly', 'deletedAsNegative', 'offset', 'limit'],
     about: 'Lists the version numbers of a subject.',
     async handle(call) {
       const { state, subject } = await call.open('describe')
-      return call.page(requireVersions(state, subject, call.visibility)).map(({ version }) => version)
+      const versions = requireVersions(state, subject, call.visibility)
+      if (!call.flag('deletedAsNegative')) return call.page(versions).map(({ version }) => version)
+      return call.page(state.versionsOf(subject)).map(({ version, isDeleted }) => (isDeleted ? -version : version))
     },
   },
   {
     method: 'GET',
     path: '/subjects/:subject/versions/:version',
-    query: ['format', 'deleted'],
+    query: ['format', 'referenceFormat', 'deleted'],
     about: 'Returns a version, by its number or as `latest`.',
     handle: async (call) => await call.showVersion(...(await requestedVersion(call))),
   },
@@ -73,7 +77,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     query: ['deleted', 'offset', 'limit'],
     about: 'Lists the ids of the schemas that refer to a version and that the caller may read.',
     async handle(call) {
-      const [state, version] = await requestedVersion(call)
+      const [state, version] = await requestedVersion(call, call.version === 'latest' ? 'live' : 'all')
       const referrers = state.referrersOf(version).filter(({ isDeleted }) => !isDeleted || call.flag('deleted'))
       const readable = await call.permissions.readable(referrers)
       return call.page([...new Set(readable.map(({ schema }) => schema.id))].sort((a, b) => a - b))
@@ -98,7 +102,8 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     method: 'DELETE',
     path: '/subjects/:subject',
     query: ['permanent'],
-    about: 'Deletes all versions of a subject, and its config and mode. Returns the version numbers.',
+    about:
+      'Deletes all versions of a subject, and returns their numbers. A permanent delete also removes its config and mode.',
     async handle(call) {
       const { subject } = await call.open('delete')
       return await call.change((state) => deleteSubject(state, { subject, isPermanent: call.flag('permanent') }))
@@ -150,10 +155,24 @@ async function submissionOf(call: Call, subject: string): Promise<Submission> {
   return new Submission({ subject, request, normalize: call.flag('normalize'), checking: call.checking })
 }
 
-async function requestedVersion(call: Call): Promise<[RegistryState, Version]> {
-  const { version, visibility } = call
-  const { state, subject } = await call.open('describe')
-  return [state, requireVersion(state, { subject, version, visibility })]
+async function requestedVersion(call: Call, visibility = call.visibility): Promise<[RegistryState, Version]> {
+  const { version } = call
+  const { state, subjects } = await call.openAnyContext()
+  return [state, await firstFound(subjects, async (subject) => requireVersion(state, { subject, version, visibility }))]
+}
+
+/** Rejects with the error of the first subject if none has the version. */
+async function firstFound(subjects: readonly string[], find: (subject: string) => Promise<Version>): Promise<Version> {
+  let failure: RegistryError | undefined
+  for (const subject of subjects) {
+    try {
+      return await find(subject)
+    } catch (error) {
+      if (!(error instanceof RegistryError) || (error.status !== 404 && error.kind !== 'INVALID_SCHEMA')) throw error
+      failure ??= error
+    }
+  }
+  throw failure
 }
 
 async function testCompatibility(

@@ -5,7 +5,7 @@
 import { getOrInsert } from '@ottla/base'
 import type { Finding } from '@ottla/schemas/definition'
 import type { CheckOutcome, CheckResults, RunCheck } from '../checks/check-types.ts'
-import { RegistryError } from '../errors.ts'
+import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import type { StoredSchema } from '../store/records.ts'
 import { isSameReferences, type SchemaContent } from '../store/schema-content.ts'
 import type { RegistryState, Version } from '../store/state.ts'
@@ -13,7 +13,7 @@ import { contextOf } from '../subject-names.ts'
 import { checkUnambiguous, sourceOf } from './references.ts'
 import type { EffectiveConfig } from './settings.ts'
 
-/** The fingerprints that were computed for stored schemas, shared by all requests. Null denotes a schema that cannot be parsed. */
+/** The lookup hashes that were computed for stored schemas, shared by all requests. Null denotes a schema that cannot be parsed. */
 export class FingerprintCache {
   readonly plain = new WeakMap<StoredSchema, string | null>()
   readonly normalized = new WeakMap<StoredSchema, string | null>()
@@ -28,7 +28,7 @@ export interface Checking {
 export interface CandidateOptions extends Pick<SchemaContent, 'type' | 'text' | 'references'> {
   readonly context: string
   readonly normalize: boolean
-  /** Whether the schema is being imported from another registry. */
+  /** Whether a new version may break the rules that other registries do not always enforce, as an imported one may. */
   readonly isStored: boolean
 }
 
@@ -37,10 +37,14 @@ export interface CompatibilityResult {
   readonly warnings: readonly string[]
 }
 
+/** The errors for a stored schema whose references are missing, or hidden from the caller. */
+const UNRESOLVABLE: readonly RegistryErrorKind[] = ['INVALID_SCHEMA', 'FORBIDDEN']
+
 export class Candidate {
   readonly #options: CandidateOptions
   readonly #checking: Checking
-  #parsed: CheckResults['parse'] | null = null
+  /** The cached results of parsing, keyed by `isStored`. */
+  readonly #parsed = new Map<boolean, CheckOutcome<'parse'>>()
   /** The cached comparison results, keyed by the stored schema and then by direction and policy. */
   readonly #findings = new Map<StoredSchema, Map<string, CheckOutcome<'can-read'>>>()
 
@@ -49,22 +53,24 @@ export class Candidate {
     this.#checking = checking
   }
 
-  /** Rejects with INVALID_SCHEMA. */
-  async parse(state: RegistryState): Promise<CheckResults['parse']> {
-    if (this.#parsed !== null) return this.#parsed
-    const { context, normalize, references, isStored } = this.#options
-    const source = sourceOf(state, this.#options, context)
-    const outcome = await this.#checking.run({ kind: 'parse', source, normalize }, this.#checking.signal)
-    if ('invalid' in outcome) {
-      // Conflicting versions of a referenced schema can cause a parse error, so such a conflict is reported first.
-      if (!isStored) checkUnambiguous(state, references, context)
-      throw new RegistryError('INVALID_SCHEMA', outcome.invalid)
-    }
-    this.#parsed = outcome.result
-    return outcome.result
+  /** Applies the rules for a new version. Rejects with INVALID_SCHEMA. */
+  async validate(state: RegistryState): Promise<CheckResults['parse']> {
+    const { context, references, isStored } = this.#options
+    const outcome = await this.#parse(state, isStored)
+    if ('result' in outcome) return outcome.result
+    // Conflicting versions of a referenced schema can cause a parse error, so such a conflict is reported first.
+    if (!isStored) checkUnambiguous(state, references, context)
+    throw new RegistryError('INVALID_SCHEMA', outcome.invalid)
   }
 
-  /** Returns the last item whose schema is semantically equivalent to this schema. Metadata and rules are not compared. */
+  async fields(state: RegistryState): Promise<CheckResults['fields']> {
+    const source = sourceOf(state, this.#options, this.#options.context)
+    const outcome = await this.#checking.run({ kind: 'fields', source }, this.#checking.signal)
+    if ('result' in outcome) return outcome.result
+    throw new RegistryError('INVALID_SCHEMA', outcome.invalid)
+  }
+
+  /** Returns the last item with the same references and an equivalent schema. Metadata and rules are not compared. */
   async findAmong<T extends { readonly schema: StoredSchema }>(
     state: RegistryState,
     items: readonly T[],
@@ -75,11 +81,31 @@ export class Candidate {
     )
     const verbatim = possible.findLast(({ schema }) => schema.text === text)
     if (verbatim !== undefined) return verbatim
-    const parsed = await this.parse(state)
+    const parsed = await this.#parseLeniently(state)
     const printed = possible.findLast(({ schema }) => schema.text === parsed.text)
     if (printed !== undefined) return printed
     for (const item of possible.reverse()) {
-      if ((await this.#fingerprintOf(state, item.schema)) === parsed.fingerprint) return item
+      if ((await this.#lookupHashOf(state, item.schema)) === parsed.lookupHash) return item
+    }
+    return undefined
+  }
+
+  /** Returns the last version that equals this schema once its references are inlined, as they are in a generated Avro class. */
+  async findInlined(state: RegistryState, versions: readonly Version[]): Promise<Version | undefined> {
+    const { type, references } = this.#options
+    if (type !== 'AVRO' || references.length > 0) return undefined
+    const { lookupHash } = await this.#parseLeniently(state)
+    for (const version of versions.toReversed()) {
+      const { schema } = version
+      if (schema.type !== type || schema.references.length === 0) continue
+      try {
+        if ((await this.#lookupHashOf(state, schema)) !== lookupHash) continue
+        // The hash may have been cached for another caller. A match reveals the referenced schemas, which this check authorizes.
+        await this.#parseStored(state, schema)
+        return version
+      } catch (error) {
+        if (!(error instanceof RegistryError && UNRESOLVABLE.includes(error.kind))) throw error
+      }
     }
     return undefined
   }
@@ -90,7 +116,7 @@ export class Candidate {
     versions: readonly Version[],
     config: EffectiveConfig,
   ): Promise<CompatibilityResult> {
-    await this.parse(state)
+    await this.validate(state)
     const level = config.compatibilityLevel
     const directions = (['BACKWARD', 'FORWARD'] as const).filter(
       (one) => level.startsWith(one) || level.startsWith('FULL'),
@@ -143,15 +169,39 @@ export class Candidate {
     return [{ rule: 'INVALID_STORED_SCHEMA', path: '', severity: 'error', message }]
   }
 
-  async #fingerprintOf(state: RegistryState, schema: StoredSchema): Promise<string | null> {
+  /** An existing version must be found even if it would be rejected today. */
+  async #parseLeniently(state: RegistryState): Promise<CheckResults['parse']> {
+    const strict = await this.#parse(state, this.#options.isStored)
+    const outcome = 'result' in strict ? strict : await this.#parse(state, true)
+    return 'result' in outcome ? outcome.result : await this.validate(state)
+  }
+
+  async #parse(state: RegistryState, isStored: boolean): Promise<CheckOutcome<'parse'>> {
     const { context, normalize } = this.#options
-    if (!normalize && schema.fingerprint !== null) return schema.fingerprint
-    const { run, fingerprints, signal } = this.#checking
+    if (!this.#parsed.has(isStored)) {
+      const source = sourceOf(state, { ...this.#options, isStored }, context)
+      this.#parsed.set(isStored, await this.#checking.run({ kind: 'parse', source, normalize }, this.#checking.signal))
+    }
+    return this.#parsed.get(isStored)!
+  }
+
+  async #lookupHashOf(state: RegistryState, schema: StoredSchema): Promise<string | null> {
+    const { normalize } = this.#options
+    if (!normalize && schema.type !== 'AVRO' && schema.fingerprint !== null) return schema.fingerprint
+    const { fingerprints } = this.#checking
     const cache = normalize ? fingerprints.normalized : fingerprints.plain
     if (!cache.has(schema)) {
-      const outcome = await run({ kind: 'parse', source: sourceOf(state, schema, context), normalize }, signal)
-      cache.set(schema, 'result' in outcome ? outcome.result.fingerprint : null)
+      const outcome = await this.#parseStored(state, schema)
+      cache.set(schema, 'result' in outcome ? outcome.result.lookupHash : null)
     }
     return cache.get(schema) ?? null
+  }
+
+  #parseStored(state: RegistryState, schema: StoredSchema): Promise<CheckOutcome<'parse'>> {
+    const { context, normalize } = this.#options
+    return this.#checking.run(
+      { kind: 'parse', source: sourceOf(state, schema, context), normalize },
+      this.#checking.signal,
+    )
   }
 }

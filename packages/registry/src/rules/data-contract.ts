@@ -11,6 +11,9 @@ import {
 
 export type Contract = Pick<SchemaContent, 'metadata' | 'ruleSet'>
 
+/** The metadata property that holds the version number. It gives an earlier schema a new id when that schema becomes the latest again. */
+const VERSION_PROPERTY = 'confluent:version'
+
 /**
  * Fields that the request omits are inherited from the previous version. The config's defaults have the lowest precedence, and its
  * overrides the highest.
@@ -19,6 +22,17 @@ export function contractOf(given: Contract, previous: Contract | undefined, conf
   const metadata = [config.defaultMetadata, given.metadata ?? previous?.metadata, config.overrideMetadata]
   const ruleSets = [config.defaultRuleSet, given.ruleSet ?? previous?.ruleSet, config.overrideRuleSet]
   return { metadata: merged(metadata, mergeMetadata), ruleSet: merged(ruleSets, mergeRuleSets) }
+}
+
+export function versionIn({ metadata }: Contract): string | undefined {
+  return metadata?.properties?.[VERSION_PROPERTY]
+}
+
+export function withVersion({ metadata, ruleSet }: Contract, version: number): Contract {
+  return {
+    metadata: { ...metadata, properties: { ...metadata?.properties, [VERSION_PROPERTY]: `${version}` } },
+    ruleSet,
+  }
 }
 
 /** Compares metadata or rule sets. Clients and other registries differ in whether they omit fields that have their default values. */

@@ -1,4 +1,7 @@
-/** Deletes versions, subjects and contexts. A soft delete hides a version. Only a soft-deleted version can be deleted permanently. */
+/**
+ * Deletes versions, subjects and contexts. A soft delete hides a version, and keeps the subject's config and mode. Only a soft-deleted
+ * version can be deleted permanently.
+ */
 import { RegistryError } from '../errors.ts'
 import type { Entry } from '../store/records.ts'
 import type { RegistryState, Version } from '../store/state.ts'
@@ -25,10 +28,10 @@ export function deleteVersion(
   if (!isDeleted && isPermanent) throw new RegistryError('VERSION_NOT_SOFT_DELETED', notSoftDeleted(name))
   checkWritable(state, subject)
   checkUnreferenced(state, [target], isPermanent)
-  if (isPermanent) return { entries: [highestIdEntry(state, contextOf(subject)), tombstoneOf(target)], result: version }
-  const isLast = visibleVersions(state, subject, 'live').length === 1
-  const hidden: Entry = { kind: 'version', subject, version, value: { schema, isDeleted: true } }
-  return { entries: [hidden, ...(isLast ? settingsTombstones(state, subject) : [])], result: version }
+  if (!isPermanent)
+    return { entries: [{ kind: 'version', subject, version, value: { schema, isDeleted: true } }], result: version }
+  const settings = state.versionsOf(subject).length === 1 ? settingsTombstones(state, subject) : []
+  return { entries: [highestIdEntry(state, contextOf(subject)), tombstoneOf(target), ...settings], result: version }
 }
 
 export function deleteSubject(state: RegistryState, { subject, isPermanent }: Deletion): Decision<number[]> {
@@ -44,7 +47,7 @@ export function deleteSubject(state: RegistryState, { subject, isPermanent }: De
   const marker: Entry = { kind: 'subject-deleted', subject, value: isPermanent ? null : all.at(-1)!.version }
   const removals = isPermanent ? [highestIdEntry(state, contextOf(subject)), ...all.map(tombstoneOf)] : []
   return {
-    entries: [...removals, marker, ...settingsTombstones(state, subject)],
+    entries: [...removals, marker, ...(isPermanent ? settingsTombstones(state, subject) : [])],
     result: targets.map(({ version }) => version),
   }
 }

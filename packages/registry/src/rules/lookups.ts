@@ -2,6 +2,7 @@
 import { RegistryError } from '../errors.ts'
 import type { Registered, RegistryState, Version } from '../store/state.ts'
 import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, joinSubject, qualify, splitSubject } from '../subject-names.ts'
+import { resolveAlias } from './settings.ts'
 
 /** Selects the versions that are visible to a request: live versions, all versions, or only soft-deleted versions. */
 export type Visibility = 'live' | 'all' | 'deleted'
@@ -10,6 +11,13 @@ export interface VersionQuery {
   readonly subject: string
   readonly version: number | 'latest'
   readonly visibility: Visibility
+}
+
+/** The `subject` parameter of a lookup by id or GUID, in canonical form. */
+export interface LookupScope {
+  readonly scope: string
+  /** Whether the request has a subject but no context, so that the schema may be in any context. */
+  readonly searchesContexts: boolean
 }
 
 export function isVisible({ isDeleted }: Version, visibility: Visibility): boolean {
@@ -55,32 +63,44 @@ export function listSubjects(state: RegistryState, prefix: string, visibility: V
   return [...state.subjects().filter(isListed)].sort()
 }
 
-/**
- * Finds an id in the context of `scope`. A deserializer has only the unqualified subject name, so an id that is not found under this
- * subject in the default context is also looked up under the same name in the other contexts.
- */
-export function findId(state: RegistryState, id: number, scope: string): Registered | undefined {
-  const own = state.byId(contextOf(scope), id)
-  if (scope === '' || contextOf(scope) !== DEFAULT_CONTEXT || state.contexts().size === 1) return own
-  for (const context of state.contexts()) {
-    const subject = joinSubject({ context, name: scope })
-    if (state.versionsOf(subject).some(({ schema }) => schema.id === id)) return state.byId(context, id)
-  }
-  return own
+/** Returns the subjects with this unqualified name in the other contexts, ordered by context. */
+export function namesakesOf(state: RegistryState, name: string, visibility: Visibility): string[] {
+  const contexts = [...state.contexts()].filter((context) => context !== DEFAULT_CONTEXT).sort()
+  const subjects = contexts.map((context) => joinSubject({ context, name }))
+  return subjects.filter((subject) => visibleVersions(state, subject, visibility).length > 0)
 }
 
-/**
- * Finds a GUID in all contexts. The schema's references may resolve differently in each context, so the context that `findId` would select
- * for `scope` comes first.
- */
-export function findGuid(state: RegistryState, guid: string, scope: string): Registered[] {
-  const rank = ({ context, versions }: Registered): number => {
-    const wanted = qualify(scope, context)
-    const hasSubject = contextOf(wanted) === context && versions.some(({ subject }) => subject === wanted)
-    return (hasSubject ? 0 : 2) + (context === contextOf(scope) ? 0 : 1)
-  }
+/** Returns the schemas that a record with this id may have been written with. The first one is the response. */
+export function findId(state: RegistryState, id: number, lookup: LookupScope): Registered[] {
+  const own = state.byId(contextOf(lookup.scope), id)
+  if (!lookup.searchesContexts) return own === undefined ? [] : [own]
+  const all = [...state.contexts()].sort().flatMap((context) => state.byId(context, id) ?? [])
+  const underSubject = all.filter((one) => hasSubject(state, one, lookup.scope))
+  if (underSubject.length > 0) return underSubject
+  // As in Confluent's registry, only the subject leads to another context.
+  return own === undefined ? [] : all
+}
+
+/** Like `findId`, but a GUID is found in any context. The context still matters, because it determines the referenced schemas. */
+export function findGuid(state: RegistryState, guid: string, { scope, searchesContexts }: LookupScope): Registered[] {
+  const all = registrationsOf(state, guid)
+  const own = all.filter(({ context }) => context === contextOf(scope))
+  const preferred = searchesContexts ? all.filter((one) => hasSubject(state, one, scope)) : own
+  return preferred.length > 0 ? preferred : all
+}
+
+/** Returns the ids of a GUID, ordered by context. */
+export function registrationsOf(state: RegistryState, guid: string): Registered[] {
   const found = state.byHash(guid).filter(({ schema }) => schema.guid === guid)
-  return found.sort((a, b) => rank(a) - rank(b))
+  return found.sort((a, b) => Number(a.context > b.context) - Number(a.context < b.context))
+}
+
+/** Whether the subject with this unqualified name, or its alias target, has the schema in the schema's context. */
+function hasSubject(state: RegistryState, { context, schema }: Registered, name: string): boolean {
+  const subject = qualify(name, context)
+  return [subject, resolveAlias(state, subject)].some((one) =>
+    state.versionsOf(one).some((version) => version.schema.id === schema.id),
+  )
 }
 
 export function subjectNotFound(subject: string): RegistryError {

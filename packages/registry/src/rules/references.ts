@@ -2,8 +2,8 @@
 import type { SchemaType } from '@ottla/schemas/definition'
 import type { Source } from '../checks/check-types.ts'
 import { RegistryError } from '../errors.ts'
-import type { Reference, SchemaContent } from '../store/schema-content.ts'
-import type { RegistryState, Version } from '../store/state.ts'
+import { isSameJson, type Reference, type SchemaContent } from '../store/schema-content.ts'
+import type { Registered, RegistryState, Version } from '../store/state.ts'
 import { contextOf, qualify } from '../subject-names.ts'
 import { findVersion } from './lookups.ts'
 import { resolveAlias } from './settings.ts'
@@ -15,19 +15,29 @@ const REFERENCED_LENGTH_MAX = 16_000_000
 /** The version number that selects the latest version when a request uses it in a reference. */
 export const LATEST = -1
 
-/** Replaces LATEST by a version number. Throws if a referenced version does not exist or is soft-deleted. */
+/** Replaces LATEST by a version number. Throws if a referenced version does not exist. */
 export function pinReferences(state: RegistryState, references: readonly Reference[], context: string): Reference[] {
   return references.map((reference) => {
     const version = reference.version === LATEST ? 'latest' : reference.version
-    const found = findVersion(state, { subject: qualify(reference.subject, context), version, visibility: 'live' })
+    const visibility = version === 'latest' ? 'live' : 'all'
+    const found = findVersion(state, { subject: qualify(reference.subject, context), version, visibility })
     if (found !== undefined) return { ...reference, version: found.version }
     checkNotAlias(state, reference, context)
     throw missing(reference)
   })
 }
 
+/** Throws unless a new version may have these pinned references. */
+export function checkReferable(state: RegistryState, references: readonly Reference[], context: string): void {
+  for (const reference of references) {
+    checkNotAlias(state, reference, context)
+    if (state.version(qualify(reference.subject, context), reference.version)?.isDeleted !== false)
+      throw missing(reference)
+  }
+}
+
 /** The registry resolves a reference in the subject that it names, but a client that fetches it would get the alias's target. */
-export function checkNotAlias(state: RegistryState, reference: Reference, context: string): void {
+function checkNotAlias(state: RegistryState, reference: Reference, context: string): void {
   const subject = qualify(reference.subject, context)
   const target = resolveAlias(state, subject)
   if (target === subject) return
@@ -54,6 +64,16 @@ export function checkUnambiguous(state: RegistryState, references: readonly Refe
     }
     schemas.set(name, schema)
   }
+}
+
+/** Whether a record is decoded in the same way with both schemas, which may be in different contexts. */
+export function decodesAlike(state: RegistryState, one: Registered, other: Registered): boolean {
+  const textsOf = ({ schema, context }: Registered): string[] => [
+    schema.type,
+    schema.text,
+    ...dependenciesOf(state, schema.references, context).flatMap(({ name, schema }) => [name, schema.text]),
+  ]
+  return isSameJson(textsOf(one), textsOf(other))
 }
 
 /** Yields every direct and transitive reference that can be resolved, even if several have the same name. */

@@ -1,6 +1,6 @@
 /** Resolves and updates the config and the mode of a scope. */
 import { RegistryError } from '../errors.ts'
-import type { Config } from '../store/records.ts'
+import type { Config, Entry } from '../store/records.ts'
 import type { RegistryState } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
 import {
@@ -29,6 +29,9 @@ export const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT']
 
 export type EffectiveConfig = Config & { readonly compatibilityLevel: string }
 
+/** A null setting is removed. */
+export type ConfigUpdate = { readonly [Name in keyof Config]?: Config[Name] | null }
+
 /** Each setting comes from the most specific scope that has it. */
 export function effectiveConfig(state: RegistryState, scope: string): EffectiveConfig {
   const configs = enclosingScopes(scope).map((one) => state.config(one))
@@ -50,7 +53,7 @@ function targetOf(subject: string, alias: string | undefined): string {
   return alias === undefined || alias === '' ? subject : qualify(alias, contextOf(subject))
 }
 
-/** An alias never changes which schema an id, a GUID or a reference resolves to. Lookups by id and by GUID ignore aliases. */
+/** An alias never changes which schema a reference resolves to, nor which schema an id denotes within a context. */
 function checkAlias(state: RegistryState, subject: string, target: string): void {
   if (target === subject) return
   const refusal = (reason: string): RegistryError =>
@@ -104,12 +107,14 @@ export function checkWritable(state: RegistryState, scope: string): void {
   )
 }
 
-/** Settings that `update` omits keep their values. */
-export function updateConfig(state: RegistryState, scope: string, update: Config): Decision<void> {
+/** Settings that `update` omits keep their values. The result is the scope's own config. */
+export function updateConfig(state: RegistryState, scope: string, update: ConfigUpdate): Decision<Config> {
   checkScope(scope)
   checkWritable(state, scope)
-  checkAlias(state, scope, targetOf(scope, update.alias))
-  return { entries: [{ kind: 'config', scope, value: { ...state.config(scope), ...update } }], result: undefined }
+  checkAlias(state, scope, targetOf(scope, update.alias ?? undefined))
+  const settings = Object.entries({ ...state.config(scope), ...update }).filter(([, value]) => value !== null)
+  const value: Config = Object.fromEntries(settings)
+  return { entries: [{ kind: 'config', scope, value }], result: value }
 }
 
 /** The result is the previous config. */
@@ -119,10 +124,11 @@ export function deleteConfig(state: RegistryState, scope: string): Decision<Conf
   return { entries: [{ kind: 'config', scope, value: null }], result: effectiveConfig(state, scope) }
 }
 
+/** A null mode restores the inherited mode. */
 export function setMode(
   state: RegistryState,
   scope: string,
-  { mode, force }: { mode: string; force: boolean },
+  { mode, force }: { mode: string | null; force: boolean },
 ): Decision<void> {
   checkScope(scope)
   if (mode === 'IMPORT' && !force && effectiveMode(state, scope) !== 'IMPORT') {
@@ -136,11 +142,14 @@ export function setMode(
   return { entries: [{ kind: 'mode', scope, value: mode }], result: undefined }
 }
 
-/** The result is the previous mode. */
-export function deleteMode(state: RegistryState, scope: string): Decision<string> {
+/** The result is the previous mode. For a context, `isRecursive` also deletes the modes of its subjects. */
+export function deleteMode(state: RegistryState, scope: string, isRecursive: boolean): Decision<string> {
   const mode = state.mode(scope)
-  if (scope !== '' && mode === undefined) throw nothingToDelete(scope, 'mode')
-  return { entries: [{ kind: 'mode', scope, value: null }], result: mode ?? effectiveMode(state, scope) }
+  if (scope !== '' && mode === undefined && !isRecursive) throw nothingToDelete(scope, 'mode')
+  const isInside = (one: string): boolean => isRecursive && isContextScope(scope) && contextOf(one) === contextOf(scope)
+  const scopes = new Set([scope, ...state.scopesWithMode().filter(isInside)])
+  const entries = Array.from(scopes, (one): Entry => ({ kind: 'mode', scope: one, value: null }))
+  return { entries, result: mode ?? effectiveMode(state, scope) }
 }
 
 function nothingToDelete(scope: string, setting: string): RegistryError {

@@ -1,16 +1,18 @@
 /** The three operations on a submitted schema: lookup in a subject, compatibility test, and registration. */
 import { getOrInsert } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
-import { type Entry, INT32_MAX, type StoredSchema } from '../store/records.ts'
+import { nextId } from '../store/id-gap.ts'
+import { type Entry, INT32_MAX } from '../store/records.ts'
 import { guidOf, type Reference, type SchemaContent, sortedByName } from '../store/schema-content.ts'
 import type { RegistryState, Version } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
 import { checkSubject, contextOf, qualify } from '../subject-names.ts'
 import { Candidate, type Checking, type CompatibilityResult } from './candidate.ts'
-import { type Contract, contractOf, isSamePart } from './data-contract.ts'
+import { type Contract, contractOf, isSamePart, versionIn, withVersion } from './data-contract.ts'
 import { tombstoneOf } from './deletion.ts'
+import { reservedFieldErrors, strictFault } from './field-validation.ts'
 import { requireVersions, type Visibility, visibleVersions } from './lookups.ts'
-import { checkNotAlias, checkUnambiguous, pinReferences } from './references.ts'
+import { checkReferable, checkUnambiguous, pinReferences } from './references.ts'
 import {
   checkNotNamedAsAlias,
   checkWritable,
@@ -27,6 +29,8 @@ export interface SchemaRequest extends Contract {
   readonly references: readonly Reference[]
   readonly id: number | null
   readonly version: number | null
+  /** Whether the schema must become the latest version, even if an earlier version has it. */
+  readonly mustBeLatest: boolean
 }
 
 export interface SubmissionOptions {
@@ -69,20 +73,28 @@ export class Submission {
   /** Without `version`, checks the same versions as a registration would. */
   async test(state: RegistryState, version?: Version): Promise<CompatibilityResult> {
     const resolved = this.#resolve(state)
-    for (const reference of resolved.references) checkNotAlias(state, reference, this.#context)
+    checkReferable(state, resolved.references, this.#context)
     const versions = version === undefined ? comparedVersions(resolved) : [version]
     const result = await resolved.candidate.checkAgainst(state, versions, resolved.config)
     // The check above authorizes the dependencies, whose names this error may reveal.
     checkUnambiguous(state, resolved.references, this.#context)
-    return result
+    if (resolved.config.validateFields !== true) return result
+    const fields = await resolved.candidate.fields(state)
+    const fault = strictFault(resolved.type, fields)
+    if (fault !== undefined) throw new RegistryError('INVALID_SCHEMA', `${fault}. The subject has validateFields=true`)
+    const previous = (version ?? resolved.live.at(-1))?.schema
+    return {
+      ...result,
+      errors: [...reservedFieldErrors(fields, { contract: resolved.contract, previous }), ...result.errors],
+    }
   }
 
-  async register(state: RegistryState): Promise<Decision<Version>> {
+  async register(state: RegistryState, idGap = 0): Promise<Decision<Version>> {
     const { subject, request } = this.#options
     checkSubject(subject)
     const resolved = this.#resolve(state)
     // A request without a schema text changes the latest version, even if an earlier version has the same metadata and rules.
-    const requested = (request.text === null ? resolved.live.slice(-1) : resolved.live).filter(
+    const requested = (request.text === null || request.mustBeLatest ? resolved.live.slice(-1) : resolved.live).filter(
       ({ version, schema }) => (request.id ?? schema.id) === schema.id && (request.version ?? version) === version,
     )
     // Serializers register their schema at every startup, so registering an existing schema succeeds in every mode.
@@ -90,9 +102,9 @@ export class Submission {
     if (existing !== undefined) return { entries: [], result: existing }
     checkWritable(state, subject)
     checkNotNamedAsAlias(state, subject)
-    for (const reference of resolved.references) checkNotAlias(state, reference, this.#context)
+    checkReferable(state, resolved.references, this.#context)
     const isImport = effectiveMode(state, subject) === 'IMPORT'
-    const added = isImport ? await this.#imported(state, resolved) : await this.#evolved(state, resolved)
+    const added = isImport ? await this.#imported(state, resolved) : await this.#evolved(state, resolved, idGap)
     return { entries: this.#entriesOf(state, added), result: added }
   }
 
@@ -102,7 +114,7 @@ export class Submission {
     const normalize = this.#options.normalize || config.normalize === true
     const live = visibleVersions(state, subject, 'live')
     const previous = live.at(-1)?.schema
-    const changesContract = request.metadata !== null || request.ruleSet !== null
+    const changesContract = request.metadata !== null || request.ruleSet !== null || hasVersion(request)
     const base = request.text === null ? (changesContract ? previous : undefined) : { ...request, text: request.text }
     if (base === undefined)
       throw new RegistryError('INVALID_SCHEMA', 'Empty schema: send its text in the field "schema"')
@@ -110,40 +122,42 @@ export class Submission {
     const pinned = pinReferences(state, base.references, this.#context)
     const references = normalize ? sortedByName(pinned) : pinned
     const isImport = effectiveMode(state, subject) === 'IMPORT'
+    const isStored = isImport || (type === 'AVRO' && config.validateNewSchemas === false)
     // A version number can be reused after a permanent delete, so the key also contains the ids of the referenced schemas.
     const ids = references.map((one) => state.version(qualify(one.subject, this.#context), one.version)?.schema.id)
-    const key = JSON.stringify([normalize, isImport, references, ids, request.text === null ? previous?.guid : null])
-    const options = { type, text, references, normalize, isStored: isImport, context: this.#context }
+    const key = JSON.stringify([normalize, isStored, references, ids, request.text === null ? previous?.guid : null])
+    const options = { type, text, references, normalize, isStored, context: this.#context }
     const candidate = getOrInsert(this.#candidates, key, () => new Candidate(options, checking))
     const contract = isImport ? contractOf(request, undefined, {}) : contractOf(request, previous, config)
     return { type, references, candidate, contract, config, live }
   }
 
   /** Metadata and rules that the request omits match any version, because a serializer sends only the schema. */
-  #findVersion(
+  async #findVersion(
     state: RegistryState,
     { candidate, contract }: Resolved,
     versions: readonly Version[],
   ): Promise<Version | undefined> {
     const { request } = this.#options
-    const matches = (schema: StoredSchema, part: keyof Contract): boolean =>
-      request[part] === null || isSamePart(schema[part], contract[part])
-    const possible = versions.filter(({ schema }) => matches(schema, 'metadata') && matches(schema, 'ruleSet'))
-    return candidate.findAmong(state, possible)
+    const hasMetadata = ({ schema, version }: Version): boolean => {
+      const number = versionIn(schema) ?? `${version}`
+      if ((versionIn(request) ?? number) !== number) return false
+      return isSamePart(withVersion(schema, version).metadata, withVersion(contract, version).metadata)
+    }
+    const possible = versions.filter(
+      (one) =>
+        (request.metadata === null || hasMetadata(one)) &&
+        (request.ruleSet === null || isSamePart(one.schema.ruleSet, contract.ruleSet)),
+    )
+    return (await candidate.findAmong(state, possible)) ?? (await candidate.findInlined(state, possible))
   }
 
-  async #evolved(state: RegistryState, resolved: Resolved): Promise<Version> {
+  async #evolved(state: RegistryState, resolved: Resolved, idGap: number): Promise<Version> {
     const { subject, request } = this.#options
     if (request.id !== null)
       throw notPermitted(`Subject '${subject}' is not in import mode. Omit the id, or set the mode to IMPORT`)
     const { errors } = await this.test(state)
     if (errors.length > 0) throw incompatible(subject, { errors, level: resolved.config.compatibilityLevel })
-    const content = await contentOf(state, resolved)
-    const twins = [...state.byHash(content.guid), ...state.byHash(content.fingerprint)].filter(
-      ({ context, schema }) => context === this.#context && hasContract(schema, content),
-    )
-    const deleted = visibleVersions(state, subject, 'deleted').filter(({ schema }) => hasContract(schema, content))
-    const known = await resolved.candidate.findAmong(state, [...twins, ...deleted])
     const version = this.#nextVersion(state)
     if (request.version !== null && request.version !== version) {
       throw new RegistryError(
@@ -151,7 +165,15 @@ export class Submission {
         `Invalid version ${request.version}: the next version of '${subject}' is ${version}`,
       )
     }
-    const schema = known?.schema ?? { ...content, id: following(state.highestId(this.#context), 'id') }
+    const isNumbered = hasVersion(request) || versionIn(resolved.contract) !== undefined
+    const contract = isNumbered ? withVersion(resolved.contract, version) : resolved.contract
+    const content = await contentOf(state, { ...resolved, contract })
+    const twins = [...state.byHash(content.guid), ...state.byHash(content.fingerprint)].filter(
+      ({ context, schema }) => context === this.#context && hasContract(schema, content),
+    )
+    const deleted = visibleVersions(state, subject, 'deleted').filter(({ schema }) => hasContract(schema, content))
+    const known = await resolved.candidate.findAmong(state, [...twins, ...deleted])
+    const schema = known?.schema ?? { ...content, id: inRange(nextId(state, this.#context, idGap), 'id') }
     return { subject, version, schema, isDeleted: false }
   }
 
@@ -178,7 +200,7 @@ export class Submission {
   }
 
   #nextVersion(state: RegistryState): number {
-    return following(state.versionsOf(this.#options.subject).at(-1)?.version ?? 0, 'version')
+    return inRange((state.versionsOf(this.#options.subject).at(-1)?.version ?? 0) + 1, 'version')
   }
 
   /** As in Confluent's registry, a schema that is registered again replaces its soft-deleted versions. */
@@ -195,12 +217,12 @@ export class Submission {
   }
 }
 
-/** With `compatibilityGroup`, only versions with the same value of that metadata property are compared. */
+/** With `compatibilityGroup`, only versions with the same value of that metadata property are compared. Its absence is a value too. */
 function comparedVersions({ live, config, contract }: Resolved): readonly Version[] {
   const { compatibilityGroup: group, compatibilityLevel } = config
   const groupOf = ({ metadata }: Contract): unknown =>
     Object.entries(metadata?.properties ?? {}).find(([name]) => name === group)?.[1]
-  const versions = live.filter(({ schema }) => groupOf(contract) === undefined || groupOf(schema) === groupOf(contract))
+  const versions = live.filter(({ schema }) => groupOf(schema) === groupOf(contract))
   return compatibilityLevel.endsWith('_TRANSITIVE') ? versions : versions.slice(-1)
 }
 
@@ -208,7 +230,8 @@ async function contentOf(
   state: RegistryState,
   { type, references, candidate, contract }: Resolved,
 ): Promise<SchemaContent & { guid: string; fingerprint: string }> {
-  const content = { type, references, ...contract, ...(await candidate.parse(state)) }
+  const { text, fingerprint } = await candidate.validate(state)
+  const content = { type, references, ...contract, text, fingerprint }
   return { ...content, guid: guidOf(content) }
 }
 
@@ -216,10 +239,13 @@ function hasContract(schema: Contract, { metadata, ruleSet }: Contract): boolean
   return isSamePart(schema.metadata, metadata) && isSamePart(schema.ruleSet, ruleSet)
 }
 
-function following(highest: number, name: 'id' | 'version'): number {
-  if (highest >= INT32_MAX)
-    throw notPermitted(`The highest possible ${name}, ${INT32_MAX}, is in use. Use another context`)
-  return highest + 1
+function hasVersion({ version, mustBeLatest }: SchemaRequest): boolean {
+  return version !== null || mustBeLatest
+}
+
+function inRange(next: number, name: 'id' | 'version'): number {
+  if (next > INT32_MAX) throw notPermitted(`The highest possible ${name}, ${INT32_MAX}, is in use. Use another context`)
+  return next
 }
 
 function incompatible(subject: string, { errors, level }: { errors: readonly string[]; level: string }): RegistryError {

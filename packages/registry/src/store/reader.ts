@@ -2,26 +2,18 @@
 import { Notifier } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type Client, listOffsets } from '@ottla/client'
-import { createTopics } from '@ottla/client/admin'
 import { AssignedConsumer, type Assignment, type FetchedBatch } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
 import { isControl } from '@ottla/protocol/records'
 import { RegistryError } from '../errors.ts'
 import { RegistryState } from './state.ts'
+import { SCHEMAS_TOPIC, schemasTopicExists } from './topic.ts'
 
-export const SCHEMAS_TOPIC = '_schemas'
 /** The header that marks records written by an Ottla registry. Its value identifies the change that the record belongs to. */
 export const CHANGE_HEADER = 'ottla.change'
 
 /** The timeout for finding the end of the topic, and for reading up to it. During a replay, it applies to each batch. */
 const CATCH_UP_MS_MAX = 10_000
-/** The errors of CreateTopics that the controller returns only if the topic does not exist. */
-const AFTER_EXISTENCE_CHECK = [
-  'INVALID_CONFIG',
-  'INVALID_REPLICATION_FACTOR',
-  'INVALID_TOPIC_EXCEPTION',
-  'POLICY_VIOLATION',
-]
 /** Transaction markers and aborted records are fetched too, so that the position can always reach the end offset. */
 const FETCHING = {
   isolation: 'read_committed',
@@ -42,6 +34,10 @@ export interface ReaderOptions {
 export interface Replica {
   readonly state: RegistryState
   readonly position: number
+  /** The partition's leader epoch at the last read, or -1 if it is unknown. */
+  readonly leaderEpoch: number
+  /** The last committed record. */
+  readonly lastWrite: { readonly leaderEpoch: number; readonly timestampMs: number } | null
 }
 
 export class RegistryReader implements AsyncDisposable {
@@ -85,17 +81,19 @@ export class RegistryReader implements AsyncDisposable {
   async #catchUp(): Promise<Replica> {
     const { client, logger } = this.#options
     const topicId = await this.#findTopic()
-    if (topicId === null) return { state: new RegistryState(), position: 0 }
+    if (topicId === null) return { state: new RegistryState(), position: 0, leaderEpoch: -1, lastWrite: null }
     const query = { topic: SCHEMAS_TOPIC, partition: 0, at: 'end' } as const
     const [end] = await listOffsets(client, [query], { isolation: 'read_committed', timeoutMs: CATCH_UP_MS_MAX })
     if (this.#follower?.topicId === topicId && this.#follower.failure === null) {
       await this.#follower.reach(end!.offset)
+      this.#follower.leaderEpoch = end!.leaderEpoch
       return this.#follower
     }
     // A lagging reader may have missed tombstones that compaction removed, so the topic is replayed from the beginning.
     const previous = this.#follower
     await previous?.[Symbol.asyncDispose]()
     this.#follower = await Follower.open(this.#options, { topicId, endOffset: end!.offset })
+    this.#follower.leaderEpoch = end!.leaderEpoch
     if (previous !== null && this.#follower.state.reserveIdsOf(previous.state)) {
       const message = `The topic ${SCHEMAS_TOPIC} has lost schemas. This registry will not reuse their ids. Re-import the schemas`
       logger.warn(message, { event: 'registry.schemas-lost' })
@@ -110,7 +108,7 @@ export class RegistryReader implements AsyncDisposable {
       return (await client.metadata.find(SCHEMAS_TOPIC, { timeoutMs: 0, autoCreate: false })).topicId
     } catch (error) {
       if (!(error instanceof ProtocolError) || error.error !== 'UNKNOWN_TOPIC_OR_PARTITION') throw error
-      if (await existsOnController(client))
+      if (await schemasTopicExists(client))
         return (await client.metadata.find(SCHEMAS_TOPIC, { timeoutMs: CATCH_UP_MS_MAX, autoCreate: false })).topicId
       if (this.#follower === null) return null
       // Treating the missing topic as an empty registry would reuse the old ids.
@@ -125,25 +123,6 @@ export class RegistryReader implements AsyncDisposable {
   }
 }
 
-/**
- * A broker's metadata can be stale, so only the controller can confirm that the topic does not exist. A dry run of CreateTopics reaches the
- * controller on any Kafka.
- */
-async function existsOnController(client: Client): Promise<boolean> {
-  const topic = { name: SCHEMAS_TOPIC, partitions: 1, replicationFactor: 1 }
-  const [outcome] = await createTopics(client, [topic], { validateOnly: true, timeoutMs: CATCH_UP_MS_MAX })
-  const { error } = outcome!
-  if (error === null || AFTER_EXISTENCE_CHECK.includes(error.error)) return false
-  if (error.error === 'TOPIC_ALREADY_EXISTS') return true
-  // Authorization is checked before existence, so this error does not show whether the topic exists.
-  if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
-    const advice =
-      "Create it with one partition and cleanup.policy=compact, or grant the registry's principal the Create ACL on the topic"
-    throw new RegistryError('STORE_ERROR', `Cannot find the topic ${SCHEMAS_TOPIC}. ${advice}`)
-  }
-  throw error
-}
-
 /** Follows the topic: replays the existing records, and then applies each new record until the first failure. */
 class Follower implements Replica, AsyncDisposable {
   readonly state = new RegistryState()
@@ -152,6 +131,8 @@ class Follower implements Replica, AsyncDisposable {
   readonly #progress = new Notifier()
   #consumer: AssignedConsumer | null = null
   position = 0
+  leaderEpoch = -1
+  lastWrite: Replica['lastWrite'] = null
   failure: Error | null = null
 
   static async open(options: ReaderOptions, topic: { topicId: string; endOffset: number }): Promise<Follower> {
@@ -202,14 +183,23 @@ class Follower implements Replica, AsyncDisposable {
     const { logger, onChange } = this.#options
     const skipped: { offset: number; reason: string }[] = []
     const writerBefore = this.state.lastWriter
-    for (const { offset, key, value, headers } of isControl(batch.header.attributes) ? [] : batch.records()) {
+    for (const { offset, timestampMs, key, value, headers } of isControl(batch.header.attributes)
+      ? []
+      : batch.records()) {
       if (offset < this.position) continue
       const changeId = headers.find((header) => header.key === CHANGE_HEADER)?.value ?? null
-      const record = { offset, key: key?.toString() ?? '', value: value?.toString() ?? null, isOwn: changeId !== null }
+      const record = {
+        offset,
+        timestampMs,
+        key: key?.toString() ?? '',
+        value: value?.toString() ?? null,
+        isOwn: changeId !== null,
+      }
       if (batch.isAborted) {
         this.state.applyAborted(record)
         continue
       }
+      this.lastWrite = { leaderEpoch: batch.header.leaderEpoch, timestampMs }
       const reason = this.state.apply(record)
       if (reason !== null) skipped.push({ offset, reason })
       if (changeId !== null) onChange?.(changeId)

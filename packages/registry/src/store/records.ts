@@ -8,7 +8,7 @@
  *   DELETE_SUBJECT   subject                    version: all versions up to this one are soft-deleted. If omitted (Redpanda), all are
  *   CLEAR_SUBJECT    subject, unless global     Confluent removes the soft-deleted versions of this scope. Ottla only reads it.
  *   CONTEXT          tenant, context            the same
- *   NOOP             highestIdOf: a context     id: the highest id that the context has ever had
+ *   NOOP             highestIdOf: a context     id: the highest id that the context has assigned or skipped. That of `.__GLOBAL` applies to all
  *
  * Ottla adds `highestIdOf`, and `fingerprint` in the value of SCHEMA. Other registries skip both.
  *
@@ -41,6 +41,9 @@ export interface Config {
   readonly compatibilityPolicy?: string
   readonly compatibilityGroup?: string
   readonly normalize?: boolean
+  readonly validateFields?: boolean
+  readonly validateNewSchemas?: boolean
+  readonly validateRules?: boolean
   readonly alias?: string
   readonly defaultMetadata?: Metadata
   readonly overrideMetadata?: Metadata
@@ -130,6 +133,7 @@ export function encodeValue(entry: Entry): string | null {
 
 function fieldsOfVersion({ schema, isDeleted }: VersionValue): Fields {
   const { id, guid, type, text, references, metadata, ruleSet, fingerprint } = schema
+  // Earlier releases hash rules differently, so they need the stored GUID too.
   const storesGuid = ruleSet !== null || guid !== guidOf(schema)
   return {
     id,
@@ -178,6 +182,11 @@ export function decodeRecord(record: TextRecord, offset: number): Entry | null {
     default:
       return null
   }
+}
+
+/** Whether the record has a value and Redpanda's `seq`. */
+export function isSequenced({ key, value }: TextRecord): boolean {
+  return value !== null && key.includes('"seq"') && typeof objectIn(key)['seq'] === 'number'
 }
 
 /** Returns the schema id in a record, even if the record has no effect or its other fields are malformed. */

@@ -16,6 +16,7 @@ export interface Metadata {
 
 export interface Rule {
   readonly name: string
+  readonly [field: string]: unknown
 }
 
 /** Lists of rules by their phase, such as `domainRules`. The registry stores rules, and clients run them. */
@@ -30,16 +31,15 @@ export interface SchemaContent {
   readonly ruleSet: RuleSet | null
 }
 
+export const RULE_PHASES = ['migrationRules', 'domainRules', 'encodingRules']
+
 const PRESENT = Buffer.of(1)
 /** Matches a Protobuf string literal, which it captures, or else a comment or whitespace. */
 const STRING_OR_IGNORED = /("(?:\\.|[^"\\])*")|\/\/.*|\/\*[\s\S]*?\*\/|\s+/g
 /** Matches a declaration, an option or the head of a block, and the character that ends it. */
 const DECLARATION = /([^;,{}[\]]*)([;,{}[\]]|$)/g
 
-/**
- * Equals Confluent's GUID for the same text, references and metadata. Rules are hashed differently, so the GUID of a schema with rules is
- * stored.
- */
+/** Equals Confluent's GUID for the same text, references, metadata and rules. */
 export function guidOf({ text, references, metadata, ruleSet }: SchemaContent): string {
   const hash = createHash('md5').update(text)
   for (const { name, subject, version } of references) {
@@ -48,8 +48,14 @@ export function guidOf({ text, references, metadata, ruleSet }: SchemaContent): 
     hash.update(name).update(subject).update(number)
   }
   if (metadata !== null) hash.update(PRESENT).update(stringsOf(metadata).join(''))
-  if (ruleSet !== null) hash.update(PRESENT).update(canonicalJson(ruleSet))
+  if (ruleSet !== null)
+    hash.update(PRESENT).update([...rulesOf(ruleSet).flatMap(stringsOfRule), ruleSet['enableAt']].join(''))
   return guidOfDigest(hash.digest())
+}
+
+export function rulesOf(ruleSet: RuleSet | null): Rule[] {
+  const rules = RULE_PHASES.map((phase) => ruleSet?.[phase]).flatMap((one) => (Array.isArray(one) ? one : []))
+  return rules.filter((rule): rule is Rule => isObject(rule))
 }
 
 export function guidOfDigest(md5: Buffer): string {
@@ -115,6 +121,24 @@ function declarationsOf(protobuf: string): string[] {
 
 function stringsOf({ tags, properties, sensitive }: Metadata): string[] {
   return [sortedEntries(tags ?? {}), sortedEntries(properties ?? {}), sensitive ?? []].flat(3)
+}
+
+function stringsOfRule({
+  name,
+  doc,
+  kind,
+  mode,
+  type,
+  tags,
+  params,
+  expr,
+  onSuccess,
+  onFailure,
+  disabled,
+}: Rule): string[] {
+  const sets = [Array.isArray(tags) ? [...new Set(tags)].sort() : [], sortedEntries(isObject(params) ? params : {})]
+  const parts = [name, doc, kind ?? 'TRANSFORM', mode ?? 'WRITEREAD', type, sets, expr, onSuccess, onFailure]
+  return [...parts.flat(3), disabled === true ? '\u0001' : ''].filter((part) => typeof part === 'string')
 }
 
 function canonicalJson(value: unknown): string {

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
 import { deleteSubject, deleteVersion, highestIdEntry } from '../rules/deletion.ts'
+import { nextId } from './id-gap.ts'
 import type { Entry } from './records.ts'
 import { guidOf, isReformatted } from './schema-content.ts'
 import { RegistryState, type StoredRecord } from './state.ts'
@@ -406,3 +407,29 @@ function unlessRejected(change: () => readonly Entry[]): readonly Entry[] {
     throw error
   }
 }
+
+test('an invalid record with the highest possible id does not exhaust the ids of its context', () => {
+  const state = new RegistryState()
+  const key = JSON.stringify({ keytype: 'SCHEMA', subject: 's', version: 1, magic: 1 })
+  for (const id of [5, 2 ** 31 - 1, 2 ** 30 + 1])
+    state.apply({ offset: 0, key, value: JSON.stringify({ id }), isOwn: false })
+  assert.deepEqual([nextId(state, '.', 0), nextId(state, '.', 2 ** 30 - 5)], [6, 2 ** 30 + 2])
+})
+
+test("reports Redpanda's records if they were copied to higher offsets", () => {
+  const state = new RegistryState()
+  for (const seq of [0, 1]) {
+    const key = JSON.stringify({ keytype: 'SCHEMA', seq, node: 0, subject: 's', version: seq + 1, magic: 1 })
+    const reason = state.apply({
+      offset: seq + 5,
+      key,
+      value: JSON.stringify({ id: seq + 1, schema: '"int"' }),
+      isOwn: false,
+    })
+    assert.match(`${reason}`, /copied without its offsets/)
+  }
+  assert.deepEqual(
+    state.conflicts().map(({ offset }) => offset),
+    [5, 6],
+  )
+})

@@ -11,6 +11,7 @@ import {
   type Entry,
   encodeKey,
   encodeValue,
+  isSequenced,
   MalformedRecordError,
   type StoredSchema,
   type TextRecord,
@@ -24,10 +25,13 @@ export interface Version {
   readonly schema: StoredSchema
   /** A soft-deleted version is hidden, but its schema can still be fetched by id. */
   readonly isDeleted: boolean
+  /** The timestamp of the version's record. A version that is not stored yet has none. */
+  readonly timestampMs?: number | undefined
 }
 
 export interface StoredRecord extends TextRecord {
   readonly offset: number
+  readonly timestampMs?: number
   /** Whether an Ottla registry wrote the record. */
   readonly isOwn: boolean
 }
@@ -49,6 +53,8 @@ export interface Conflict {
 
 /** The kinds of entry that hold state. A leftover delete marker is harmless: it affects only the versions before it. */
 const REPAIRED_KINDS = ['version', 'config', 'mode']
+/** A record without effect moves the id sequence only up to this id, so that one invalid record cannot exhaust the sequence. */
+export const RESERVED_ID_MAX = 2 ** 30
 const NONE: readonly never[] = []
 
 export class RegistryState {
@@ -61,6 +67,8 @@ export class RegistryState {
   /** The referring versions, keyed by the `versionKey` of the version that they reference. */
   readonly #referrers = new Map<string, Version[]>()
   readonly #highestIds = new Map<string, number>()
+  /** The ids above RESERVED_ID_MAX in records without effect. */
+  readonly #claimedIds = new Set<number>()
   readonly #configs = new Map<string, Config>()
   readonly #modes = new Map<string, string>()
   readonly #contexts = new Set([DEFAULT_CONTEXT])
@@ -75,6 +83,8 @@ export class RegistryState {
   /** The last schemas of the ids that another registry has removed since Ottla last wrote, by context and then by id. */
   readonly #removedIds = new Map<string, Map<number, StoredSchema>>()
   #lastWriter: 'none' | 'ottla' | 'other' = 'none'
+  /** Whether a record of Redpanda has been valid, so that later ones may have lost a race against it. */
+  #hasSequencedRecord = false
 
   /** Returns a reason for the operator if the record was skipped, wholly or in part, or has overruled an earlier one; otherwise null. */
   apply(record: StoredRecord): string | null {
@@ -83,7 +93,7 @@ export class RegistryState {
       this.#removedIds.clear()
     }
     this.#lastWriter = record.isOwn ? 'ottla' : 'other'
-    const entry = decodeOrExplain(record)
+    const entry = this.#decode(record)
     // The other registry may have served a record that this one skips, so records in other topics may carry its id.
     if (entry === null || typeof entry === 'string') this.#reserveIdIn(record)
     if (entry === null) {
@@ -94,7 +104,7 @@ export class RegistryState {
     const isPlain = record.isOwn && record.value !== null && this.#diverged.size === 0
     if (typeof entry !== 'string' && !isPlain) this.#noteKey(entry, record)
     const warning = typeof entry !== 'string' && record.isOwn ? this.#redefine(entry) : null
-    const reason = typeof entry === 'string' ? entry : this.#applyEntry(entry)
+    const reason = typeof entry === 'string' ? entry : this.#applyEntry(entry, record)
     if (reason !== null) this.#noteConflict(record, reason)
     return reason ?? warning
   }
@@ -200,13 +210,22 @@ export class RegistryState {
     return this.#referrers.get(versionKey(subject, version)) ?? NONE
   }
 
-  /** The highest id ever assigned in the context, or 0. */
+  /** Whether another registry may have served this id, although it is above the highest id. */
+  isClaimed(id: number): boolean {
+    return this.#claimedIds.has(id)
+  }
+
+  /** The highest id ever assigned or skipped in the context, or 0. */
   highestId(context: string): number {
     return this.#highestIds.get(context) ?? 0
   }
 
   configuredScopes(): IteratorObject<string> {
     return this.#configs.keys()
+  }
+
+  scopesWithMode(): IteratorObject<string> {
+    return this.#modes.keys()
   }
 
   /** The scope's own config, without inherited settings. */
@@ -217,6 +236,15 @@ export class RegistryState {
   /** The scope's own mode. */
   mode(scope: string): string | undefined {
     return this.#modes.get(scope)
+  }
+
+  #decode(record: StoredRecord): Entry | string | null {
+    const entry = decodeOrExplain(record)
+    if (record.isOwn || this.#hasSequencedRecord || typeof entry === 'string' || !isSequenced(record)) return entry
+    if (entry !== null) this.#hasSequencedRecord = true
+    else if (decodeOrExplain({ ...record, value: null }) !== null)
+      return 'Redpanda wrote it at a lower offset, and no valid record precedes it, so the topic may have been copied without its offsets'
+    return entry
   }
 
   #noteKey(entry: Entry, { key: spelling, value, isOwn }: StoredRecord): void {
@@ -270,10 +298,10 @@ export class RegistryState {
     return { ...tombstone, value: this.version(tombstone.subject, tombstone.version) ?? null }
   }
 
-  #applyEntry(entry: Entry): string | null {
+  #applyEntry(entry: Entry, { timestampMs }: StoredRecord): string | null {
     switch (entry.kind) {
       case 'version':
-        return this.#applyVersion(entry)
+        return this.#applyVersion(entry, timestampMs)
       case 'config':
         setOrDelete(this.#configs, entry.scope, entry.value)
         return null
@@ -298,7 +326,10 @@ export class RegistryState {
     }
   }
 
-  #applyVersion({ subject, version, value }: Entry & { kind: 'version' }): string | null {
+  #applyVersion(
+    { subject, version, value }: Entry & { kind: 'version' },
+    timestampMs: number | undefined,
+  ): string | null {
     if (value !== null && this.#lastWriter === 'other') this.#noteContested(contextOf(subject), value.schema)
     const previous = this.version(subject, version)
     const owner = value === null ? undefined : this.byId(contextOf(subject), value.schema.id)?.schema
@@ -314,7 +345,8 @@ export class RegistryState {
       }
     }
     if (previous !== undefined) this.#remove(previous)
-    if (value !== null) this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted })
+    if (value !== null)
+      this.#add({ subject, version, schema: owner ?? value.schema, isDeleted: value.isDeleted, timestampMs })
     return conflict
   }
 
@@ -382,7 +414,9 @@ export class RegistryState {
 
   #reserveIdIn(record: StoredRecord): void {
     const claimed = claimedIdOf(record)
-    if (claimed !== null) this.#raiseHighestId(contextOf(claimed.subject), claimed.id)
+    if (claimed === null) return
+    if (claimed.id > RESERVED_ID_MAX) this.#claimedIds.add(claimed.id)
+    else this.#raiseHighestId(contextOf(claimed.subject), claimed.id)
   }
 
   #raiseHighestId(context: string, id: number): void {

@@ -9,16 +9,20 @@ import { deferred, seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { BrokerFixture } from '@ottla/broker/testing/broker-fixture.ts'
+import { isCaughtUp, LinkedClusters } from '@ottla/broker/testing/linked-clusters.ts'
 import { openClient } from '@ottla/client'
 import { createAcls, createTopics, deleteTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { errorCode, ProtocolError } from '@ottla/protocol'
-import { SCHEMAS_TOPIC } from './reader.ts'
+import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
+import { contextOf } from '../subject-names.ts'
+import { nextId } from './id-gap.ts'
 import { encodeKey, encodeValue } from './records.ts'
 import { guidOf } from './schema-content.ts'
 import type { RegistryState } from './state.ts'
 import { type Decision, RegistryStore, TRANSACTIONAL_ID } from './store.ts'
+import { SCHEMAS_TOPIC } from './topic.ts'
 
 const { signal } = new AbortController()
 const WITHIN = { withinMs: 600_000 }
@@ -36,8 +40,8 @@ async function open(seed = 'store', settings: Record<string, string> = {}) {
     /** `pause` runs after each evaluation of the change. */
     const register = (subject: string, pause: () => unknown = () => {}): Promise<number> =>
       store.change(
-        async (state) => {
-          const decision = nextVersion(state, subject)
+        async (state, idGap) => {
+          const decision = nextVersion(state, subject, idGap)
           await pause()
           return decision
         },
@@ -54,9 +58,9 @@ async function open(seed = 'store', settings: Record<string, string> = {}) {
 }
 
 /** Unlike a real registration, this change is not idempotent, so storing it twice creates a second version. */
-function nextVersion(state: RegistryState, subject: string): Decision<number> {
+function nextVersion(state: RegistryState, subject: string, idGap = 0): Decision<number> {
   const content = { type: 'AVRO', text: subject, references: [], metadata: null, ruleSet: null }
-  const schema = { ...content, id: state.highestId('.') + 1, guid: guidOf(content), fingerprint: null }
+  const schema = { ...content, id: nextId(state, contextOf(subject), idGap), guid: guidOf(content), fingerprint: null }
   const version = state.versionsOf(subject).length + 1
   return { entries: [{ kind: 'version', subject, version, value: { schema, isDeleted: false } }], result: schema.id }
 }
@@ -180,11 +184,87 @@ test('an idle registry detects that the log was truncated and rewritten while it
   network.cut('b', BROKER)
   await fixture[Symbol.asyncDispose]()
   await using _restored = await BrokerFixture.start({ ...snapshot, time, network, host: BROKER, settings: SETTINGS })
-  for (const subject of ['new', 'newer']) await time.until(c.register(subject), WITHIN)
+  const first = await time.until(c.register('new'), WITHIN)
+  await time.until(c.register('newer'), WITHIN)
   network.heal('b', BROKER)
   await time.run(60_000)
   await time.until(b.register('new'), WITHIN)
-  assert.deepEqual(idsOf(await time.until(c.store.read())), { kept: [1], new: [2, 4], newer: [3] })
+  assert.deepEqual(idsOf(await time.until(c.store.read())), { kept: [1], new: [first, first + 2], newer: [first + 1] })
+})
+
+test('no id is assigned twice across restores of any earlier backup, also in contexts that the backup lacks', async () => {
+  await using cluster = await open()
+  const { time, network, a } = cluster
+  const random = seededRandom('restores')
+  let { fixture } = cluster
+  const assigned = [`. ${await time.until(a.register('first'))}`]
+  const backups = []
+  for (let round = 0; round < 6; round++) {
+    backups.push({ disk: copyOf(fixture.disk), content: structuredClone(fixture.content) })
+    await time.until(fixture[Symbol.asyncDispose]())
+    await time.run(10_000 + random.below(20_000))
+    const { disk, content } = backups[random.below(2) === 0 ? round : random.below(backups.length)]!
+    const restored = { disk: copyOf(disk), content: structuredClone(content) }
+    fixture = await BrokerFixture.start({ ...restored, time, network, host: BROKER, settings: SETTINGS })
+    // A new registry has no memory of the lost schemas.
+    const ports = { network: network.join(`r${round}`), clock: time, timers: time, random }
+    const client = await time.until(openClient({ bootstrap: fixture.broker.bootstrap, ports }))
+    const store = new RegistryStore({ client, logger: new MemoryLogger() })
+    for (const subject of ['plain', ':.eu:s', `:.c${round % 3}:s`]) {
+      const id = await time.until(
+        store.change((state, gap) => nextVersion(state, subject, gap), { signal }),
+        WITHIN,
+      )
+      assigned.push(`${contextOf(subject)} ${id}`)
+    }
+    await time.until(client[Symbol.asyncDispose]())
+  }
+  await time.until(fixture[Symbol.asyncDispose]())
+  assert.deepEqual([...new Set(assigned)], assigned)
+})
+
+test('a promoted mirror is protected, and does not assign the ids that were not mirrored', async () => {
+  await using clusters = await LinkedClusters.start({ 'transaction.state.log.num.partitions': '1' })
+  const [there, here] = [clusters.there, clusters.here].map((client) => {
+    const store = new RegistryStore({ client, logger: new MemoryLogger() })
+    return (subject: string) =>
+      clusters.until(store.change((state, gap) => nextVersion(state, subject, gap), { signal }))
+  })
+  await there!('mirrored')
+  await clusters.link(SCHEMAS_TOPIC)
+  await clusters.reach(isCaughtUp(2))
+  await clusters.set({ type: 'topic', name: SCHEMAS_TOPIC }, { 'mirror.promote': 'now' })
+  await clusters.reach((mirrors) => mirrors.length === 0)
+  assert.equal(
+    (await clusters.until(deleteTopics(clusters.here, [SCHEMAS_TOPIC])))[0]!.error?.error,
+    'POLICY_VIOLATION',
+  )
+  const lost = await there!('lost')
+  await clusters.time.run(1_000)
+  const id = await here!('new')
+  assert.ok(id > lost, `${id} is not above ${lost}`)
+  assert.equal(await here!('next'), id + 1)
+})
+
+test('an unused registry responds while the controller is unavailable, and still does not rely on stale metadata', async (t) => {
+  await using cluster = await open()
+  const { time, a, b } = cluster
+  const any = b.client.connections.any.bind(b.client.connections)
+  const connect: typeof any = async (options) => {
+    const connection = await any(options)
+    const refusal = { topics: [{ name: SCHEMAS_TOPIC, errorCode: errorCode('REQUEST_TIMED_OUT') }] }
+    const request = connection.request.bind(connection)
+    t.mock.method(connection, 'request', (api: typeof CreateTopics, ...rest: [never]) =>
+      api === CreateTopics ? Promise.resolve(refusal) : request(api, ...rest),
+    )
+    return connection
+  }
+  t.mock.method(b.client.connections, 'any', connect)
+  assert.deepEqual(idsOf(await time.until(b.store.read())), {})
+  await time.until(a.register('first'))
+  const stale = () => Promise.reject(new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION'))
+  t.mock.method(b.client.metadata, 'find', stale, { times: 1 })
+  assert.deepEqual(idsOf(await time.until(b.store.read())), { first: [1] })
 })
 
 test('under network faults, an acknowledged change is stored once and is visible on all registries', async () => {

@@ -16,10 +16,11 @@ import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
 import { Producer, type Transaction } from '@ottla/client/producer'
 import { ProtocolError } from '@ottla/protocol'
 import { RegistryError } from '../errors.ts'
-import { CHANGE_HEADER, RegistryReader, SCHEMAS_TOPIC } from './reader.ts'
+import { idGapOf, withIdGap } from './id-gap.ts'
+import { CHANGE_HEADER, RegistryReader } from './reader.ts'
 import type { Entry, TextRecord } from './records.ts'
 import type { RegistryState } from './state.ts'
-import { checkNoOtherRegistry, createSchemasTopic, protectSchemasTopic } from './topic.ts'
+import { checkNoOtherRegistry, createSchemasTopic, protectSchemasTopic, SCHEMAS_TOPIC } from './topic.ts'
 
 export const TRANSACTIONAL_ID = 'ottla-registry'
 /** Slightly less than the default of `max.message.bytes`. */
@@ -44,8 +45,11 @@ export interface Decision<T> {
   readonly result: T
 }
 
-/** Called several times for one change, so it must have no side effects. Throws RegistryError to reject the change. */
-export type Decide<T> = (state: RegistryState) => Decision<T> | Promise<Decision<T>>
+/**
+ * Called several times for one change, so it must have no side effects. Throws RegistryError to reject the change. `idGap` is the argument
+ * for `nextId`.
+ */
+export type Decide<T> = (state: RegistryState, idGap: number) => Decision<T> | Promise<Decision<T>>
 
 export interface ChangeOptions {
   /** Stops further attempts. */
@@ -111,7 +115,7 @@ export class RegistryStore implements AsyncDisposable {
   async change<T>(decide: Decide<T>, options: ChangeOptions): Promise<T> {
     // Most requests register an existing schema or are rejected, so they can complete without queueing or becoming the writer.
     const state = await this.read()
-    const { entries, result } = await decide(state)
+    const { entries, result } = await decide(state, 0)
     if (recordsToWrite(state, entries, options).length === 0) return result
     if (this.#waiting >= WAITING_CHANGES_MAX) {
       throw new RegistryError('TOO_MANY_REQUESTS', `${WAITING_CHANGES_MAX} changes are already queued. Retry later`)
@@ -155,11 +159,13 @@ export class RegistryStore implements AsyncDisposable {
     // The callback runs after the previous writer was fenced, so the outcome of every earlier attempt is final.
     const { result, endOffset } = await this.#producer.transaction(async (transaction) => {
       // The topic may have been altered or recreated since this writer's previous change.
-      const [{ state, position }] = await Promise.all([this.#reader.read(), protectSchemasTopic(this.#options.client)])
+      const [replica] = await Promise.all([this.#reader.read(), protectSchemasTopic(this.#options.client)])
+      const { state, position } = replica
       this.#isSuperseded = false
       if (this.#sent?.isCommitted === true) return { result: this.#sent.result as T, endOffset: position }
-      const { entries, result } = await decide(state)
-      const records = recordsToWrite(state, entries, options)
+      const idGap = idGapOf(replica, this.#options.client.ports.clock.wallMs())
+      const { entries, result } = await decide(state, idGap)
+      const records = recordsToWrite(state, withIdGap(state, entries, idGap), options)
       if (records.length > 0) await this.#append(transaction, { records, position, result })
       return { result, endOffset: position + records.length }
     })

@@ -4,8 +4,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
 import { describeConfigs, incrementalAlterConfigs } from '@ottla/client/admin'
-import { SCHEMAS_TOPIC } from './reader.ts'
-import { createSchemasTopic, protectSchemasTopic } from './topic.ts'
+import { createSchemasTopic, protectSchemasTopic, SCHEMAS_TOPIC } from './topic.ts'
 
 test('assigns replicas of the schemas topic to stopped brokers too', async () => {
   await using cluster = await LocalCluster.start({ storage: 'memory', port: 0, brokers: 3 })

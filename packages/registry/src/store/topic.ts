@@ -1,7 +1,8 @@
-/** Prepares `_schemas` for writing: creates it, checks that it retains its records, and detects another registry that uses it. */
+/** Administers `_schemas`: finds or creates it, checks that it retains its records, and detects another registry that uses it. */
 import type { Logger } from '@ottla/base/logging'
-import type { Client } from '@ottla/client'
+import { type Client, isRetriable } from '@ottla/client'
 import {
+  adminRequest,
   createTopics,
   describeCluster,
   describeConfigs,
@@ -9,20 +10,70 @@ import {
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
 import { UnsupportedVersionError } from '@ottla/client/errors'
+import { errorCode } from '@ottla/protocol'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { orThrow } from '@ottla/service'
 import { RegistryError } from '../errors.ts'
-import { SCHEMAS_TOPIC } from './reader.ts'
 
+export const SCHEMAS_TOPIC = '_schemas'
 /** The group in which Confluent's registry and Karapace elect their writer by default. */
 const OTHER_REGISTRY_GROUP = 'schema-registry'
 const REPLICAS_MAX = 3
 const ADMIN = { timeoutMs: 10_000 }
+/** The timeout of each step of `schemasTopicExists`. */
+const PROBE = { timeoutMs: 2_000 }
+/** The errors of CreateTopics that the controller returns only if the topic does not exist. */
+const AFTER_EXISTENCE_CHECK = [
+  'INVALID_CONFIG',
+  'INVALID_REPLICATION_FACTOR',
+  'INVALID_TOPIC_EXCEPTION',
+  'POLICY_VIOLATION',
+]
 const RESOURCE = { type: 'topic', name: SCHEMAS_TOPIC } as const
 /** Topic configs that only Ottla's brokers support. Each is set unless the topic already overrides it. */
 const SAFEGUARDS = new Map([
   ['deletion.protection', 'true'],
   ['write.caching', 'false'],
 ])
+
+/**
+ * One broker's metadata can be stale, so it cannot show that the topic is missing. The controller can. If the controller is unavailable or
+ * throttles the request, all brokers together can, because the leader that has acknowledged a change knows the topic.
+ */
+export async function schemasTopicExists(client: Client): Promise<boolean> {
+  try {
+    return await existsOnController(client)
+  } catch (error) {
+    if (!isRetriable(error)) throw error
+    return await existsOnAnyBroker(client)
+  }
+}
+
+/** A dry run of CreateTopics reaches the controller on any Kafka. */
+async function existsOnController(client: Client): Promise<boolean> {
+  const topic = { name: SCHEMAS_TOPIC, partitions: 1, replicationFactor: 1 }
+  const [outcome] = await createTopics(client, [topic], { validateOnly: true, ...PROBE })
+  const { error } = outcome!
+  if (error === null || AFTER_EXISTENCE_CHECK.includes(error.error)) return false
+  if (error.error === 'TOPIC_ALREADY_EXISTS') return true
+  // Authorization is checked before existence, so this error does not show whether the topic exists.
+  if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
+    const advice =
+      "Create it with one partition and cleanup.policy=compact, or grant the registry's principal the Create ACL on the topic"
+    throw new RegistryError('STORE_ERROR', `Cannot find the topic ${SCHEMAS_TOPIC}. ${advice}`)
+  }
+  throw error
+}
+
+/** Rejects unless every broker responds. */
+async function existsOnAnyBroker(client: Client): Promise<boolean> {
+  const { brokers } = await describeCluster(client, PROBE)
+  const request = { topics: [{ name: SCHEMAS_TOPIC }], allowAutoTopicCreation: false }
+  const responses = await Promise.all(
+    brokers.map(({ nodeId }) => adminRequest(client, { api: Metadata, request, reads: true, nodeId }, PROBE)),
+  )
+  return responses.some(({ topics }) => topics[0]!.errorCode !== errorCode('UNKNOWN_TOPIC_OR_PARTITION'))
+}
 
 /** Resolves with false if the topic exists already. */
 export async function createSchemasTopic(client: Client, logger: Logger): Promise<boolean> {

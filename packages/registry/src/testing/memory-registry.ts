@@ -63,10 +63,10 @@ export class MemoryRegistry {
   }
 
   async #change<T>(decide: Decide<T>, { meanwhile }: MemoryRequest): Promise<T> {
-    const first = await decide(this.#state)
+    const first = await decide(this.#state, 0)
     if (first.entries.length === 0) return first.result
     await meanwhile?.()
-    const { entries, result } = await decide(this.#state)
+    const { entries, result } = await decide(this.#state, 0)
     this.#append(this.#state.recordsOf(entries))
     return result
   }

@@ -164,7 +164,7 @@ export class RegistryModel {
     assert.ok(deleted.every(({ isDeleted }) => isDeleted === isPermanent))
     if (isPermanent) this.#versions = this.#versions.filter((one) => !deleted.includes(one))
     for (const one of deleted) one.isDeleted = true
-    if (Array.isArray(reply) || (!isPermanent && this.#live(subject).length === 0)) this.#settings.delete(subject)
+    if (isPermanent && this.#of(subject).length === 0) this.#settings.delete(subject)
   }
 
   async #configure(race: Meanwhile): Promise<void> {

@@ -1,7 +1,13 @@
 /** Implements the registry's operations on an Avro schema: validation, printing and compatibility checks. */
 import { assert } from '@ottla/base'
 import { checkWithinBudget, parseReference, WorkBudget } from '../bounded-work.ts'
-import { type Finding, InvalidSchemaError, type ParseOptions, type ReferencedSchema, type SchemaDefinition } from '../definition.ts'
+import {
+  type Finding,
+  InvalidSchemaError,
+  type ParseOptions,
+  type ReferencedSchema,
+  type SchemaDefinition,
+} from '../definition.ts'
 import { readJson } from '../json-tree.ts'
 import { checkAvro } from './avro-compatibility.ts'
 import { DeclarationParser } from './declaration-parser.ts'
@@ -17,7 +23,9 @@ export function parseAvroDefinition(
   const budget = new WorkBudget('Validating the schema')
   const parser = new DeclarationParser(budget)
   const referenced = references.flatMap((reference) => {
-    const { root } = parseReference(reference, budget, () => parser.parse(readJson(reference.text), { checksNames: false }))
+    const { root } = parseReference(reference, budget, () =>
+      parser.parse(readJson(reference.text), { checksNames: false }),
+    )
     return 'name' in root ? [root.name.full] : []
   })
   const { root, fields } = parser.parse(readJson(text), { checksNames: !isStored })

@@ -46,7 +46,10 @@ export class DeclarationParser {
   }
 
   /** Also returns the fields that have a default, which can be checked only after all names are resolved. */
-  parse(json: JsonValue, { checksNames }: { checksNames: boolean }): { readonly root: TypeUse; readonly fields: readonly PlacedField[] } {
+  parse(
+    json: JsonValue,
+    { checksNames }: { checksNames: boolean },
+  ): { readonly root: TypeUse; readonly fields: readonly PlacedField[] } {
     this.#checksNames = checksNames
     this.#forward = []
     this.#fields = []
@@ -104,7 +107,8 @@ export class DeclarationParser {
     const name = this.#name(requiredText(json, 'name', around.path), textOf(json, 'namespace') ?? around.namespace)
     const path = around.path || shortened(name.simple)
     this.#checkName(name.simple, 'name', path)
-    if (name.namespace !== '') for (const part of name.namespace.split('.')) this.#checkName(part, 'namespace part', path)
+    if (name.namespace !== '')
+      for (const part of name.namespace.split('.')) this.#checkName(part, 'namespace part', path)
     if (isPrimitive(name.full)) throw invalidAvro(path, `"${name.full}" is a primitive type. Choose another name`)
     const aliases = aliasesOf(json, path).map((alias) => this.#name(alias, name.namespace))
     for (const { simple } of aliases) this.#checkName(simple, 'alias', path)

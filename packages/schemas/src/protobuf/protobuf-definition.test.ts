@@ -183,7 +183,10 @@ test('an invalid file is rejected with the rule that it breaks', () => {
 test('a file that only protoc rejects is accepted with a warning, and can be printed and converted to a descriptor', () => {
   for (const [text, warning] of TOLERATED_PROTOS) {
     const schema = parse(text)
-    assert.ok(schema.warnings.some((one) => one.includes(warning)), `expected "${warning}" for ${text}`)
+    assert.ok(
+      schema.warnings.some((one) => one.includes(warning)),
+      `expected "${warning}" for ${text}`,
+    )
     assert.deepEqual([parse(schema.text).text, parse(schema.text).identity()], [schema.text, schema.identity()])
     assert.equal(parse(schema.normalizedText()).normalizedText(), schema.normalizedText())
     assert.deepEqual(parse(schema.format('serialized')).checkCanRead(schema, { policy: 'STRICT' }), [])

@@ -38,7 +38,12 @@ export function parseProtobufDefinition(
   } catch (error) {
     if (!isStored || !(error instanceof InvalidSchemaError)) throw error
     // Other registries also accept some ambiguous files. Compatibility checks against such a version must still work.
-    return new ProtobufDefinition(compileTypes(given, references), { text: given, references, isValid: false, warnings: [error.message] })
+    return new ProtobufDefinition(compileTypes(given, references), {
+      text: given,
+      references,
+      isValid: false,
+      warnings: [error.message],
+    })
   }
 }
 
@@ -50,6 +55,7 @@ class ProtobufDefinition implements SchemaDefinition {
   readonly #references: readonly ReferencedSchema[]
   /** Whether the schema is valid. An invalid schema cannot be printed, so only its stored text is available. */
   readonly #isValid: boolean
+  #identity: string | null = null
 
   constructor(
     schema: CompiledSchema,
@@ -70,9 +76,10 @@ class ProtobufDefinition implements SchemaDefinition {
   }
 
   identity(): string {
-    return createHash('sha256')
+    this.#identity ??= createHash('sha256')
       .update(this.#isValid ? this.#runtimeText() : this.text)
       .digest('base64')
+    return this.#identity
   }
 
   lookupKey(): string {

@@ -113,7 +113,10 @@ class Compilation {
     for (const name of [...dependency, ...optionDependency]) {
       if (names.has(name)) addWarning(source, () => `The file ${quoted(name)} is imported twice. Remove one import`)
       if (!isBuiltIn(name) && !this.#references.has(name))
-        addWarning(source, () => `The import ${quoted(name)} is unknown. Register that file, and add a reference with this name`)
+        addWarning(
+          source,
+          () => `The import ${quoted(name)} is unknown. Register that file, and add a reference with this name`,
+        )
       names.add(name)
       const exported = this.#exported.get(name) ?? this.#import(name)
       this.#budget.spendOnScan(exported.size)

@@ -103,7 +103,8 @@ class OptionEncoder {
       if (!(error instanceof OptionError)) throw error
       const { file } = this.#context
       const { path, offset } = statement
-      const message = (): string => `${positionOf(file.text, offset)}, option ${quoted(path.join('.'))}: ${error.message}`
+      const message = (): string =>
+        `${positionOf(file.text, offset)}, option ${quoted(path.join('.'))}: ${error.message}`
       if (ENCODING_OPTIONS.includes(path[0]!)) throw new InvalidSchemaError(message())
       addWarning(file, message)
       getOrInsert(file.uninterpreted, this.#owner.proto, () => []).push(statement)

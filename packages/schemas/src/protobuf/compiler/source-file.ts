@@ -47,7 +47,12 @@ export interface SourceFile {
 }
 
 export function sourceFile(proto: FileDescriptorProto, text = ''): SourceFile {
-  const parsed = { offsets: new Map(), options: new Map(), defaults: new Map(), impliedEntries: new Set<DescriptorProto>() }
+  const parsed = {
+    offsets: new Map(),
+    options: new Map(),
+    defaults: new Map(),
+    impliedEntries: new Set<DescriptorProto>(),
+  }
   return { proto, text, ...parsed, uninterpreted: new Map(), warnings: [] }
 }
 

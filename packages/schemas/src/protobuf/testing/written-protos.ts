@@ -95,8 +95,14 @@ export const TOLERATED_PROTOS: readonly (readonly [text: string, warning: string
   [`${RULE} option (r) = { a: 1 }; option (r).a = 2;`, 'set twice'],
   [`${RULE} message A { option (r).a = 1; }`, 'not an extension of google.protobuf.MessageOptions'],
   [`${P3} message A { E e = 1; enum E { e = 0; B = 1; } message B {} B b = 2; }`, 'Enum values belong to the scope'],
-  [`${P3} option (my.opt) = "x\\n"; message A { int32 a = 1 [(my.rule).min = -1, (b) = { c: [1, 2] }]; }`, '"my.opt" is not declared'],
-  [`${P3} message A {} service S { rpc M (A) returns (A) { option (http) = { get: "/a" }; } }`, '"http" is not declared'],
+  [
+    `${P3} option (my.opt) = "x\\n"; message A { int32 a = 1 [(my.rule).min = -1, (b) = { c: [1, 2] }]; }`,
+    '"my.opt" is not declared',
+  ],
+  [
+    `${P3} message A {} service S { rpc M (A) returns (A) { option (http) = { get: "/a" }; } }`,
+    '"http" is not declared',
+  ],
   [
     `${P3} message A { bytes a = 1 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }]; }`,
     'without importing "confluent/meta.proto"',
