@@ -15,14 +15,22 @@ export function addSql(program: Command, run: Runner): void {
     '--format <format>',
     'result format (default: derived from the extension of --output, otherwise table)',
   )
+  const strict = new Option('--strict', 'also fail if latest.TOPIC omits records without a key')
+  const partialScan = new Option(
+    '--partial-scan',
+    'infer the columns only from the records that WHERE and LIMIT select; faster, but columns and types may differ',
+  )
   brokerCommand(program, 'sql [query]', 'query topics with SQL, or export them as CSV, JSON lines or Parquet')
     .option('-f, --file <file>', 'read the statements from this file')
     .addOption(format.choices(['table', 'csv', 'jsonl', 'parquet']))
     .option('-o, --output <file>', 'write the result of the last statement to this file')
     .option('--keep-formulas', "do not escape spreadsheet formulas in CSV output with a leading '")
     .addOption(registryOption())
-    .option('--strict', 'fail if records cannot be decoded as rows, or are deleted during the scan')
-    .option('--full-scan', 'scan whole topics, so that the columns inferred from JSON do not depend on WHERE and LIMIT')
+    .option('--allow-missing', 'warn instead of failing if records cannot be decoded, are deleted, or are held back')
+    .addOption(strict.conflicts('allowMissing'))
+    .addOption(partialScan.conflicts('fullScan'))
+    .option('--full-scan', 'decode all records and columns, whatever the query needs')
+    .option('--nanoseconds', 'keep the nanoseconds of Avro and Protobuf times, in types that few functions accept')
     .option('--memory <size>', "DuckDB's memory limit; larger sorts and joins spill to disk", '1GB')
     .option('--temp-dir <directory>', "directory for scanned records (default: the system's temporary directory)")
     .addHelpText('after', SQL_HELP)

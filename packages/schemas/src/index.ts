@@ -13,7 +13,7 @@ export {
   type SchemaType,
   type SchemaWriter,
 } from './schema-kind.ts'
-export { timeText } from './time-text.ts'
+export { isInRange, timeText } from './time-text.ts'
 export { type StoredTime, uuidText, type ValueMaker } from './value-maker.ts'
 export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'
 export { WrittenNumber } from './written-number.ts'

@@ -48,26 +48,41 @@ export class QueryResult {
 
   /** Yields up to 2,048 rows at a time. Each cell is the value as text or as JSON, or null for SQL NULL. */
   async *rows(as: 'text' | 'json', { signal }: { readonly signal: AbortSignal }): AsyncGenerator<(string | null)[][]> {
-    const cells = this.columns.map(({ name }) => `${as === 'json' ? 'to_json' : ''}(${identifier(name)})::varchar`)
+    // Each cell gets a prefix, because DuckDB's library drops a U+FEFF at the start of a string.
+    const cells = this.columns.map(
+      ({ name }) => `' ' || ${as === 'json' ? 'to_json' : ''}(${identifier(name)})::varchar`,
+    )
     const result = await this.#database.stream(`select ${cells.join(', ')} from ${RESULT_TABLE}`)
     let count = 0
     for await (const rows of result.yieldRows()) {
       signal.throwIfAborted()
       count += rows.length
-      yield rows as (string | null)[][]
+      yield rows.map((row) => row.map((cell) => (cell as string | null)?.slice(1) ?? null))
     }
     assert(count === this.rowCount, 'DuckDB must return every row of the result')
   }
 
   async writeParquet(path: string, { signal }: { readonly signal: AbortSignal }): Promise<void> {
-    // Cast 128-bit integers, such as the sum of a BIGINT column, to DECIMAL, because DuckDB would write them as doubles.
-    const cells = this.columns.map(({ name, type }) => {
-      const exact = type.replace(HUGE_INTEGER, (match) => (match.startsWith('"') ? match : 'DECIMAL(38,0)'))
-      return exact === type ? identifier(name) : `${identifier(name)}::${exact} as ${identifier(name)}`
-    })
+    const cells: string[] = []
+    for (const column of this.columns) cells.push(await this.#parquetCell(column))
     const query = `select ${cells.join(', ')} from ${RESULT_TABLE}`
     const options = `format parquet, compression zstd, row_group_size ${await this.#rowGroupRows()}`
     await this.#database.run(`copy (${query}) to ${literal(path)} (${options})`, { signal })
+  }
+
+  /**
+   * DuckDB would write 128-bit integers, such as the sum of a BIGINT column, as doubles. They are cast to DECIMAL, or to text if a value has
+   * 39 digits, as a hash may.
+   */
+  async #parquetCell({ name, type }: ResultColumn): Promise<string> {
+    const column = identifier(name)
+    const typeWith = (integer: string) =>
+      type.replace(HUGE_INTEGER, (match) => (match.startsWith('"') ? match : integer))
+    const decimal = typeWith('DECIMAL(38,0)')
+    if (decimal === type) return column
+    const isChanged = `try_cast(${column} as ${decimal})::varchar is distinct from ${column}::varchar`
+    const overflows = await this.#database.rows(`select 1 from ${RESULT_TABLE} where ${isChanged} limit 1`)
+    return `${column}::${overflows.length === 0 ? decimal : typeWith('VARCHAR')} as ${column}`
   }
 
   /**

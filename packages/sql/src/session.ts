@@ -12,6 +12,7 @@ import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
+  heldBackNotices,
   hiddenTopicNotices,
   resolveTopic,
   type TopicReference,
@@ -25,11 +26,10 @@ export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
   readonly memory: string
   /** The parent of the session's private directory. Default: the system's temporary directory. */
   readonly tempDirectory?: string | undefined
-  /** Whether a statement fails if records are missing from one of its tables. */
+  /** Whether a statement fails if a `latest` view omits records without a key. */
   readonly isStrict: boolean
-  /** Whether predicates and LIMIT may be pushed down into a scan. */
+  /** Whether a scan may skip the records and columns that a statement does not need. */
   readonly narrows: boolean
-  readonly onNotice: (text: string) => void
 }
 
 /** The output of a statement: a result set for a query, otherwise text to display, such as an EXPLAIN plan. */
@@ -48,6 +48,7 @@ const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
   create macro header(headers, name) as list_filter(headers, lambda h: h.key = name)[-1].value;
   set search_path = 'main,topics';
   set lock_configuration = true`
+const MISSING_ADVICE = 'To run the query without these records, add --allow-missing'
 const USER_TABLES = `select lower(table_name), lower(table_schema) from information_schema.tables
   where table_catalog in ('memory', 'temp')`
 
@@ -136,10 +137,10 @@ export class SqlSession implements Disposable {
     await database.rows('begin')
     try {
       bound = await this.#createViews(execution)
-      const loss = bound.notices.find(({ isLoss }) => isLoss && this.#options.isStrict)
-      if (loss !== undefined) {
+      const losses = bound.notices.filter(({ isLoss }) => isLoss && !this.#options.allowsMissing)
+      if (losses.length > 0) {
         bound = null
-        throw new Error(loss.text)
+        throw new Error([...new Set(losses.map(({ text }) => text)), MISSING_ADVICE].join('\n'))
       }
       const outcome = await this.#execute(statement, signal)
       await database.rows(`${bound.views.map((view) => `drop view if exists ${view};`).join(' ')} commit`)
@@ -158,9 +159,12 @@ export class SqlSession implements Disposable {
   async #createViews(execution: Execution): Promise<{ views: string[]; notices: Notice[]; isPartial: boolean }> {
     const { statement, topics, references } = execution
     const narrowing = execution.narrows ? await statement.narrowing() : null
+    const projection = execution.narrows ? await statement.projection() : 'all'
+    const reading = { ...execution, narrowing, projection } as const
     const topicByView = new Map<string, string>()
-    const notices = references.flatMap((reference) => hiddenTopicNotices(reference, topics))
-    const bindings = await this.#tables.bind(references, { ...execution, narrowing })
+    const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
+    const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
+    const bindings = await this.#tables.bind(references, reading)
     for (const { references: group, snapshot } of bindings) {
       for (const { topic, view, schema, name } of group) {
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
@@ -171,7 +175,7 @@ export class SqlSession implements Disposable {
         topicByView.set(qualified, topic)
         const creation = `create view ${qualified} as ${snapshot.sql(view)}`
         await this.#database.rows(`create schema if not exists memory.${identifier(schema)}; ${creation}`)
-        notices.push(...snapshot.notices(view))
+        notices.push(...(await snapshot.notices(view, noticeOptions)))
       }
     }
     return { views: [...topicByView.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial) }

@@ -1,6 +1,7 @@
 /** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
 import type { Database } from './database.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
+import { type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
 import { type Path, type SyntaxNode, tablesIn } from './query/syntax-tree.ts'
 
@@ -57,6 +58,11 @@ export class Statement {
   async tables(): Promise<Path[]> {
     const query = await this.#query()
     return query === null ? possibleTables(this.tokens) : tablesIn(query)
+  }
+
+  async projection(): Promise<Projection> {
+    const query = await this.#query()
+    return query === null ? 'all' : projectionOf(query)
   }
 
   /** Must be called in the same transaction as the statement, so that `now()` returns the same value in both. */

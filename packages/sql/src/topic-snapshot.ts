@@ -1,14 +1,18 @@
 /** The local snapshot of a topic that a scan produces: its spool file, the SQL of its views, and the notices for the user. */
+import type { Database } from './database.ts'
 import { appendTo, removeFile } from './files.ts'
+import { covers, type Projection } from './query/projection.ts'
 import { identifier, literal } from './query/sql-text.ts'
-import { type Column, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
-import { RECORD_COLUMNS } from './rows/shape.ts'
+import { MEMBER, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
 import { Spool } from './rows/spool.ts'
+import { type Caveat, type Column, RECORD_COLUMNS } from './rows/sql-type.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
 
 /** The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search path. */
 export const VIEWS = ['topics', 'latest', 'raw', 'rejected'] as const
 export type View = (typeof VIEWS)[number]
+
+type Cell = readonly [name: string, sql: string]
 
 export interface Notice {
   readonly text: string
@@ -17,25 +21,41 @@ export interface Notice {
 }
 
 const SPOOLED_TYPES = {
-  _key: 'VARCHAR',
-  _timestamp: 'BIGINT',
-  _partition: 'INTEGER',
-  _offset: 'BIGINT',
-  _headers: 'STRUCT(key VARCHAR, value VARCHAR)[]',
-  _key_bytes: 'VARCHAR',
-  _tombstone: 'BOOLEAN',
-  _error: 'VARCHAR',
-  _raw: 'VARCHAR',
+  [MEMBER.key]: 'VARCHAR',
+  [MEMBER.keyBytes]: 'VARCHAR',
+  [MEMBER.timestampMs]: 'BIGINT',
+  [MEMBER.partition]: 'INTEGER',
+  [MEMBER.offset]: 'BIGINT',
+  [MEMBER.headers]: 'STRUCT(key VARCHAR, value VARCHAR)[]',
+  [MEMBER.isTombstone]: 'BOOLEAN',
+  [MEMBER.error]: 'VARCHAR',
+  [MEMBER.raw]: 'VARCHAR',
 }
-/** Converts a record timestamp to SQL. Yields NULL for −1 (no timestamp) and for values beyond DuckDB's timestamp range. */
-const TIMESTAMP = 'case when _timestamp between 0 and 9e15 then make_timestamptz(_timestamp * 1000) end'
-const RECORD_CELLS = ['_key', `${TIMESTAMP} as _timestamp`, '_partition', '_offset', `ifnull(_headers, []) as _headers`]
+const RECORD_CELLS: readonly Cell[] = [
+  ['_key', MEMBER.key],
+  // A timestamp is NULL if it is −1 (no timestamp), or beyond DuckDB's range.
+  [
+    '_timestamp',
+    `case when ${MEMBER.timestampMs} between 0 and 9e15 then make_timestamptz(${MEMBER.timestampMs} * 1000) end`,
+  ],
+  ['_partition', MEMBER.partition],
+  ['_offset', MEMBER.offset],
+  ['_headers', `ifnull(${MEMBER.headers}, [])`],
+]
+/** The value of a column that the scan skipped. If the analysis of a statement missed a column, it fails instead of reading NULL. */
+const SKIPPED = `error('The query reads a column that the scan skipped. This is a bug in ottla sql; --full-scan avoids it')`
+const CAVEAT_TEXTS: Readonly<Record<Caveat, (type: string) => string>> = {
+  mixed: (type) => `has values of mixed types, so its type is ${type}`,
+  rounded: (type) => `has numbers that may be rounded, because no exact type holds them all. Its type is ${type}`,
+  truncated: () => 'has times that are truncated to microseconds. --nanoseconds keeps all digits',
+}
 /** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */
 const LINE_BYTES_MIN = 2 << 20
 
 export class TopicSnapshot implements Disposable {
   readonly #topic: string
   readonly #path: string
+  readonly #projection: Projection
   readonly #writer: RowWriter
   readonly #spool: Spool
   #columns: readonly Column[] = []
@@ -50,7 +70,8 @@ export class TopicSnapshot implements Disposable {
     try {
       snapshot.#deleted = await new Scan(source, { ...options, writer }).run()
       if (writer.registryFailure !== null) throw writer.registryFailure
-      if (!options.isRaw && writer.rowCount + writer.rejectedCount === 0) await writer.declareLatestSchema()
+      if (!options.isRaw && writer.columns().length + writer.rowCount + writer.rejectedCount === 0)
+        await writer.declareLatestSchema()
       snapshot.#spool.flush()
       snapshot.#columns = writer.columns()
       return snapshot
@@ -63,6 +84,7 @@ export class TopicSnapshot implements Disposable {
   private constructor(path: string, options: RowWriterOptions) {
     this.#topic = options.topic
     this.#path = path
+    this.#projection = options.projection
     this.#spool = new Spool((bytes) => appendTo(path, bytes))
     this.#writer = new RowWriter(this.#spool, options)
   }
@@ -72,51 +94,91 @@ export class TopicSnapshot implements Disposable {
     return RECORD_COLUMNS.includes(name) || this.#columns.some((column) => column.name.toLowerCase() === name)
   }
 
+  get hasRejections(): boolean {
+    return this.#writer.rejectedCount > 0
+  }
+
+  /** Whether the snapshot can stand in for a scan of these columns. A scan of more columns may have rejected more records. */
+  serves(projection: Projection): boolean {
+    return covers(this.#projection, projection) && (!this.hasRejections || covers(projection, this.#projection))
+  }
+
   /** The query that defines a view. */
   sql(view: View): string {
-    const spooled = this.#columns.map(({ name, spooled }) => [name, spooled])
+    const { error, isTombstone, raw } = MEMBER
+    if (view === 'raw') return this.#select([this.#ifRead(['_value', raw])])
+    if (view === 'rejected') {
+      return `${this.#select([
+        ['_error', error],
+        ['_value', raw],
+      ])} where ${error} is not null`
+    }
+    const rows = this.#select(
+      this.#columns.map(({ name, type, field }) => [name, field.isRead ? `"${field.index}"::${type}` : SKIPPED]),
+    )
+    if (view === 'latest') return `${rows} where ${error} is null and ${isTombstone} is null and ${this.#isLatest()}`
+    return this.hasRejections ? `${rows} where ${error} is null` : rows
+  }
+
+  #select(cells: readonly Cell[]): string {
+    const all = [...cells, ...RECORD_CELLS.map((cell) => this.#ifRead(cell))]
+    return `select ${all.map(([name, sql]) => `${sql} as ${identifier(name)}`).join(', ')} from ${this.#file()}`
+  }
+
+  #ifRead([name, sql]: Cell): Cell {
+    return [name, covers(this.#projection, new Set([name])) ? sql : SKIPPED]
+  }
+
+  #file(): string {
+    const spooled = this.#columns.flatMap(({ field, spooled }) => (field.isRead ? [[`${field.index}`, spooled]] : []))
     const types = [...spooled, ...Object.entries(SPOOLED_TYPES)].map(
       ([name, type]) => `${literal(name!)}: ${literal(type!)}`,
     )
     const lineBytes = Math.max(LINE_BYTES_MIN, this.#spool.lineBytesMax + 1)
     const options = `columns = {${types.join(', ')}}, maximum_object_size = ${lineBytes}, hive_partitioning = false`
-    const file = `read_ndjson(${literal(this.#path)}, ${options})`
-    const select = (cells: readonly string[]): string =>
-      `select ${[...cells, ...RECORD_CELLS].join(', ')} from ${file} as spool`
-    if (view === 'raw') return select(['_raw as _value'])
-    if (view === 'rejected') return `${select(['_error', '_raw as _value'])} where _error is not null`
-    const rows = select(this.#columns.map(({ name, type }) => `${identifier(name)}::${type} as ${identifier(name)}`))
-    if (view === 'topics') return this.#writer.rejectedCount === 0 ? rows : `${rows} where _error is null`
-    // As in compaction, keys are scoped to their partition. A tombstone or a rejected record hides the earlier values of its key.
-    const lasts = `select _partition, max(_offset) from ${file} where _key is not null group by _partition, _key, _key_bytes`
-    return `${rows} where _error is null and _tombstone is null and (_partition, _offset) in (${lasts})`
+    return `read_ndjson(${literal(this.#path)}, ${options})`
   }
 
-  notices(view: View): Notice[] {
+  /** As in compaction, keys are scoped to their partition. A tombstone or a rejected record hides the earlier values of its key. */
+  #isLatest(): string {
+    const { key, keyBytes, partition, offset } = MEMBER
+    const lasts = `select ${partition}, max(${offset}) from ${this.#file()} where ${key} is not null`
+    return `(${partition}, ${offset}) in (${lasts} group by ${partition}, ${key}, ${keyBytes})`
+  }
+
+  /** `columns` are those that the statement reads. With `isStrict`, a record without a key is a loss for the `latest` view. */
+  async notices(
+    view: View,
+    { database, columns, isStrict }: { database: Database; columns: Projection; isStrict: boolean },
+  ): Promise<Notice[]> {
     const name = identifier(this.#topic)
+    const { keylessCount, undecodedKeys } = this.#writer
     const losses = this.#deleted.map(
       ({ partition, from, until }) =>
-        `Offsets ${from} to ${until - 1} of partition ${partition} of ${name} were deleted during the scan and are missing from the result`,
+        `Offsets ${from} to ${until - 1} of partition ${partition} of ${name} were deleted during the scan`,
     )
+    if (await this.#lacksRejected(view, database)) losses.push(this.#rejectionsText())
     const isDecoded = view === 'topics' || view === 'latest'
-    const { rejectedCount, keylessCount, undecodedKeys } = this.#writer
-    if (isDecoded && rejectedCount > 0) losses.push(this.#omissionText())
-    if (view === 'latest' && keylessCount > 0)
-      losses.push(`latest.${name} omits ${records(keylessCount)} without a key`)
-    const remarks = (isDecoded ? this.#columns : []).flatMap((column) => [
-      ...(column.name === column.field
-        ? []
-        : [`The field "${column.field}" of ${name} is mapped to the column "${column.name}"`]),
-      ...(column.isMixed
-        ? [`The column "${column.name}" of ${name} has values of mixed types, so its type is ${column.type}`]
-        : []),
+    const read = this.#columns.filter((column) => isDecoded && covers(columns, new Set([column.name.toLowerCase()])))
+    const remarks = read.flatMap(({ name: column, field, type, caveats }) => [
+      ...(column === field.name ? [] : [`The field "${field.name}" of ${name} is mapped to the column "${column}"`]),
+      ...caveats.map((caveat) => `The column "${column}" of ${name} ${CAVEAT_TEXTS[caveat](type)}`),
     ])
     if (undecodedKeys !== null)
       remarks.push(`The _key column of ${name} could not be decoded in ${rejectionText(undecodedKeys)}`)
+    if (view === 'latest' && keylessCount > 0)
+      (isStrict ? losses : remarks).push(`latest.${name} omits ${records(keylessCount)} without a key`)
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]
   }
 
-  #omissionText(): string {
+  /** The `latest` view does not lack a rejected record that a later one supersedes. */
+  async #lacksRejected(view: View, database: Database): Promise<boolean> {
+    if (!this.hasRejections || view !== 'latest') return this.hasRejections && view === 'topics'
+    const lost = `select 1 from ${this.#file()} where ${MEMBER.error} is not null and ${this.#isLatest()} limit 1`
+    return (await database.rows(lost)).length > 0
+  }
+
+  #rejectionsText(): string {
     const name = identifier(this.#topic)
     const { rejectedCount, rejections } = this.#writer
     return [

@@ -2,11 +2,15 @@
 import { join } from 'node:path'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
-import { withoutUpperBounds } from './query/condition.ts'
+import { type Extent, stableExtentOf } from './open-transactions.ts'
+import { ALWAYS, boundsOf, withoutUpperBounds } from './query/condition.ts'
 import type { Narrowing } from './query/narrowing.ts'
+import type { Projection } from './query/projection.ts'
+import { identifier } from './query/sql-text.ts'
 import type { Path } from './query/syntax-tree.ts'
 import type { RegistrySource } from './rows/schema-decoders.ts'
-import { extentOf, fullPlan, narrowedPlan, type OffsetRange, type ScanProgress } from './scan.ts'
+import { RECORD_COLUMNS } from './rows/sql-type.ts'
+import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
 import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference {
@@ -21,13 +25,14 @@ export interface TopicReference {
 /** The state of a topic at the start of a statement. */
 export interface TopicState {
   readonly id: string
-  readonly extent: readonly OffsetRange[]
+  readonly extent: Extent
 }
 
 /** A snapshot and the table references that use it. The references name the same topic, and are all raw or all decoded. */
 export interface Binding {
   readonly references: readonly TopicReference[]
   readonly snapshot: TopicSnapshot
+  /** Whether the columns were inferred from a part of the topic. */
   readonly isPartial: boolean
 }
 
@@ -35,8 +40,26 @@ export interface TopicTablesOptions {
   readonly client: Client
   readonly registry: RegistrySource
   readonly directory: string
+  /** Whether a statement succeeds although records are missing from one of its tables. */
+  readonly allowsMissing: boolean
+  /** Whether a narrowed scan infers the columns from the records that it needs, rather than from the whole topic. */
+  readonly infersFromPart: boolean
+  /** Whether times keep their nanoseconds. */
+  readonly keepsNanos: boolean
   readonly onProgress: (progress: ScanProgress) => void
+  readonly onNotice: (text: string) => void
 }
+
+/** What a statement reads of its topics. If `narrowing` is set, it has only one table. */
+export interface Reading {
+  readonly states: ReadonlyMap<string, TopicState>
+  readonly narrowing: Narrowing | null
+  readonly projection: Projection
+  readonly signal: AbortSignal
+}
+
+/** A scan that fetches this many offsets only for their types tells the user how to avoid that. */
+const INSPECTED_QUIETLY_MAX = 2_000_000
 
 /** Resolves a table name to a topic, or returns null. An exact match takes precedence over a case-insensitive match. */
 export function resolveTopic(path: Path, topics: readonly string[]): TopicReference | null {
@@ -65,6 +88,19 @@ export function hiddenTopicNotices({ path, topic }: TopicReference, topics: read
   return [{ text, isLoss: false }]
 }
 
+/** Returns a notice for each partition in which an open transaction holds back records that the statement may need. */
+export function heldBackNotices({ topic, view }: TopicReference, { states, narrowing }: Reading): Notice[] {
+  const condition = narrowing?.condition ?? ALWAYS
+  const needed = view === 'latest' ? withoutUpperBounds(condition) : condition
+  return states
+    .get(topic)!
+    .extent.heldBack.filter(({ partition, from }) => (boundsOf(needed, partition)?.offsetMax ?? -1) >= from)
+    .map(({ partition, from }) => ({
+      text: `An open transaction at offset ${from} of partition ${partition} of ${identifier(topic)} holds back the records behind it`,
+      isLoss: true,
+    }))
+}
+
 export class TopicTables {
   readonly #options: TopicTablesOptions
   /** The last snapshot of each topic, raw or decoded, and a description of its contents. */
@@ -76,51 +112,76 @@ export class TopicTables {
   }
 
   async stateOf(topic: string, { signal }: { signal: AbortSignal }): Promise<TopicState> {
-    const { client } = this.#options
+    const { client, allowsMissing } = this.#options
     const { error, partitions, topicId } = (await describeTopics(client, [topic], { signal }))[0]!
     if (error !== null) throw error
     const numbers = partitions.map(({ partition }) => partition)
-    return { id: topicId, extent: await extentOf({ client, topic, signal }, numbers) }
+    const extent = await stableExtentOf({ client, topic, signal }, { partitions: numbers, waits: !allowsMissing })
+    return { id: topicId, extent }
   }
 
-  /** Takes a snapshot of each topic that a statement references. If `narrowing` is set, there is only one reference. */
-  async bind(
-    references: readonly TopicReference[],
-    options: { states: ReadonlyMap<string, TopicState>; narrowing: Narrowing | null; signal: AbortSignal },
-  ): Promise<Binding[]> {
+  /** Takes a snapshot of each topic that a statement references. */
+  async bind(references: readonly TopicReference[], reading: Reading): Promise<Binding[]> {
     const bindings: Binding[] = []
     for (const group of Map.groupBy(references, snapshotKey).values()) {
-      const state = options.states.get(group[0]!.topic)!
-      bindings.push({ references: group, ...(await this.#snapshotFor(group[0]!, { ...options, state })) })
+      const projection = projectionFor(group, reading.projection)
+      bindings.push({ references: group, ...(await this.#snapshotFor(group[0]!, { ...reading, projection })) })
     }
     return bindings
   }
 
-  async #snapshotFor(
-    reference: TopicReference,
-    { state, narrowing, signal }: { state: TopicState; narrowing: Narrowing | null; signal: AbortSignal },
-  ): Promise<{ snapshot: TopicSnapshot; isPartial: boolean }> {
+  async #snapshotFor(reference: TopicReference, reading: Reading): Promise<Omit<Binding, 'references'>> {
+    const { narrowing, projection, signal } = reading
     const { topic, view } = reference
+    const { id, extent } = reading.states.get(topic)!
     const source = { client: this.#options.client, topic, signal }
     const key = snapshotKey(reference)
     const cached = this.#snapshots.get(key)
-    const full = fullPlan(state.extent)
-    const fullContent = JSON.stringify([state.id, full])
+    const full = fullPlan(extent.ranges)
+    const contentOf = ({ ranges, rowsMax }: ScanPlan): string => JSON.stringify([id, ranges, rowsMax])
     // Do not reuse the snapshot of an empty topic, because its columns come from a schema that may have changed.
-    if (cached?.content === fullContent && full.ranges.length > 0) return { ...cached, isPartial: false }
-    const plan =
-      narrowing === null ? full : await narrowedPlan(source, { extent: state.extent, ...needsOf(view, narrowing) })
-    const content = JSON.stringify([state.id, plan])
+    const isCurrent = cached?.content === contentOf(full) && full.ranges.length > 0
+    // A narrowed statement does not need the rejected records of the whole topic.
+    const isUsable = isCurrent && (narrowing === null || !cached.snapshot.hasRejections)
+    if (isUsable && cached.snapshot.serves(projection)) return { snapshot: cached.snapshot, isPartial: false }
+    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection })
+    const plan = needs === null ? full : await narrowedPlan(source, { extent: extent.ranges, ...needs })
+    const isFull = contentOf(plan) === contentOf(full)
+    // The second scan of an unchanged topic reads all columns, so that later statements need no third.
+    const scanned = isFull && isCurrent && !cached.snapshot.hasRejections ? 'all' : projection
     cached?.snapshot[Symbol.dispose]()
     this.#snapshots.delete(key)
+    this.#warnIfSlow(topic, plan)
     const path = join(this.#options.directory, `${this.#fileCount++}.jsonl`)
-    const snapshot = await TopicSnapshot.take(source, { ...this.#options, plan, path, isRaw: view === 'raw' })
-    this.#snapshots.set(key, { content, snapshot })
-    const isPartial = content !== fullContent
-    // Only the `topics` and `latest` views have columns that depend on the scanned records.
-    const expected = view === 'topics' || view === 'latest' ? (narrowing?.columns ?? []) : []
-    if (!isPartial || expected.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
-    return await this.#snapshotFor(reference, { state, narrowing: null, signal })
+    const options = { ...this.#options, plan, path, projection: scanned, isRaw: view === 'raw' }
+    const snapshot = await TopicSnapshot.take(source, options)
+    this.#snapshots.set(key, { content: contentOf(plan), snapshot })
+    if (!snapshot.serves(projection)) return await this.#snapshotFor(reference, reading)
+    const isPartial = !isFull && needs?.inference === 'sample'
+    if (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
+    return await this.#snapshotFor(reference, { ...reading, narrowing: null })
+  }
+
+  #needsOf(view: View, { narrowing, projection }: { narrowing: Narrowing; projection: Projection }): Needs {
+    const { condition, rowsMax, columns } = narrowing
+    // Only the `topics` and `latest` views have columns that depend on the records.
+    const readsFields =
+      (view === 'topics' || view === 'latest') &&
+      (projection === 'all' || columns.some((name) => !RECORD_COLUMNS.includes(name)))
+    return {
+      condition: view === 'latest' ? withoutUpperBounds(condition) : condition,
+      // The scan does not count the rows of the `latest` and `rejected` views.
+      rowsMax: view === 'topics' || view === 'raw' ? rowsMax : Infinity,
+      inference: !readsFields ? 'rows' : this.#options.infersFromPart ? 'sample' : 'topic',
+    }
+  }
+
+  #warnIfSlow(topic: string, { ranges, rowsMax, fetched, inspectedMin }: ScanPlan): void {
+    const extra = offsetCountOf(fetched) - Math.min(rowsMax, offsetCountOf(ranges))
+    if (inspectedMin < Infinity || extra <= INSPECTED_QUIETLY_MAX) return
+    this.#options.onNotice(
+      `Reading all of ${identifier(topic)} to infer its columns. --partial-scan reads only the records that the query selects`,
+    )
   }
 }
 
@@ -128,10 +189,9 @@ function snapshotKey({ topic, view }: TopicReference): string {
   return view === 'raw' ? `raw/${topic}` : topic
 }
 
-/** LIMIT is not pushed down for the `latest` and `rejected` views, because the scan does not count their rows. */
-function needsOf(view: View, { condition, rowsMax }: Narrowing): Omit<Narrowing, 'columns'> {
-  return {
-    condition: view === 'latest' ? withoutUpperBounds(condition) : condition,
-    rowsMax: view === 'topics' || view === 'raw' ? rowsMax : Infinity,
-  }
+/** Adds the columns that the views themselves need. */
+function projectionFor(references: readonly TopicReference[], projection: Projection): Projection {
+  const has = (view: View): boolean => references.some((reference) => reference.view === view)
+  if (projection === 'all' || has('rejected')) return 'all'
+  return has('latest') ? projection.union(new Set(['_key', '_partition', '_offset'])) : projection
 }

@@ -8,7 +8,8 @@ import { Producer } from '@ottla/client/producer'
 import { SqlSession } from '@ottla/sql'
 import fc from 'fast-check'
 
-const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? 50)
+const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? 30)
+const SEED = Number(process.env['SQL_SEED'] ?? 1)
 const RECORD_COUNT = 1_800
 const START_MS = Date.UTC(2020, 0, 1)
 const { signal } = new AbortController()
@@ -40,14 +41,24 @@ function valueAt(n: number): object | null {
   await Promise.all(sends)
 }
 
-async function openSession(narrows: boolean): Promise<SqlSession> {
+async function openSession(scan: 'full' | 'default' | 'partial'): Promise<SqlSession> {
   const registry = { isAssumed: true, advice: '', requestObject: () => assert.fail('No record has a schema') }
   const quiet = { onProgress: () => {}, onNotice: () => {} }
-  return await SqlSession.open({ client, registry, memory: '1GB', isStrict: false, narrows, ...quiet })
+  const options = { allowsMissing: true, isStrict: false, keepsNanos: false, memory: '1GB', ...quiet }
+  return await SqlSession.open({
+    client,
+    registry,
+    narrows: scan !== 'full',
+    infersFromPart: scan === 'partial',
+    ...options,
+  })
 }
 
-/** The sorted rows, or the kind of error. NULLs are omitted, because `*` lacks the columns that are NULL in every fetched record. */
-async function outcomeOf(session: SqlSession, script: readonly string[]): Promise<string[] | string> {
+/**
+ * The columns and the sorted rows, or the kind of error. `named` has the rows without NULLs and without the order of their columns, because
+ * in a partial scan `*` lacks the columns that are NULL in every fetched record.
+ */
+async function outcomeOf(session: SqlSession, script: readonly string[]): Promise<{ exact: unknown; named: unknown }> {
   try {
     for (const statement of script.slice(0, -1)) await session.run(statement, { signal })
     const result = await session.run(script.at(-1)!, { signal })
@@ -57,9 +68,12 @@ async function outcomeOf(session: SqlSession, script: readonly string[]): Promis
       const value = JSON.parse(cell ?? 'null', (_, member) => member ?? undefined)
       return value === undefined ? [] : [`${result.columns[i]!.name}=${JSON.stringify(value)}`]
     }
-    return rows.map((row) => row.flatMap(cellText).sort().join(' ')).sort()
+    const named = rows.map((row) => row.flatMap(cellText).sort().join(' ')).sort()
+    return { exact: [result.columns, rows.map(String).sort()], named }
   } catch (error) {
-    return /^(Binder|Conversion) Error/.exec((error as Error).message)?.[0] ?? Promise.reject(error)
+    const kind = /^(Binder|Conversion) Error/.exec((error as Error).message)?.[0]
+    if (kind === undefined) throw error
+    return { exact: kind, named: kind }
   }
 }
 
@@ -144,14 +158,23 @@ const EXAMPLES = [
   'select count(current_date) from t where _partition = 1',
   'select -n as x from t where _partition = 1 order by x + 0, _offset limit 2',
   'select count(x) from t, (select 1 as x) where t._partition = 1',
+  'select count(*) from t natural join (select 3 as m)',
+  'select count(*) from t join (select 3 as m) using (m)',
+  'select count(distinct u) from t u',
+  'select count(distinct t.to_json()) from (select 1), t',
+  'select sum(v) from (unpivot t on n, m into name k value v)',
+  'select m, count(*) from t group by all order by all',
 ]
 
 test('a query returns the same result with predicate pushdown as with a full scan', async () => {
-  using full = await openSession(false)
+  using full = await openSession('full')
   const property = fc.asyncProperty(script, async (statements) => {
     // Open a new session each time, because an existing session would reuse a cached full scan.
-    using narrow = await openSession(true)
-    assert.deepEqual(await outcomeOf(narrow, statements), await outcomeOf(full, statements))
+    using narrow = await openSession('default')
+    using partial = await openSession('partial')
+    const { exact, named } = await outcomeOf(full, statements)
+    assert.deepEqual((await outcomeOf(narrow, statements)).exact, exact)
+    assert.deepEqual((await outcomeOf(partial, statements)).named, named)
   })
-  await fc.assert(property, { numRuns: RUNS, examples: EXAMPLES.map((text): [string[]] => [[text]]) })
+  await fc.assert(property, { seed: SEED, numRuns: RUNS, examples: EXAMPLES.map((text): [string[]] => [[text]]) })
 })

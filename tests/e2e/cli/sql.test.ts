@@ -55,8 +55,8 @@ async function csv(query: string, ...flags: string[]): Promise<string[]> {
   return (await ottla(['sql', query, '--format', 'csv', ...REGISTRY, ...flags])).trimEnd().split('\n')
 }
 
-async function jsonl(query: string): Promise<string[]> {
-  return (await ottla(['sql', query, '--format', 'jsonl', ...REGISTRY])).trimEnd().split('\n')
+async function jsonl(query: string, ...flags: string[]): Promise<string[]> {
+  return (await ottla(['sql', query, '--format', 'jsonl', ...REGISTRY, ...flags])).trimEnd().split('\n')
 }
 
 function encoder(subject: string, type: 'AVRO' | 'PROTOBUF', schema: string | object): (value: unknown) => Buffer {
@@ -74,7 +74,10 @@ async function openSession(options: Partial<Parameters<typeof SqlSession.open>[0
     client,
     registry: noRegistry,
     memory: '1GB',
+    allowsMissing: false,
     isStrict: false,
+    infersFromPart: false,
+    keepsNanos: false,
     narrows: true,
     ...quiet,
     ...options,
@@ -137,21 +140,47 @@ test('JSON schema inference handles fields that only later records have, mixed t
     '{ }',
   ])
   assert.deepEqual(await jsonl(`select ${VALUES} from loose limit 2`), [
-    'ottla: The column "v" of "loose" has values of mixed types, so its type is VARCHAR',
+    'ottla: The column "v" of "loose" has values of mixed types, so its type is JSON',
     'ottla: The field "V" of "loose" is mapped to the column "V_1"',
     'ottla: The field "_key" of "loose" is mapped to the column "_key_1"',
-    '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":"1","o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
+    '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":1,"o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
     '{"big":null,"huge":null,"fine":0.12345678901234567890123,"v":"x","o":{"a":null,"b":"é"},"__proto__":null,"V_1":2,"_key_1":3}',
   ])
   assert.deepEqual(await csv('select late from events where _partition = 0 and _offset = 0'), ['late', '""'])
 })
 
-test('a number keeps its precision regardless of the other values in its column', async () => {
+test('a number keeps its precision if an exact type holds its column, and numbers never compare as text', async () => {
   await fill('digits', [
-    '{"a":9007199254740993,"b":0.10000000000000001,"c":0.10000000000000001}',
-    '{"a":1e3,"b":0.123456789012345678,"c":1.5}',
+    '{"a":9007199254740993,"b":0.10000000000000001,"c":0.10000000000000001,"d":0.1234567890123456789}',
+    '{"a":0.5,"b":0.123456789012345678,"c":1.5,"d":1e-07}',
+    '{"d":10}',
+    '{"d":9}',
   ])
-  assert.equal((await csv('select a, b, typeof(c) from digits'))[2], '9007199254740993,0.100000000000000010,DOUBLE')
+  assert.equal((await csv('select a, b, typeof(c) from digits'))[1], '9007199254740993.0,0.100000000000000010,DOUBLE')
+  const [notice, , max] = await csv('select max(d) from digits')
+  assert.match(notice!, /"d" of "digits" has numbers that may be rounded/)
+  assert.equal(max, '10.0')
+})
+
+test('NaN or a repeated name in a field that the query does not read has no effect', async () => {
+  await fill('scores', ['{"total":10,"score":0.5}', '{"total":20,"score":NaN,"a":1,"a":1}'])
+  assert.deepEqual(await csv('select sum(total) as t, max(score) as s from scores'), ['t,s', '30,nan'])
+  assert.match(await ottla(['sql', 'select a from scores'], { code: 1 }), /two fields with the same name/)
+})
+
+test('the columns and their types come from the whole topic, unless --partial-scan is given', async () => {
+  await fill(
+    'drift',
+    [
+      { partition: 1, value: '{"n":1}' },
+      { partition: 0, value: '{"first":true,"n":0.5}' },
+      { partition: 0, value: 'not JSON' },
+    ],
+    2,
+  )
+  const query = `select ${VALUES} from drift where _partition = 1`
+  assert.deepEqual(await csv(query), ['first,n', ',1.0'])
+  assert.deepEqual(await csv(query, '--partial-scan'), ['n', '1'])
 })
 
 test('a column name resolves to a field of the topic, even if no record in the scanned range has that field', async () => {
@@ -212,10 +241,10 @@ test('a filter on one reference to a topic is not pushed down to a table functio
   assert.deepEqual(await csv(`${view}; select count(*) as n from b`), ['n', '3'])
 })
 
-test('undecodable records are omitted from the table with a warning, and can be queried as rejected.TOPIC', async () => {
+test('undecodable records fail the query unless it allows that, and can be queried as rejected.TOPIC', async () => {
   const unknownId = Buffer.from([0, 0, 0, 9, 9, 1])
   await fill('dirty', ['{"a":1}', '{"a":"x","b":', 'text', unknownId, { value: null }, '{"a":2}'])
-  const lines = await csv(`select ${VALUES} from dirty where a > 0`)
+  const lines = await csv(`select ${VALUES} from dirty where a > 0`, '--allow-missing')
   assert.match(
     lines.join('\n'),
     /omits 3 records that could not be converted to rows:\n.*offset 1: the value is not valid JSON/,
@@ -227,7 +256,11 @@ test('undecodable records are omitted from the table with a warning, and can be 
     '0x000000090901',
   ])
   assert.deepEqual(await csv('select count(*) as n from raw.dirty'), ['n', '6'])
-  assert.doesNotMatch(await ottla(['sql', 'from dirty', '--strict', ...REGISTRY], { code: 1 }), /_offset/)
+  for (const flags of [[], ['--strict']]) {
+    const failure = await ottla(['sql', 'from dirty', ...flags, ...REGISTRY], { code: 1 })
+    assert.match(failure, /omits 3 records.*add --allow-missing\n$/s)
+  }
+  assert.deepEqual(await csv('select a from dirty where _offset > 4'), ['a', '2'])
 })
 
 test('an Avro table has the columns of all its schema versions, with their logical types', async () => {
@@ -262,19 +295,54 @@ test('an Avro table has the columns of all its schema versions, with their logic
   }
   await fill('avro', [{ key, value: first({ id: 1, _offset: 'own' }) }, second(value)])
   const query = 'select _key, id, _offset_1, price, "at", day, hex(blob) as blob, tags, next from avro'
-  assert.deepEqual((await jsonl(query)).slice(1), [
+  assert.match((await jsonl('select "at" from avro')).join(), /truncated to microseconds.*12:00:00.123456\+00/)
+  assert.deepEqual((await jsonl(query, '--nanoseconds')).slice(1), [
     '{"_key":"ab","id":1,"_offset_1":"own","price":null,"at":null,"day":null,"blob":null,"tags":null,"next":null}',
     '{"_key":null,"id":9223372036854775807,"_offset_1":null,"price":1234567890123456789012345678.91,"at":"2026-05-01 12:00:00.123456789+00","day":"2026-05-01","blob":"005CFF","tags":{"x":"NaN"},"next":null}',
   ])
-  await ottla(['sql', 'from avro', '-o', directory.of('avro.parquet'), ...REGISTRY])
+  await ottla(['sql', 'from avro', '-o', directory.of('avro.parquet'), '--nanoseconds', ...REGISTRY])
   assert.deepEqual(
     await jsonl(query.replace(/avro$/, `'${directory.of('avro.parquet')}'`)),
-    (await jsonl(query)).slice(1),
+    (await jsonl(query, '--nanoseconds')).slice(1),
   )
 
   await fill('unwritten', [])
   encoder('unwritten-value', 'AVRO', record({ total: 'long' }))
   assert.deepEqual(await csv('select count(total) as n from unwritten'), ['n', '0'])
+})
+
+test('the aliases and defaults of the latest Avro schema apply to earlier records, also in nested records', async () => {
+  const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
+  const versionOf = (...fields: object[]) =>
+    encoder('renamed-value', 'AVRO', record('R', ...fields, { name: 'in', type: ['null', record('N', ...fields)] }))
+  const first = versionOf({ name: 'amount', type: 'int' })
+  const second = versionOf({ name: 'total', type: 'long', aliases: ['amount'] }, { name: 'n', type: 'int', default: 1 })
+  await fill('renamed', [first({ amount: 5, in: { amount: 6 } }), second({ total: 7, n: 2, in: null })])
+  assert.deepEqual(await jsonl(`select ${VALUES} from renamed`), [
+    '{"amount":5,"total":5,"in":{"amount":6,"total":6,"n":1},"n":1}',
+    '{"amount":null,"total":7,"in":null,"n":2}',
+  ])
+  assert.deepEqual(await csv('select sum(total * n) as s from renamed'), ['s', '19'])
+})
+
+test('an Avro decimal is a number, whatever its declared precision', async () => {
+  const cases = [
+    [64, 2, 0x03e8n, 'DECIMAL(38,2)', '10.00'],
+    [2, 2, 0x03e8n, 'DECIMAL(4,2)', '10.00'],
+    [76, 38, 10n ** 39n, 'DECIMAL(38,18)', '10.000000000000000000'],
+    [64, 2, 10n ** 50n, 'DOUBLE', '1e+48'],
+  ] as const
+  for (const [index, [precision, scale, unscaled, type, max]] of cases.entries()) {
+    const fields = [{ name: 'd', type: { type: 'bytes', logicalType: 'decimal', precision, scale } }]
+    const schema = JSON.stringify({ type: 'record', name: 'R', fields })
+    const id = registry.register(`decimals${index}-value`, { schema })
+    const values = [(9n * unscaled) / 10n, unscaled].map((value) =>
+      withId(id, Buffer.of(2 * 30), Buffer.from(value.toString(16).padStart(60, '0'), 'hex')),
+    )
+    await fill(`decimals${index}`, values)
+    const lines = await jsonl(`select typeof(max(d)) as type, max(d)::varchar as max from decimals${index}`)
+    assert.deepEqual(JSON.parse(lines.at(-1)!), { type, max })
+  }
 })
 
 test('Protobuf and JSON Schema produce typed columns, and the query fails if the registry cannot be used', async () => {
@@ -290,13 +358,14 @@ test('Protobuf and JSON Schema produce typed columns, and the query fails if the
     '{"id":18446744073709551615,"e":"B","m":{"1":"x"},"r":[-1],"created_at":"0001-01-01 00:00:00+00"}',
     '{"id":0,"e":"A","m":{},"r":[],"created_at":null}',
   ])
-  const properties = { total: { type: 'number' }, absent: { type: 'integer' } }
+  const properties = { total: { type: 'number' }, absent: { $ref: '#/$defs/count' } }
   const id = registry.register('js-value', {
     schemaType: 'JSON',
-    schema: JSON.stringify({ type: 'object', properties }),
+    schema: JSON.stringify({ type: 'object', properties, $defs: { count: { type: 'integer' } } }),
   })
   await fill('js', [withId(id, Buffer.alloc(0), Buffer.from('{"total":1,"extra":true}'))])
   assert.deepEqual(await jsonl(`select ${VALUES} from js`), ['{"total":1.0,"absent":null,"extra":true}'])
+  assert.deepEqual(await csv('select typeof(absent) as type from js'), ['type', 'BIGINT'])
 
   const { intercept } = registry
   registry.intercept = () => ({ status: 401, body: {} })
@@ -317,6 +386,7 @@ test('a schema with a missing reference is reported for values and keys, and doe
   const notices: string[] = []
   using session = await openSession({
     registry: { isAssumed: false, advice: '', requestObject },
+    allowsMissing: true,
     onNotice: (text) => notices.push(text),
   })
   const result = await session.run('select _key from dangling order by _offset', { signal })
@@ -359,6 +429,35 @@ test('the latest-value view of a topic contains the last value of each key, and 
   assert.deepEqual(await csv('select n from latest.compacted where _offset <= 2'), ['n', '3'])
 })
 
+test('the latest-value view fails for an undecodable record only if it is the last of its key', async () => {
+  await fill('repaired', [{ key: 'a', value: 'oops' }, { key: 'a', value: '{"n":1}' }, { value: '{"n":2}' }])
+  const query = 'select n from latest.repaired'
+  assert.deepEqual(await csv(query), ['ottla: latest."repaired" omits 1 record without a key', 'n', '1'])
+  await ottla(['sql', query, '--strict'], { code: 1 })
+  await producer.send('repaired', { key: 'a', value: 'oops' })
+  assert.match(await ottla(['sql', query], { code: 1 }), /could not be converted/)
+})
+
+test('a query waits for an open transaction that holds back committed records, and fails if it stays open', async () => {
+  await fill('held', ['{"n":1}'])
+  await using writer = new Producer(client, { transactionalId: 'held' })
+  const query = 'select sum(n) as n from held'
+  let waiting: Promise<string[]> | undefined
+  await writer.transaction(async (transaction) => {
+    await transaction.send('held', { value: '{"n":2}' })
+    await producer.send('held', { value: '{"n":4}' })
+    assert.match((await csv(query, '--allow-missing')).join(), /open transaction at offset 1 of partition 0.*,n,1$/)
+    // This client's clock runs fast, so that its wait ends early.
+    const clock = { ...systemClock, monotonicMs: () => 20 * systemClock.monotonicMs() }
+    const impatient = Object.create(client, { ports: { value: { ...client.ports, clock } } })
+    using session = await openSession({ client: impatient })
+    await assert.rejects(session.run(query, { signal }), /holds back the records behind it/)
+    await session.run(`${query} where _offset = 0`, { signal })
+    waiting = csv(query)
+  })
+  assert.deepEqual(await waiting, ['n', '7'])
+})
+
 test('a table excludes the records of aborted and open transactions', async () => {
   await fill('ledger', [])
   await using writer = new Producer(client, { transactionalId: 'sql' })
@@ -379,7 +478,7 @@ test('predicate pushdown reduces the scanned range of single-topic queries, and 
   const onProgress = ({ records }: { records: number }): void => {
     fetched = records
   }
-  using narrow = await openSession({ onProgress })
+  using narrow = await openSession({ onProgress, infersFromPart: true })
   using full = await openSession({ narrows: false })
   const rowsOf = async (session: SqlSession, query: string) => {
     const result = await session.run(query, { signal })
@@ -429,6 +528,12 @@ test('predicate pushdown reduces the scanned range of single-topic queries, and 
     await narrow.run(`${start} from events where _partition = 1 order by n`, { signal })
     assert.equal(fetched, 3_000)
   }
+  // Without inference from a part, a scan is narrowed only if the query reads no field.
+  using exact = await openSession({ onProgress })
+  await rowsOf(exact, 'select max(_key) from events where _partition = 1')
+  assert.equal(fetched, 3_000)
+  await rowsOf(exact, 'select max(n) from events where _partition = 1')
+  assert.ok(fetched > 6_000)
 })
 
 test('records that are deleted during a scan are reported', async () => {
@@ -442,7 +547,7 @@ test('records that are deleted during a scan are reported', async () => {
     registry.intercept = intercept
     return null
   }
-  const [notice, , last] = await csv('select max(_offset) from big')
+  const [notice, , last] = await csv('select max(_offset) from big', '--allow-missing')
   assert.match(notice!, /Offsets \d+ to 117 of partition 0 of "big" were deleted during the scan/)
   assert.equal(last, '119')
 })
@@ -453,6 +558,13 @@ test('text values are escaped for terminal, spreadsheet and JSON output', async 
   assert.match((await csv(query, '--keep-formulas'))[1]!, /^=1/)
   assert.match(await ottla(['sql', query]), /\\u001b\\u009b/)
   assert.match((await jsonl(query))[0]!, /"c":"\\u001b\\u009b"/i)
+})
+
+test('text keeps a leading U+FEFF, and Parquet keeps a 39-digit integer', async () => {
+  assert.deepEqual(await csv(`select chr(65279) || 'abc' as a`), ['a', '\ufeffabc'])
+  const [file, hash] = [directory.of('hash.parquet'), String(2n ** 128n - 1n)]
+  await ottla(['sql', `select '${hash}'::uhugeint as h`, '-o', file])
+  assert.deepEqual(await csv(`from '${file}'`), ['h', hash])
 })
 
 test('a CSV row whose only column is NULL is not an empty line', async () => {

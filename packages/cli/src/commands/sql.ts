@@ -16,7 +16,10 @@ interface SqlOptions extends RegistryOptions {
   readonly format?: TextFormat | 'parquet'
   readonly output?: string
   readonly keepFormulas?: boolean
+  readonly allowMissing?: boolean
   readonly strict?: boolean
+  readonly partialScan?: boolean
+  readonly nanoseconds?: boolean
   readonly fullScan?: boolean
   readonly memory: string
   readonly tempDir?: string
@@ -33,6 +36,7 @@ const EXTENSIONS: Readonly<Record<string, Format>> = {
   '.txt': 'table',
 }
 const SCRIPT_BYTES_MAX = 16 << 20
+const BAR_WIDTH = 12
 const GREETING = 'End a statement with ";". "show tables;" lists the topics. Ctrl+C cancels, and Ctrl+D exits.\n'
 
 export async function sql(context: CommandContext, query: string | undefined, options: SqlOptions): Promise<void> {
@@ -47,16 +51,23 @@ export async function sql(context: CommandContext, query: string | undefined, op
     registry: await registryOf(context, options),
     memory: options.memory,
     tempDirectory: options.tempDir,
+    allowsMissing: options.allowMissing === true,
     isStrict: options.strict === true,
     narrows: options.fullScan !== true,
+    infersFromPart: options.partialScan === true,
+    keepsNanos: options.nanoseconds === true,
     onProgress: ({ topic, records, bytes, fraction }) =>
-      runner.progress.update(records, bytes, `${topic} ${Math.floor(100 * fraction)}%: `),
+      runner.progress.update(records, bytes, `${topic} ${progressBar(fraction)} `),
     onNotice: (text) => runner.warn(printable(text, { lines: true })),
   })
   if (statements === null) return await runPrompt(context, (text, signal) => runner.run(session, text, { signal }))
   for (const [index, text] of statements.entries()) {
     await runner.run(session, text, { signal: context.signal, file: index === statements.length - 1 ? file : null })
   }
+}
+
+function progressBar(fraction: number): string {
+  return `[${'#'.repeat(Math.floor(BAR_WIDTH * fraction)).padEnd(BAR_WIDTH, '.')}] ${Math.floor(100 * fraction)}%`
 }
 
 function formatOf({ format, output }: SqlOptions): Format {

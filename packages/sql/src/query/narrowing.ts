@@ -1,21 +1,21 @@
 /**
- * Decides whether a query may read only a part of its topic, and which part. The columns of a table come from the scanned records, so a
- * partial table may lack columns, or have them in a different order. This file therefore accepts only an allowlist of query shapes:
+ * Decides whether a query needs only some records of its topic as rows, and which. This file accepts only an allowlist of query shapes:
  *
- * - The query is one SELECT on one table, so a record that WHERE excludes cannot affect the result.
- * - It refers to columns only by name, apart from a lone `*`. The caller checks that the partial table has all of these names, so none of
- *   them binds to an alias, a row or a function instead.
+ * - The query is one SELECT on one table, so a record that WHERE excludes cannot affect the result, except through the types of the columns.
+ * - It refers to columns only by name, apart from a lone `*`. So the caller can tell whether it depends on inferred columns, and whether a
+ *   partial scan has found all of them.
  *
  * Any other query reads whole topics.
  */
 import { ALWAYS, type BoundedColumn, type Condition, type Operator } from './condition.ts'
+import { pathOf } from './projection.ts'
 import type { SyntaxNode } from './syntax-tree.ts'
 
 export interface Narrowing {
   readonly condition: Condition
   /** The number of rows after which the scan may stop. Infinity unless the query is a plain projection with a LIMIT. */
   readonly rowsMax: number
-  /** The names, in lower case, that the partial table must have as columns. */
+  /** The names, in lower case, that may bind to columns of the table. */
   readonly columns: readonly string[]
 }
 
@@ -97,9 +97,7 @@ function expressionsIn(value: unknown): SyntaxNode[] {
 
 /** The parts of a dotted name that DuckDB may bind to a column: the part after the table's name, or otherwise the first part. */
 function columnsOf(node: SyntaxNode, table: string): string[] {
-  // DuckDB reads `name.upper()` as `upper(name)`.
-  const path = /^(FUNCTION|WINDOW)$/.test(node.class!) ? node.qualified_name?.path?.slice(0, -1) : node.column_names
-  const parts = (path ?? []).map((part) => part.toLowerCase())
+  const parts = pathOf(node).map((part) => part.toLowerCase())
   return parts.filter((part, i) => (i === 0 ? part !== table || parts.length === 1 : parts[i - 1] === table))
 }
 

@@ -27,6 +27,12 @@ export interface SyntaxNode {
   readonly child?: SyntaxNode
   readonly children?: readonly SyntaxNode[]
   readonly column_names?: readonly string[]
+  readonly column_name_alias?: readonly string[]
+  readonly using_columns?: readonly string[]
+  /** The kind of a join, such as `NATURAL`. */
+  readonly ref_type?: string
+  /** The call of a table function. */
+  readonly function?: SyntaxNode
   readonly function_name?: string
   readonly arguments?: readonly { readonly expression: SyntaxNode }[]
   readonly literal?: { readonly kind: string; readonly text?: string }

@@ -1,23 +1,37 @@
 /**
- * Writes a topic's records to a JSON Lines spool file, and infers their columns. Each record becomes one line: the fields of its
- * value, then `_key`, `_timestamp`, `_partition`, `_offset` and `_headers`. A line may also have:
- *
- * | member | meaning |
- * | --- | --- |
- * | `_key_bytes` | the key in hexadecimal if `_key` is not the key's text, because keys are compared as bytes |
- * | `_tombstone` | the value is null |
- * | `_error` | why the value was rejected; the line then has none of the value's fields |
- * | `_raw` | the value as text, if it was not decoded |
+ * Writes a topic's records to a JSON Lines spool file, and infers their columns. Each record becomes one line, which has only the columns
+ * that the statement reads: the fields of its value under their indexes, and the members of `MEMBER`.
  */
 import { decodeText, markedEncoding } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { readMark, schemaHeader } from '@ottla/schemas'
 import { bytesJson, plainText } from '@ottla/schemas/display'
+import type { Projection } from '../query/projection.ts'
+import { jsonOf, type Members, stringJson } from './decoded-values.ts'
 import { JsonCopier } from './json-copier.ts'
-import { stringJson } from './json-values.ts'
-import { type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
-import { type Extremes, Shape, type SqlType } from './shape.ts'
+import { type Decoder, type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
+import { Shape } from './shape.ts'
 import type { Spool } from './spool.ts'
+import { type Column, columnsOf, fieldsOfColumns } from './sql-type.ts'
+
+/** The names of the members of a line, apart from the fields. They are short, because each line repeats them. */
+export const MEMBER = {
+  key: 'k',
+  /** The key in hexadecimal if `key` is not the key's text, because keys are compared as bytes. */
+  keyBytes: 'b',
+  timestampMs: 't',
+  partition: 'p',
+  offset: 'o',
+  headers: 'h',
+  isTombstone: 'd',
+  /** Why the value was rejected. The line then has none of the value's fields. */
+  error: 'e',
+  /** The value as text, if it was not decoded. */
+  raw: 'r',
+} as const
+const LABEL = Object.fromEntries(Object.entries(MEMBER).map(([member, name]) => [member, `"${name}":`])) as Readonly<
+  Record<keyof typeof MEMBER, string>
+>
 
 /** A group of records that were rejected for the same reason, with the position of the first record. */
 export interface Rejection {
@@ -27,17 +41,14 @@ export interface Rejection {
   count: number
 }
 
-export interface Column extends SqlType {
-  readonly name: string
-  /** The original name of the field in the records. */
-  readonly field: string
-}
-
 export interface RowWriterOptions {
   readonly topic: string
   /** Whether values are left undecoded. */
   readonly isRaw: boolean
   readonly registry: RegistrySource
+  readonly projection: Projection
+  /** Whether times keep their nanoseconds. */
+  readonly keepsNanos: boolean
 }
 
 const REASONS_MAX = 5
@@ -56,8 +67,9 @@ export class RowWriter {
   undecodedKeys: Rejection | null = null
   readonly #spool: Spool
   readonly #options: RowWriterOptions
-  readonly #row = new Shape()
-  readonly #extremes: Extremes = { hasUnsafeInteger: false, hasNanos: false, hasDistantTime: false }
+  readonly #row: Shape
+  /** Whether the statement reads each of the columns that all tables have. */
+  readonly #reads: Readonly<Record<'key' | 'timestamp' | 'partition' | 'offset' | 'headers' | 'value', boolean>>
   readonly #copier: JsonCopier
   readonly #values: SchemaDecoders
   readonly #keys: SchemaDecoders
@@ -65,15 +77,24 @@ export class RowWriter {
   #hasKeySchema: boolean | null = null
   /** The reason why the value of the current record was rejected. */
   #reason: string | null = null
-  #checkedFieldCount = 0
-  #hasRenamedField = false
 
   constructor(spool: Spool, options: RowWriterOptions) {
+    const { topic, registry, projection, keepsNanos } = options
+    const reads = (column: string): boolean => projection === 'all' || projection.has(column)
     this.#spool = spool
     this.#options = options
+    this.#row = projection === 'all' ? Shape.row() : Shape.row(fieldsOfColumns(projection))
+    this.#reads = {
+      key: reads('_key'),
+      timestamp: reads('_timestamp'),
+      partition: reads('_partition'),
+      offset: reads('_offset'),
+      headers: reads('_headers'),
+      value: reads('_value'),
+    }
     this.#copier = new JsonCopier(spool, this.#row)
-    this.#values = new SchemaDecoders(options.registry, { row: this.#row, extremes: this.#extremes })
-    this.#keys = new SchemaDecoders(options.registry, { row: null, extremes: { ...this.#extremes } })
+    this.#values = new SchemaDecoders(registry, { subject: `${topic}-value`, row: this.#row, keepsNanos })
+    this.#keys = new SchemaDecoders(registry, { subject: `${topic}-key`, row: null, keepsNanos: true })
   }
 
   /** The default schema registry's error if most records so far were rejected, otherwise null. */
@@ -82,77 +103,80 @@ export class RowWriter {
   }
 
   columns(): Column[] {
-    return Array.from(this.#row.fields, ([field, { column, shape }]) => ({
-      name: column,
-      field,
-      ...shape.sqlType(this.#extremes),
-    }))
+    return columnsOf(this.#row)
   }
 
   /** Declares the columns of an empty topic from the subject TOPIC-value. */
   async declareLatestSchema(): Promise<void> {
-    await this.#values.loadSubject(`${this.#options.topic}-value`)
+    await this.#values.loadSubject()
+  }
+
+  /** Adds the types of a record to the columns, without making it a row. Returns the same as `write`. */
+  inspect(record: ConsumerRecord): Promise<unknown> | null {
+    return this.#writeValue(record)
   }
 
   /** Writes a record and returns null. If its schema must be loaded first, returns a promise that the caller awaits before retrying. */
   write(record: ConsumerRecord): Promise<unknown> | null {
-    const loading = this.#writeValue(record) ?? this.#writeKey(record)
-    const spool = this.#spool
-    if (loading !== null) {
-      spool.discardLine()
-      return loading
-    }
-    spool.ascii('"_timestamp":')
-    spool.integer(record.timestampMs)
-    spool.ascii(',"_partition":')
-    spool.integer(record.partition)
-    spool.ascii(',"_offset":')
-    spool.integer(record.offset)
-    if (record.headers.length > 0) spool.text(`,"_headers":[${record.headers.map(headerJson).join(',')}]`)
-    spool.endLine()
+    const reads = this.#reads
+    const loading = this.#writeValue(record) ?? (reads.key ? this.#writeKey(record) : null)
+    if (loading !== null) return loading
+    if (reads.timestamp) this.#writeInteger(LABEL.timestampMs, record.timestampMs)
+    if (reads.partition) this.#writeInteger(LABEL.partition, record.partition)
+    if (reads.offset) this.#writeInteger(LABEL.offset, record.offset)
+    if (reads.headers && record.headers.length > 0)
+      this.#spool.text(`${LABEL.headers}[${record.headers.map(headerJson).join(',')}],`)
+    this.#spool.endLine()
     this.#count(record)
     return null
+  }
+
+  #writeInteger(label: string, value: number): void {
+    this.#spool.ascii(label)
+    this.#spool.integer(value)
+    this.#spool.ascii(',')
   }
 
   #writeValue(record: ConsumerRecord): Promise<void> | null {
     const { value } = record
     const spool = this.#spool
     this.#reason = null
-    if (value === null) spool.ascii('{"_tombstone":true,')
-    else if (this.#options.isRaw) spool.text(`{"_raw":${bytesJson(value)},`)
-    else {
+    spool.startLine()
+    if (value === null) spool.ascii(`${LABEL.isTombstone}true,`)
+    else if (!this.#options.isRaw) {
       try {
         return this.#decode(value, record)
       } catch (error) {
         this.#reason = (error as Error).message
-        spool.discardLine()
-        spool.text(`{"_error":${stringJson(this.#reason)},"_raw":${bytesJson(value)},`)
+        spool.startLine()
+        spool.text(`${LABEL.error}${stringJson(this.#reason)},`)
       }
     }
+    if (value !== null && this.#reads.value) spool.text(`${LABEL.raw}${bytesJson(value)},`)
     return null
   }
 
   #decode(value: Buffer, record: ConsumerRecord): Promise<void> | null {
-    let json: Buffer | string = value
+    this.#row.partition = record.partition
+    let decoded: ReturnType<Decoder> = value
     if (hasSchemaId(record, 'value')) {
       const { schema, head, body } = readMark(value, { part: 'value', headers: record.headers })
       const decode = this.#values.get(schema)
-      if (decode === undefined) return this.#values.load(schema, `${record.topic}-value`)
-      json = decode(head, body)
+      if (decode === undefined) return this.#values.load(schema)
+      decoded = decode(head, body)
     }
-    if (typeof json !== 'string') {
-      this.#copier.copy(markedEncoding(json) === null ? json : Buffer.from(decodeText(json).text), true)
-    } else if (this.#needsRenaming()) this.#copier.copy(Buffer.from(json), false)
-    else this.#spool.text(json)
-    this.#spool.reopenObject()
+    if (!Buffer.isBuffer(decoded)) this.#writeFields(decoded as Members)
+    else this.#copier.copy(markedEncoding(decoded) === null ? decoded : Buffer.from(decodeText(decoded).text))
     return null
   }
 
-  #needsRenaming(): boolean {
-    const { fields } = this.#row
-    if (fields.size > this.#checkedFieldCount) this.#hasRenamedField = fields.values().some((field) => field.isRenamed)
-    this.#checkedFieldCount = fields.size
-    return this.#hasRenamedField
+  #writeFields({ names, values }: Members): void {
+    let text = ''
+    for (let i = 0; i < names.length; i++) {
+      const field = this.#row.fields.get(names[i]!)
+      if (field?.isRead === true) text += `${field.label}${jsonOf(values[i]!, field.shape)},`
+    }
+    this.#spool.text(text)
   }
 
   #writeKey(record: ConsumerRecord): Promise<unknown> | null {
@@ -161,29 +185,31 @@ export class RowWriter {
     const spool = this.#spool
     const mayHaveSchema = !this.#options.isRaw && this.#hasKeySchema !== false && hasSchemaId(record, 'key')
     if (!mayHaveSchema && isPlainAscii(key)) {
-      spool.ascii('"_key":"')
-      spool.bytes(key, 0, key.length)
+      spool.ascii(LABEL.key)
+      spool.ascii('"')
+      spool.json(key, 0, key.length)
       spool.ascii('",')
       return null
     }
     const decoded = mayHaveSchema ? this.#decodeKey(key, record) : null
     if (decoded instanceof Promise) return decoded
     const text = decoded === null ? plainText(key) : null
-    if (text === null) spool.ascii(`"_key_bytes":"${key.toString('hex')}",`)
-    spool.text(`"_key":${stringJson(text ?? decoded ?? `0x${key.toString('hex')}`)},`)
+    if (text === null) spool.ascii(`${LABEL.keyBytes}"${key.toString('hex')}",`)
+    spool.text(`${LABEL.key}${stringJson(text ?? decoded ?? `0x${key.toString('hex')}`)},`)
     return null
   }
 
   /**
    * Returns a string key as its text, and any other key as JSON. Returns null if the key cannot be decoded, so that it is shown as bytes.
    */
-  #decodeKey(key: Buffer, { topic, partition, offset, headers }: ConsumerRecord): string | null | Promise<unknown> {
-    if (this.#hasKeySchema === null) return this.#findKeySchema(topic)
+  #decodeKey(key: Buffer, { partition, offset, headers }: ConsumerRecord): string | null | Promise<unknown> {
+    if (this.#hasKeySchema === null) return this.#findKeySchema()
     try {
       const { schema, head, body } = readMark(key, { part: 'key', headers })
       const decode = this.#keys.get(schema)
-      if (decode === undefined) return this.#keys.load(schema, `${topic}-key`)
-      const json = String(decode(head, body))
+      if (decode === undefined) return this.#keys.load(schema)
+      const decoded = decode(head, body)
+      const json = Buffer.isBuffer(decoded) ? decoded.toString() : jsonOf(decoded, null)
       return json.startsWith('"') ? JSON.parse(json) : json
     } catch (error) {
       this.undecodedKeys ??= { reason: (error as Error).message, partition, offset, count: 0 }
@@ -192,8 +218,8 @@ export class RowWriter {
     }
   }
 
-  async #findKeySchema(topic: string): Promise<void> {
-    this.#hasKeySchema = await this.#keys.loadSubject(`${topic}-key`)
+  async #findKeySchema(): Promise<void> {
+    this.#hasKeySchema = await this.#keys.loadSubject()
   }
 
   #count({ key, partition, offset }: ConsumerRecord): void {

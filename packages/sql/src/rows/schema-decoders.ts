@@ -1,11 +1,14 @@
-/** Caches the schemas of a scan. Each schema is fetched once, its fields are added as columns, and it is compiled to a JSON decoder. */
+/** Caches the schemas of a scan. Each schema is fetched once, its fields are added as columns, and it is compiled to a decoder. */
 import { getOrInsert } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
-import { jsonValues } from './json-values.ts'
+import { type AvroType, avroReader, parseAvro } from '@ottla/schemas/avro'
+import { evolved, namesOf, withRenamedFields } from './avro-evolution.ts'
+import { type Decoded, decodedValues } from './decoded-values.ts'
+import { TOO_MANY_COLUMNS } from './json-copier.ts'
 import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from './schema-shapes.ts'
-import { COLUMNS_MAX, type Extremes, type Shape } from './shape.ts'
+import type { Shape } from './shape.ts'
 
 export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'> {
   /** Whether the registry is a default that the user did not configure. If so, a missing registry is not an error. */
@@ -14,8 +17,18 @@ export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'
   readonly advice: string
 }
 
-/** Decodes a value to JSON. Returns a string for Avro and Protobuf, whose columns are already declared, and raw bytes for JSON Schema. */
-export type Decoder = (head: ByteReader, body: ByteReader) => string | Buffer
+/**
+ * Decodes a value. Returns raw bytes for JSON Schema. For Avro and Protobuf, the columns are declared, and the result has them as its
+ * members.
+ */
+export type Decoder = (head: ByteReader, body: ByteReader) => Decoded | Buffer
+
+export interface DecoderOptions {
+  readonly subject: string
+  /** The row's column types. Null when decoding keys, which add no columns. */
+  readonly row: Shape | null
+  readonly keepsNanos: boolean
+}
 
 /** The name of the column that holds a value that is not a record. */
 export const VALUE_COLUMN = '_value'
@@ -26,15 +39,16 @@ export class SchemaDecoders {
   /** The reason why the default registry could not be used. */
   failure: Error | null = null
   readonly #registry: RegistrySource
-  /** The row's column types. Null when decoding keys, which add no columns. */
-  readonly #row: Shape | null
-  readonly #make: ValueMaker<string>
+  readonly #options: DecoderOptions
+  readonly #make: ValueMaker<Decoded>
   readonly #decoders = new Map<string, Decoder>()
+  /** The latest schema of the subject if it is an Avro schema. Undefined until it is needed. */
+  #latestAvro: AvroType | null | undefined
 
-  constructor(registry: RegistrySource, { row, extremes }: { row: Shape | null; extremes: Extremes }) {
+  constructor(registry: RegistrySource, options: DecoderOptions) {
     this.#registry = registry
-    this.#row = row
-    this.#make = jsonValues(extremes)
+    this.#options = options
+    this.#make = decodedValues(options)
   }
 
   /** Returns the decoder for a schema id as parsed by `readMark`, or undefined if `load` must be called first. */
@@ -48,7 +62,8 @@ export class SchemaDecoders {
   }
 
   /** Fetches and compiles a schema. If an explicitly configured registry is unavailable, throws instead of marking records as invalid. */
-  async load(schema: string, subject: string): Promise<void> {
+  async load(schema: string): Promise<void> {
+    const { subject } = this.#options
     try {
       const registered = await schemaOf(this.#registry, await fetchSchema(this.#registry, schema, subject))
       this.#decoders.set(schema, await this.#compile(registered))
@@ -64,14 +79,13 @@ export class SchemaDecoders {
   }
 
   /** Returns whether the subject exists, and declares the columns of its latest schema if that schema is usable. */
-  async loadSubject(subject: string): Promise<boolean> {
+  async loadSubject(): Promise<boolean> {
+    const { subject } = this.#options
     let exists = false
     try {
-      const response = await this.#registry.requestObject({
-        path: `/subjects/${encodeURIComponent(subject)}/versions/latest`,
-      })
+      const response = await this.#requestLatest()
       exists = true
-      await this.#compile(await schemaOf(this.#registry, response), { declaresFirstMessage: true })
+      await this.#compile(await schemaOf(this.#registry, response), { declaresNow: true })
     } catch (cause) {
       if (cause instanceof SchemaRegistryError && cause.code !== 'unknown' && !this.#registry.isAssumed)
         throw new Error(`Cannot get the subject ${subject}: ${cause.message}. ${this.#registry.advice}`, { cause })
@@ -79,64 +93,111 @@ export class SchemaDecoders {
     return exists
   }
 
-  async #compile(schema: RegisteredSchema, { declaresFirstMessage = false } = {}): Promise<Decoder> {
-    if (schema.type === 'AVRO') return await this.#avro(schema)
-    if (schema.type === 'PROTOBUF') return await this.#protobuf(schema, declaresFirstMessage)
-    if (schema.type !== 'JSON') throw new FormatError(`its type ${schema.type} is not supported`)
-    declareJson(this.#row, JSON.parse(schema.text))
-    return (_head, body) => body.take(body.left)
+  async #requestLatest(): ReturnType<RegistrySource['requestObject']> {
+    const path = `/subjects/${encodeURIComponent(this.#options.subject)}/versions/latest`
+    return await this.#registry.requestObject({ path })
   }
 
-  async #avro({ text, references }: RegisteredSchema): Promise<Decoder> {
-    const { avroReader, parseAvro } = await import('@ottla/schemas/avro')
-    const type = parseAvro(
-      text,
-      references.map((reference) => reference.text),
-    )
-    const make = this.#make
+  async #compile(schema: RegisteredSchema, { declaresNow = false } = {}): Promise<Decoder> {
+    if (schema.type === 'AVRO') return await this.#avro(schema, declaresNow)
+    if (schema.type === 'PROTOBUF') return await this.#protobuf(schema, declaresNow)
+    if (schema.type !== 'JSON') throw new FormatError(`its type ${schema.type} is not supported`)
+    const declare = this.#oncePerPartition((row) => declareJson(row, schema))
+    if (declaresNow) declare()
+    return (_head, body) => {
+      declare()
+      return body.take(body.left)
+    }
+  }
+
+  async #avro(schema: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
+    const { row, keepsNanos } = this.#options
+    const written = avroTypeOf(schema)
+    const latest = row === null ? null : await this.#loadLatestAvro()
+    const type = latest === null ? written : evolved(written, latest)
+    const make = withRenamedFields(this.#make)
     const map: typeof make.map = (names, values) => {
       if (names.length > 1 && new Set(names).size < names.length) throw new FormatError('a map has a duplicate key')
       return make.map(names, values)
     }
-    const read = avroReader({ ...make, map }, type)
-    const asRow = this.#declare(type.kind === 'record' ? type.fields : null, (shape) => declareAvro(shape, type))
+    const isRead = ({ name }: { name: string }): boolean => row === null || namesOf(name).some((one) => row.reads(one))
+    const wanted = type.kind === 'record' ? { ...type, fields: type.fields.filter(isRead) } : type
+    const read = avroReader({ ...make, map }, written, wanted)
+    const names = type.kind === 'record' ? type.fields.flatMap(({ name }) => namesOf(name)) : null
+    const asRow = this.#rowMaker(names, (shape) => declareAvro(shape, type, { keepsNanos, outer: [] }))
+    if (declaresNow) asRow('null')
     return (_head, body) => {
-      const json = read(body)
+      const value = read(body)
       body.end()
-      return asRow(json)
+      return asRow(value)
     }
   }
 
-  async #protobuf({ text, references }: RegisteredSchema, declaresFirstMessage: boolean): Promise<Decoder> {
+  /** Throws if the registry cannot tell whether the subject exists, because the aliases and defaults affect the result. */
+  async #loadLatestAvro(): Promise<AvroType | null> {
+    if (this.#latestAvro !== undefined) return this.#latestAvro
+    try {
+      const schema = await schemaOf(this.#registry, await this.#requestLatest())
+      this.#latestAvro = schema.type === 'AVRO' ? avroTypeOf(schema) : null
+    } catch (error) {
+      if (error instanceof SchemaRegistryError && error.code !== 'unknown') throw error
+      this.#latestAvro = null
+    }
+    return this.#latestAvro
+  }
+
+  async #protobuf({ text, references }: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
     const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
+    const { keepsNanos } = this.#options
     const schema = parseProtobuf(text, references)
     const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
     type Message = ReturnType<typeof messageAt>
-    const declared = new Map<Message, (json: string) => string>()
-    const declare = (type: Message) =>
-      this.#declare(type.fullName === PROTOBUF_TIMESTAMP ? null : type.fieldsArray, (shape) =>
-        declareProtobuf(shape, type),
+    const rowMakers = new Map<Message, (value: Decoded) => Decoded>()
+    const rowMaker = (type: Message) =>
+      this.#rowMaker(type.fullName === PROTOBUF_TIMESTAMP ? null : type.fieldsArray.map(({ name }) => name), (shape) =>
+        declareProtobuf(shape, type, { keepsNanos, outer: [] }),
       )
-    if (declaresFirstMessage) declare(messageAt(schema, [0]))
+    if (declaresNow) rowMaker(messageAt(schema, [0]))('null')
     return (head, body) => {
       const type = readMessageType(schema, head, body)
-      const json = reader.read(type, body.take(body.left))
-      return getOrInsert(declared, type, () => declare(type))(json)
+      const value = reader.read(type, body.take(body.left))
+      return getOrInsert(rowMakers, type, () => rowMaker(type))(value)
     }
   }
 
-  /**
-   * Declares the columns of a type. `fields` is null unless the type is a record. Returns a function that converts a value of the type to a
-   * row.
-   */
-  #declare(fields: readonly { name: string }[] | null, declare: (shape: Shape) => void): (json: string) => string {
-    const row = this.#row
-    if (row === null) return (json) => json
-    const columns = (fields ?? [{ name: VALUE_COLUMN }]).map(({ name }) => row.field(name))
-    if (columns.includes(null)) return rejecting(`the table would have more than ${COLUMNS_MAX} columns`)
-    declare(fields === null ? columns[0]!.shape : row)
-    return fields === null ? (json) => `{"${VALUE_COLUMN}":${json}}` : (json) => json
+  /** Returns a function that declares the columns of a type, and converts a value to a row. `fields` is null unless the type is a record. */
+  #rowMaker(fields: readonly string[] | null, declare: (shape: Shape | null) => void): (value: Decoded) => Decoded {
+    const names = fields ?? [VALUE_COLUMN]
+    const declareColumns = this.#oncePerPartition((row) => {
+      const own = row.emptyRow()
+      if (names.some((name) => own.field(name) === null && own.reads(name)) || !row.hasRoomFor(own))
+        throw new FormatError(TOO_MANY_COLUMNS)
+      declare(fields === null ? (row.field(VALUE_COLUMN)?.shape ?? null) : row)
+    })
+    const isWrapped = fields === null && this.#options.row !== null
+    return (value) => {
+      declareColumns()
+      return isWrapped ? { is: 'members', names, values: [value] } : value
+    }
   }
+
+  /** The order of the columns depends on the lowest partition that has them, so a schema is declared again for each lower partition. */
+  #oncePerPartition(declare: (row: Shape) => void): () => void {
+    const { row } = this.#options
+    let lowest = Infinity
+    return () => {
+      if (row === null || row.partition >= lowest) return
+      declare(row)
+      lowest = row.partition
+    }
+  }
+}
+
+function avroTypeOf({ text, references }: RegisteredSchema): AvroType {
+  return parseAvro(
+    text,
+    references.map((reference) => reference.text),
+  )
 }
 
 function rejecting(reason: string): () => never {

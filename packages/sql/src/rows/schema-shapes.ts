@@ -1,8 +1,9 @@
 /** Derives column types from Avro, Protobuf and JSON schemas. A recursive type reference is read as JSON. */
-import type { StoredTime } from '@ottla/schemas'
+import type { RegisteredSchema, StoredTime } from '@ottla/schemas'
 import type { AvroType } from '@ottla/schemas/avro'
 import type protobuf from 'protobufjs'
-import { KIND, type Shape } from './shape.ts'
+import { namesOf } from './avro-evolution.ts'
+import { KIND, type Shape, widen } from './shape.ts'
 
 const INT32_DIGITS = 10
 const INT64_DIGITS = 19
@@ -25,31 +26,50 @@ const TIME_KINDS: Readonly<Record<StoredTime['of'], number>> = {
   date: KIND.date,
 }
 
-/** Adds an Avro type to `shape`. `outer` lists the enclosing record types, to detect recursion. */
-export function declareAvro(shape: Shape | null | undefined, type: AvroType, outer: readonly AvroType[] = []): void {
-  if (shape == null) return
-  if (outer.includes(type)) shape.kinds |= KIND.json
+export interface DeclareOptions<Type> {
+  readonly keepsNanos: boolean
+  /** The enclosing record types, to detect recursion. */
+  readonly outer: readonly Type[]
+}
+
+/** The shape of a field of a record. Null for a column that the statement does not read. */
+function memberOf(shape: Shape, name: string): Shape | null {
+  const field = shape.field(name)
+  if (field === null) return shape.isRow ? null : shape.overflow()
+  return field.isRead ? field.shape : null
+}
+
+/** Adds an Avro type to `shape`. */
+export function declareAvro(shape: Shape | null, type: AvroType, options: DeclareOptions<AvroType>): void {
+  if (shape === null) return
+  shape.isTyped = true
+  if (options.outer.includes(type)) shape.kinds |= KIND.json
   else if (type.kind === 'record') {
     shape.kinds |= KIND.struct
-    for (const field of type.fields) declareAvro(shape.field(field.name)?.shape, field.type, [...outer, type])
+    const inner = { ...options, outer: [...options.outer, type] }
+    for (const field of type.fields) {
+      for (const name of namesOf(field.name)) declareAvro(memberOf(shape, name), field.type, inner)
+    }
   } else if (type.kind === 'array' || type.kind === 'map') {
     shape.kinds |= type.kind === 'map' ? KIND.map : KIND.list
-    declareAvro(shape.items(), type.kind === 'map' ? type.values : type.items, outer)
+    declareAvro(shape.items(), type.kind === 'map' ? type.values : type.items, options)
   } else if (type.kind === 'union') {
     for (const [index, branch] of type.branches.entries()) {
       const name = type.names[index] ?? null
       if (name !== null) shape.kinds |= KIND.struct
-      declareAvro(name === null ? shape : shape.field(name)?.shape, branch, outer)
+      declareAvro(name === null ? shape : shape.member(name), branch, options)
     }
-  } else declareAvroScalar(shape, type)
+  } else declareAvroScalar(shape, type, options.keepsNanos)
 }
 
-function declareAvroScalar(shape: Shape, type: AvroType): void {
+function declareAvroScalar(shape: Shape, type: AvroType, keepsNanos: boolean): void {
   const logical = 'logical' in type ? type.logical : null
-  if (logical?.as === 'decimal') shape.addNumber(KIND.decimal, logical.precision - logical.scale, logical.scale)
-  else if (logical?.as === 'uuid') shape.kinds |= KIND.text
+  if (logical?.as === 'decimal') {
+    shape.kinds |= KIND.decimal
+    widen(shape.digits, { integer: logical.precision - logical.scale, scale: logical.scale })
+  } else if (logical?.as === 'uuid') shape.kinds |= KIND.text
   else if (logical?.as === 'time')
-    shape.kinds |= TIME_KINDS[logical.time.of] | (logical.time.digits === 9 ? KIND.nanos : 0)
+    shape.kinds |= TIME_KINDS[logical.time.of] | (keepsNanos && logical.time.digits === 9 ? KIND.nanos : 0)
   else if (type.kind === 'int') shape.addNumber(KIND.int32, INT32_DIGITS)
   else if (type.kind === 'long') shape.addNumber(KIND.int64, INT64_DIGITS)
   else shape.kinds |= AVRO_KINDS[type.kind]!
@@ -64,25 +84,33 @@ const PROTOBUF_KINDS: Readonly<Record<string, number>> = {
   string: KIND.text,
 }
 
-export function declareProtobuf(shape: Shape, type: protobuf.Type, outer: readonly protobuf.Type[] = []): void {
-  if (type.fullName === PROTOBUF_TIMESTAMP) shape.kinds |= KIND.timestamp | KIND.nanos
-  else if (outer.includes(type)) shape.kinds |= KIND.json
+export function declareProtobuf(
+  shape: Shape | null,
+  type: protobuf.Type,
+  options: DeclareOptions<protobuf.Type>,
+): void {
+  if (shape === null) return
+  shape.isTyped = true
+  if (type.fullName === PROTOBUF_TIMESTAMP) shape.kinds |= KIND.timestamp | (options.keepsNanos ? KIND.nanos : 0)
+  else if (options.outer.includes(type)) shape.kinds |= KIND.json
   else {
     shape.kinds |= KIND.struct
-    for (const field of type.fieldsArray) declareField(shape.field(field.name)?.shape, field, [...outer, type])
+    const inner = { ...options, outer: [...options.outer, type] }
+    for (const field of type.fieldsArray) declareField(memberOf(shape, field.name), field, inner)
   }
 }
 
-function declareField(shape: Shape | undefined, field: protobuf.Field, outer: readonly protobuf.Type[]): void {
-  if (shape === undefined) return
+function declareField(shape: Shape | null, field: protobuf.Field, options: DeclareOptions<protobuf.Type>): void {
+  if (shape === null) return
   // A registry that generates the schema from a descriptor writes a map as a list of entry messages.
   const entry = field.repeated && field.resolvedType?.options?.['map_entry'] === true ? messageOf(field) : null
   if (field.map || field.repeated) shape.kinds |= field.map || entry !== null ? KIND.map : KIND.list
   const target = field.map || field.repeated ? shape.items() : shape
   if (target === null) return
+  target.isTyped = true
   const value = entry?.fields['value'] ?? field
   const message = messageOf(value)
-  if (message !== null) declareProtobuf(target, message, outer)
+  if (message !== null) declareProtobuf(target, message, options)
   else if (value.resolvedType !== null) target.kinds |= KIND.text
   else if (/^(uint|fixed)64$/.test(value.type)) target.addNumber(KIND.uint64, UINT64_DIGITS)
   else if (/64$|^(uint|fixed)32$/.test(value.type)) target.addNumber(KIND.int64, INT64_DIGITS)
@@ -103,12 +131,37 @@ const JSON_KINDS = new Map<unknown, number>([
   ['object', KIND.struct],
 ])
 
-/** Adds the types of a JSON Schema to `shape`, without resolving `$ref`. Unspecified types are inferred from the records. */
-export function declareJson(shape: Shape | null | undefined, schema: unknown): void {
-  if (shape == null || typeof schema !== 'object' || schema === null) return
-  const { type, properties, items, oneOf, anyOf, allOf } = schema as Readonly<Record<string, unknown>>
-  for (const name of [type].flat()) shape.kinds |= JSON_KINDS.get(name) ?? 0
-  for (const [name, property] of Object.entries(properties ?? {})) declareJson(shape.field(name)?.shape, property)
-  if (items !== undefined && shape.kinds & KIND.list) declareJson(shape.items(), items)
-  for (const branch of [oneOf, anyOf, allOf].flat()) declareJson(shape, branch)
+/** Bounds the work for a schema whose references branch. The records supply the types that are left out. */
+const JSON_SUBSCHEMAS_MAX = 100_000
+
+/** Adds the types of a JSON Schema to a row. Types that it does not specify are inferred from the records. */
+export function declareJson(row: Shape, { text, references }: RegisteredSchema): void {
+  const documents = new Map(references.map(({ name, text }) => [name, JSON.parse(text) as unknown]))
+  const followed = new Set<unknown>()
+  let visitsLeft = JSON_SUBSCHEMAS_MAX
+  const declare = (shape: Shape | null, schema: unknown, document: unknown): void => {
+    if (shape === null || typeof schema !== 'object' || schema === null || followed.has(schema)) return
+    if (visitsLeft-- <= 0) return
+    followed.add(schema)
+    const { $ref, type, properties, items, oneOf, anyOf, allOf } = schema as Readonly<Record<string, unknown>>
+    for (const name of [type].flat()) shape.kinds |= JSON_KINDS.get(name) ?? 0
+    for (const [name, property] of Object.entries(properties ?? {})) declare(memberOf(shape, name), property, document)
+    if (items !== undefined && shape.kinds & KIND.list) declare(shape.items(), items, document)
+    for (const branch of [oneOf, anyOf, allOf].flat()) declare(shape, branch, document)
+    if (typeof $ref === 'string') {
+      const [name = '', pointer = ''] = $ref.split('#')
+      const target = name === '' ? document : documents.get(name)
+      declare(shape, pointedTo(target, pointer), target)
+    }
+    followed.delete(schema)
+  }
+  const root: unknown = JSON.parse(text)
+  declare(row, root, root)
+}
+
+/** Resolves a JSON Pointer (RFC 6901). Returns undefined for an anchor, or if there is no such value. */
+function pointedTo(document: unknown, pointer: string): unknown {
+  const [anchor, ...path] = pointer.split('/').map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))
+  if (anchor !== '') return undefined
+  return path.reduce((value, name) => (value as Readonly<Record<string, unknown>> | null)?.[name], document)
 }

@@ -1,8 +1,7 @@
 /**
- * Infers the types of a topic's columns. A `Shape` accumulates the value types found at one field path, in schemas or in records.
- * After the scan it yields a SQL type that can represent all of them.
+ * Collects what is known about a topic's columns. A `Shape` accumulates the value types found at one field path, in schemas or in records.
+ * After the scan, sql-type.ts derives a SQL type from it.
  */
-import { identifier } from '../query/sql-text.ts'
 
 /** Bit flags for the value types that can occur in a column. */
 export const KIND = {
@@ -10,6 +9,7 @@ export const KIND = {
   int32: 1 << 1,
   /** A JSON integer that a double represents exactly. */
   safeInteger: 1 << 2,
+  /** A 64-bit integer, which may lose precision as a double. */
   int64: 1 << 3,
   uint64: 1 << 4,
   decimal: 1 << 5,
@@ -23,176 +23,214 @@ export const KIND = {
   time: 1 << 12,
   localTimestamp: 1 << 13,
   timestamp: 1 << 14,
-  /** Marks either of the two timestamp kinds as having nanosecond precision. */
+  /** Marks one of the three kinds of time as having nanosecond precision. */
   nanos: 1 << 15,
   list: 1 << 16,
   map: 1 << 17,
   struct: 1 << 18,
   json: 1 << 19,
-  /** A 64-bit JSON integer that would lose precision as a double. */
-  unsafeInteger: 1 << 20,
 } as const
 
-export const RECORD_COLUMNS = ['_key', '_timestamp', '_partition', '_offset', '_headers']
-/** The internal fields of a spooled row. */
-const INTERNAL_COLUMNS = ['_key_bytes', '_tombstone', '_error', '_raw']
-
 export const COLUMNS_MAX = 1_000
-/**
- * An object with more fields is probably a map with arbitrary keys, so it is read as JSON. The same applies to a value that exceeds
- * `DEPTH_MAX` or `NESTED_FIELDS_MAX`.
- */
-const FIELDS_MAX = 200
-const DEPTH_MAX = 16
+/** The further fields of an object that exceeds one of these limits are collected like the entries of a map. */
+const FIELDS_MAX = 1_000
 const NESTED_FIELDS_MAX = 10_000
-const DECIMAL_DIGITS_MAX = 38
+/** A value that is nested more deeply is read as JSON. */
+const DEPTH_MAX = 16
 
-const INTEGERS = KIND.int32 | KIND.safeInteger | KIND.unsafeInteger | KIND.int64
-const CONTAINERS = KIND.list | KIND.map | KIND.struct | KIND.json
-/** Maps `KIND` flags to SQL types. The first entry that includes all of a column's flags is used. */
-const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
-  [KIND.text, 'VARCHAR'],
-  [KIND.boolean, 'BOOLEAN'],
-  [KIND.int32, 'INTEGER'],
-  [INTEGERS, 'BIGINT'],
-  [KIND.uint64, 'UBIGINT'],
-  [KIND.float, 'FLOAT'],
-  [KIND.int32 | KIND.safeInteger | KIND.fraction | KIND.float | KIND.double, 'DOUBLE'],
-  [KIND.bytes, 'BLOB'],
-  [KIND.date, 'DATE'],
-  [KIND.time, 'TIME'],
-  [KIND.localTimestamp, 'TIMESTAMP'],
-  [KIND.timestamp, 'TIMESTAMPTZ'],
-  [KIND.localTimestamp | KIND.nanos, 'TIMESTAMP_NS'],
-  [KIND.timestamp | KIND.nanos, 'TIMESTAMPTZ_NS'],
-]
+/** Whether a statement reads the column of a top-level field. */
+export type IsRead = (field: string) => boolean
 
-/**
- * The extreme Avro and Protobuf values that a scan has seen in any column. These values determine the SQL type when no type can represent
- * every value that a schema allows.
- */
-export interface Extremes {
-  hasUnsafeInteger: boolean
-  hasNanos: boolean
-  /** Whether any timestamp is outside the range of a 64-bit nanosecond timestamp. */
-  hasDistantTime: boolean
+/** The numbers of digits before and after the decimal point. */
+export interface Digits {
+  integer: number
+  scale: number
 }
 
 export interface Field {
-  /** The column name. It differs from the field's name if that name cannot be used as a column name. */
-  readonly column: string
-  readonly isRenamed: boolean
-  /** The JSON-encoded field name. */
+  readonly name: string
+  /** The JSON-encoded name. */
   readonly token: Buffer
+  /** The JSON text that precedes the value in the spool. A column is spooled under its `index`, because its name is chosen last. */
+  readonly label: string
+  readonly index: number
+  /** False for a column that the statement does not read. Its values are skipped, so its shape stays empty. */
+  readonly isRead: boolean
   readonly shape: Shape
   /** The field that followed this one in the previous object. Used to predict the field order of the next object. */
   next: Field | null
   /** The `objectCount` of the parent when the field last occurred. */
   seenAt: number
+  /** The lowest partition in which the field occurs, and when it was first seen there. */
+  partition: number
+  sequence: number
 }
 
-export interface SqlType {
-  readonly type: string
-  /** The type to read from the spool. DuckDB's JSON reader would round a decimal to a double, and ignore the escapes of a BLOB. */
-  readonly spooled: string
-  /** Whether values of different types are converted to text anywhere in this type. */
-  readonly isMixed: boolean
+/** The state that all shapes of a table share. */
+interface Table {
+  readonly isRead: IsRead
+  nestedFieldsLeft: number
+  readColumnsLeft: number
+  partition: number
+  sequence: number
 }
 
 export class Shape {
   kinds = 0
-  /** The maximum number of digits before and after the decimal point. */
-  integerDigits = 0
-  scale = 0
+  /** Whether an Avro or Protobuf schema declares this shape. */
+  isTyped = false
+  /** Whether a time was truncated to microseconds. */
+  hasLostNanos = false
+  /** The digits that the schemas declare and that the values are written with. */
+  readonly digits: Digits = { integer: 0, scale: 0 }
+  /** The digits that are needed to represent the values exactly. */
+  readonly needed: Digits = { integer: 0, scale: 0 }
   readonly fields = new Map<string, Field>()
   firstField: Field | null = null
   objectCount = 0
   #items: Shape | null = null
-  /** The column names in lower case, because SQL names are case-insensitive. */
-  readonly #columns: Set<string>
   readonly #depth: number
-  readonly #budget: { fieldsLeft: number }
+  readonly #table: Table
 
-  /** If `parent` is null, creates the root shape, which describes a whole row. */
-  constructor(parent: Shape | null = null) {
-    this.#depth = parent === null ? 0 : parent.#depth + 1
-    this.#budget = parent === null ? { fieldsLeft: NESTED_FIELDS_MAX } : parent.#budget
-    this.#columns = new Set(parent === null ? [...RECORD_COLUMNS, ...INTERNAL_COLUMNS] : [])
+  /** Creates the root shape, which describes a whole row. */
+  static row(isRead: IsRead = () => true): Shape {
+    const limits = { nestedFieldsLeft: NESTED_FIELDS_MAX, readColumnsLeft: COLUMNS_MAX }
+    return new Shape({ isRead, ...limits, partition: 0, sequence: 0 }, 0)
+  }
+
+  private constructor(table: Table, depth: number) {
+    this.#table = table
+    this.#depth = depth
+  }
+
+  get isRow(): boolean {
+    return this.#depth === 0
+  }
+
+  /** The partition of the record that is being added. */
+  get partition(): number {
+    return this.#table.partition
+  }
+
+  set partition(partition: number) {
+    this.#table.partition = partition
+  }
+
+  /** Returns an empty row for the same statement. */
+  emptyRow(): Shape {
+    return Shape.row(this.#table.isRead)
+  }
+
+  /** Whether the row has room for the columns of another row. */
+  hasRoomFor(row: Shape): boolean {
+    const added = row.fields.values().filter(({ name, isRead }) => isRead && !this.fields.has(name))
+    return added.toArray().length <= this.#table.readColumnsLeft
   }
 
   addNumber(kind: number, integerDigits: number, scale = 0): void {
     this.kinds |= kind
-    if (integerDigits > this.integerDigits) this.integerDigits = integerDigits
-    if (scale > this.scale) this.scale = scale
+    widen(this.digits, { integer: integerDigits, scale })
+    widen(this.needed, { integer: integerDigits, scale })
   }
 
   /** The shape of a list's items or a map's values. Null if this shape is read as JSON. */
   items(): Shape | null {
     if (this.#depth >= DEPTH_MAX) this.kinds |= KIND.json
     if (this.kinds & KIND.json) return null
-    this.#items ??= new Shape(this)
+    this.#items ??= new Shape(this.#table, this.#depth + 1)
     return this.#items
   }
 
-  /** Finds or adds a field. Returns null if the row has reached its column limit, or if a nested shape is read as JSON. */
+  /** Whether `field` would add the name. */
+  admits(name: string): boolean {
+    const table = this.#table
+    if (this.isRow) return table.isRead(name) ? table.readColumnsLeft > 0 : this.fields.size < COLUMNS_MAX
+    return this.fields.size < FIELDS_MAX && table.nestedFieldsLeft > 0 && this.#depth < DEPTH_MAX
+  }
+
+  /** Whether the statement reads the top-level field. */
+  reads(name: string): boolean {
+    return this.#table.isRead(name)
+  }
+
+  /** Finds or adds a field. Returns null if a limit is reached. */
   field(name: string): Field | null {
-    const known = this.fields.get(name)
-    if (known !== undefined) return known
-    const column = this.#freeColumn(name)
-    if (this.#depth === 0 ? this.fields.size >= COLUMNS_MAX : !this.#admits(column === name)) return null
-    const token = Buffer.from(JSON.stringify(name))
-    const field = { column, isRenamed: column !== name, token, shape: new Shape(this), next: null, seenAt: -1 }
-    this.#columns.add(column.toLowerCase())
-    this.fields.set(name, field)
+    const field = this.fields.get(name) ?? (this.admits(name) ? this.#add(name) : null)
+    if (field !== null) this.touch(field)
     return field
   }
 
-  #freeColumn(name: string): string {
-    const base = name.replaceAll('\0', '_') || '_'
-    let column = base
-    for (let suffix = 1; this.#columns.has(column.toLowerCase()); suffix++) column = `${base}_${suffix}`
-    return column
+  /** The shape of a member of a nested object. Null if it is read as JSON. */
+  member(name: string): Shape | null {
+    return this.field(name)?.shape ?? this.overflow()
   }
 
-  #admits(isNameFree: boolean): boolean {
-    const hasCapacity = this.fields.size < FIELDS_MAX && this.#depth < DEPTH_MAX && this.#budget.fieldsLeft > 0
-    if (!isNameFree || !hasCapacity) this.kinds |= KIND.json
-    if (this.kinds & KIND.json) return false
-    this.#budget.fieldsLeft--
-    return true
+  /** The shape of the members for which an object has no room. */
+  overflow(): Shape | null {
+    this.kinds |= KIND.map
+    return this.items()
   }
 
-  sqlType(extremes: Extremes): SqlType {
-    const { kinds } = this
-    if (kinds === KIND.list || kinds === KIND.map) {
-      const { type, spooled, isMixed } = (this.#items ?? new Shape(this)).sqlType(extremes)
-      const around = (item: string): string => (kinds === KIND.list ? `${item}[]` : `MAP(VARCHAR, ${item})`)
-      return { type: around(type), spooled: around(spooled), isMixed }
-    }
-    if (kinds === KIND.struct && this.fields.size > 0) {
-      const fields = Array.from(this.fields.values(), ({ column, shape }) => ({ column, ...shape.sqlType(extremes) }))
-      const struct = (of: 'type' | 'spooled'): string =>
-        `STRUCT(${fields.map((field) => `${identifier(field.column)} ${field[of]}`).join(', ')})`
-      return { type: struct('type'), spooled: struct('spooled'), isMixed: fields.some(({ isMixed }) => isMixed) }
-    }
-    if (kinds & CONTAINERS)
-      return { type: 'JSON', spooled: 'JSON', isMixed: !(kinds & KIND.json || kinds === KIND.struct) }
-    const type = this.#scalarType(extremes)
-    if (type === null) return { type: 'VARCHAR', spooled: 'VARCHAR', isMixed: true }
-    return { type, spooled: /^(DECIMAL|BLOB)/.test(type) ? 'VARCHAR' : type, isMixed: false }
+  /** Notes that the current record has the field. */
+  touch(field: Field): void {
+    const table = this.#table
+    if (field.partition <= table.partition) return
+    field.partition = table.partition
+    field.sequence = table.sequence++
   }
 
-  #scalarType({ hasUnsafeInteger, hasNanos, hasDistantTime }: Extremes): string | null {
-    let { kinds } = this
-    if (!hasNanos) kinds &= ~KIND.nanos
-    if (kinds & KIND.nanos && hasDistantTime) return null
-    if (!hasUnsafeInteger && kinds & KIND.int64 && kinds & (KIND.float | KIND.double)) {
-      kinds = (kinds & ~KIND.int64) | KIND.double
-    }
-    const type = SCALAR_TYPES.find(([covered]) => (kinds & ~covered) === 0)?.[1]
-    if (type !== undefined) return type
-    const digits = this.integerDigits + this.scale
-    const isExact = (kinds & ~(INTEGERS | KIND.uint64 | KIND.decimal | KIND.fraction)) === 0
-    return isExact && digits <= DECIMAL_DIGITS_MAX ? `DECIMAL(${digits},${this.scale})` : null
+  /** The fields in the order in which a scan of one partition after another would find them, which does not depend on timing. */
+  orderedFields(): Field[] {
+    return [...this.fields.values()].sort((a, b) => a.partition - b.partition || a.sequence - b.sequence)
   }
+
+  /** The shape of the values of this object if it is read as a map. */
+  mapValues(): Shape {
+    const merged = new Shape(Shape.row().#table, this.#depth + 1)
+    for (const { shape } of this.orderedFields()) merged.#absorb(shape)
+    if (this.#items !== null) merged.#absorb(this.#items)
+    return merged
+  }
+
+  #absorb(other: Shape): void {
+    this.kinds |= other.kinds
+    this.isTyped ||= other.isTyped
+    this.hasLostNanos ||= other.hasLostNanos
+    widen(this.digits, other.digits)
+    widen(this.needed, other.needed)
+    for (const { name, shape } of other.orderedFields()) {
+      const own = this.member(name)
+      if (own !== null) own.#absorb(shape)
+    }
+    const items = other.#items === null ? null : this.items()
+    if (items !== null) items.#absorb(other.#items!)
+  }
+
+  #add(name: string): Field {
+    const table = this.#table
+    const isColumn = this.isRow
+    const isRead = !isColumn || table.isRead(name)
+    if (!isColumn) table.nestedFieldsLeft--
+    else if (isRead) table.readColumnsLeft--
+    const [json, index] = [JSON.stringify(name), this.fields.size]
+    const field: Field = {
+      name,
+      token: Buffer.from(json),
+      label: isColumn ? `"${index}":` : `${json}:`,
+      index,
+      isRead,
+      shape: new Shape(table, this.#depth + 1),
+      next: null,
+      seenAt: -1,
+      partition: table.partition,
+      sequence: table.sequence++,
+    }
+    this.fields.set(name, field)
+    return field
+  }
+}
+
+export function widen(digits: Digits, { integer, scale }: Digits): void {
+  if (integer > digits.integer) digits.integer = integer
+  if (scale > digits.scale) digits.scale = scale
 }

@@ -3,9 +3,7 @@
 const BILLION = 1e9
 const BILLION_DIGITS = 9
 const FLUSH_BYTES = 1 << 20
-const [NEWLINE, RETURN, SPACE, ZERO] = [10, 13, 32, 48]
-/** Below this length, a JavaScript loop is faster than a call to Node's native code. */
-const SHORT_LENGTH = 48
+const [SPACE, COMMA, ZERO] = [32, 44, 48]
 
 export class Spool {
   /** The length of the longest line, in bytes. */
@@ -33,13 +31,16 @@ export class Spool {
     this.#at = at
   }
 
-  bytes(source: Buffer, start: number, end: number): void {
+  /** Copies a part of valid JSON text. Line breaks, which can occur only between tokens, become spaces. */
+  json(source: Buffer, start: number, end: number): void {
     this.#reserve(end - start)
     const buffer = this.#buffer
-    if (end - start > SHORT_LENGTH)
-      buffer.set(end - start === source.length ? source : source.subarray(start, end), this.#at)
-    else for (let from = start, to = this.#at; from < end; ) buffer[to++] = source[from++]!
-    this.#at += end - start
+    let to = this.#at
+    for (let from = start; from < end; from++) {
+      const byte = source[from]!
+      buffer[to++] = Math.max(byte, SPACE)
+    }
+    this.#at = to
   }
 
   integer(value: number): void {
@@ -66,35 +67,23 @@ export class Spool {
     this.#at += length
   }
 
-  /** Replaces the line breaks in the current line with spaces. This is safe because valid JSON has line breaks only between tokens. */
-  unfoldLine(): void {
-    const buffer = this.#buffer
-    for (let at = this.#lineStart; at < this.#at; at++) {
-      if (buffer[at] === NEWLINE || buffer[at] === RETURN) buffer[at] = SPACE
-    }
-  }
-
-  /** Replaces the closing brace of the JSON object at the end of the current line, so that more members can follow. */
-  reopenObject(): void {
-    let last = this.#at - 2
-    while (this.#buffer[last]! <= SPACE) last--
-    this.#at--
-    if (last > this.#lineStart) this.ascii(',')
-  }
-
-  discardLine(): void {
+  /** Starts a line, and discards an incomplete one. Each member must be followed by a comma. */
+  startLine(): void {
     this.#at = this.#lineStart
+    this.ascii('{')
   }
 
   endLine(): void {
+    if (this.#buffer[this.#at - 1] === COMMA) this.#at--
     this.ascii('}\n')
     this.lineBytesMax = Math.max(this.lineBytesMax, this.#at - this.#lineStart)
     this.#lineStart = this.#at
     if (this.#at >= FLUSH_BYTES) this.flush()
   }
 
+  /** Writes the complete lines, and discards an incomplete one. */
   flush(): void {
-    this.#write(this.#buffer.subarray(0, this.#at))
+    this.#write(this.#buffer.subarray(0, this.#lineStart))
     this.#at = 0
     this.#lineStart = 0
   }

@@ -1,0 +1,95 @@
+/** Converts Avro and Protobuf values to JSON text that DuckDB can cast losslessly to the column types. */
+import { decimalText, FormatError, isInRange, type StoredTime, timeText, type ValueMaker } from '@ottla/schemas'
+import { numberJson } from '@ottla/schemas/display'
+import { type Digits, KIND, type Shape, widen } from './shape.ts'
+
+/** A decoded value. A string is JSON text. Decimals and truncated times are kept apart, because they affect their column. */
+export type Decoded =
+  | string
+  | readonly Decoded[]
+  | Members
+  | { readonly is: 'decimal'; readonly text: string; readonly digits: Digits; readonly needed: Digits }
+  | { readonly is: 'truncated'; readonly text: string }
+
+/** A record, message or map. */
+export interface Members {
+  readonly is: 'members'
+  readonly names: readonly string[]
+  readonly values: readonly Decoded[]
+}
+
+const NEEDS_ESCAPE = /[^ !#-[\]-\ud7ff]/
+const SECONDS_PER_DAY = 86_400
+/** The range of a 64-bit nanosecond timestamp, in seconds before and after the Unix epoch. */
+const NANOS_SECONDS_MAX = 9.2e9
+
+export function stringJson(text: string): string {
+  return NEEDS_ESCAPE.test(text) ? JSON.stringify(text.toWellFormed()) : `"${text}"`
+}
+
+export function decodedValues({ keepsNanos }: { readonly keepsNanos: boolean }): ValueMaker<Decoded> {
+  return {
+    null: 'null',
+    boolean: String,
+    integer: (value) => `${value}`,
+    float: numberJson,
+    double: numberJson,
+    bytes: (value) => `"${value.toString('latin1').replace(/[^ !#-[\]-~]/g, byteEscape)}"`,
+    string: stringJson,
+    decimal: decimalOf,
+    time: (value, time) => timeOf(value, time, keepsNanos),
+    list: (items) => items,
+    map: (names, values) => ({ is: 'members', names, values }),
+    record: (names) => (values) => ({ is: 'members', names, values }),
+    named: (type, value) => ({ is: 'members', names: [type], values: [value] }),
+  }
+}
+
+/** Returns the JSON text of a value, and adds to `shape` what its schema does not tell. */
+export function jsonOf(value: Decoded, shape: Shape | null): string {
+  if (typeof value === 'string') return value
+  if (!('is' in value)) {
+    const items = shape?.items() ?? null
+    return `[${value.map((item) => jsonOf(item, items)).join(',')}]`
+  }
+  if (value.is === 'members') return membersJson(value, shape)
+  if (shape !== null && value.is === 'decimal') {
+    widen(shape.digits, value.digits)
+    widen(shape.needed, value.needed)
+  } else if (shape !== null) shape.hasLostNanos = true
+  return `"${value.text}"`
+}
+
+function membersJson({ names, values }: Members, shape: Shape | null): string {
+  const entries = shape !== null && shape.kinds & KIND.map ? shape.items() : null
+  let text = '{'
+  for (let i = 0; i < names.length; i++) {
+    const field = shape?.fields.get(names[i]!)
+    const member = (field?.label ?? `${stringJson(names[i]!)}:`) + jsonOf(values[i]!, field?.shape ?? entries)
+    text += i === 0 ? member : `,${member}`
+  }
+  return `${text}}`
+}
+
+/** DuckDB's notation for a byte of a BLOB. */
+function byteEscape(character: string): string {
+  return `\\\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`
+}
+
+function decimalOf(unscaled: bigint, scale: number): Decoded {
+  const text = decimalText(unscaled, scale)
+  const [, whole = '', fraction = ''] = /^-?0?(\d*)\.?(\d*[1-9])?/.exec(text)!
+  const integer = whole.length
+  return { is: 'decimal', text, digits: { integer, scale }, needed: { integer, scale: fraction.length } }
+}
+
+function timeOf(value: number | bigint, time: StoredTime, keepsNanos: boolean): Decoded {
+  const seconds = Number(value) / 10 ** time.digits
+  // Like PostgreSQL, DuckDB has a time of day 24:00:00.
+  if (time.of === 'clock' && seconds === SECONDS_PER_DAY) return '"24:00:00"'
+  const hasNanos = time.digits === 9
+  if (!isInRange(value, time) || (hasNanos && keepsNanos && Math.abs(seconds) > NANOS_SECONDS_MAX))
+    throw new FormatError('a date or time is out of range')
+  const text = timeText(value, time).replace('+', '')
+  return hasNanos && !keepsNanos && !/000Z?$/.test(text) ? { is: 'truncated', text } : `"${text}"`
+}
