@@ -24,6 +24,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'connections.max.idle.ms': 'An idle connection is closed after this time; negative for no limit.',
   'connections.max.reauth.ms':
     'The maximum lifetime of a SASL session, after which the client must re-authenticate; 0 for no limit. It does not apply between brokers.',
+  'console.allow.anonymous':
+    'Whether the console admits every client of a listener without authentication, even if another service has a token.',
   'console.masked.fields':
     'The record fields whose values the console masks, such as password, *secret* or card.number.',
   'console.read.only': 'Whether the console rejects all changes.',
@@ -62,8 +64,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'follower.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker fetches throttled replicas.',
   'gateway.allow.anonymous':
-    'Whether the HTTP gateway accepts requests from other machines without a token, on listeners that have no authentication.',
+    'Whether the HTTP gateway admits every client of a listener without authentication, even if another service has a token.',
   'gateway.allowed.origins': 'The origins whose web pages may use the HTTP gateway, such as https://shop.example.com.',
+  'gateway.jwt.secret': 'The secret with which the expiring tokens of the HTTP gateway are signed.',
+  'gateway.jwt.user.info': 'The SASL user as which the holders of signed tokens act: USER:PASSWORD.',
   'gateway.read.only':
     'Whether the HTTP gateway rejects write requests and worker requests. If it is not set, console.read.only applies.',
   'gateway.schema.registry.token': 'A bearer token for the schema registry, instead of a user and password.',
@@ -86,6 +90,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'group.share.max.share.sessions': 'The maximum number of share sessions on a broker.',
   'group.share.max.size': 'The maximum number of members of a share group.',
   'group.streams.max.size': 'The maximum number of members of a streams group.',
+  'http.allow.plaintext':
+    'Whether a plaintext --http address serves the console, the registry and the gateway although all listeners use TLS.',
+  'http.allowed.hosts':
+    'The host names under which anonymous callers may use the HTTP services, besides localhost and IP addresses.',
   'inter.broker.listener.name': 'The listener that other brokers connect to.',
   'internal.remote.log.chapter.segments':
     'The number of segments in one page of the manifest of a tiered partition. For tests.',
@@ -247,6 +255,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'ssl.truststore.location': 'The path of the truststore file.',
   'ssl.truststore.password': 'The password of the truststore file.',
   'ssl.truststore.type': 'The format of the truststore, as for ssl.keystore.type.',
+  'registry.allow.anonymous':
+    'Whether the schema registry admits every client of a listener without authentication, even if another service has a token.',
   'registry.token':
     'If set, callers of the schema registry must present this token on listeners without SASL or client certificates.',
   'super.users': 'The principals that bypass all ACLs, separated by semicolons: User:alice;User:bob.',

@@ -4,6 +4,7 @@ import { anyItems, boolean, type ConfigKey, int, list, long, password, string } 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('allow.everyone.if.no.acl.found', 'false'),
   // These settings configure the console of `ottla start`.
+  boolean('console.allow.anonymous', 'false'),
   list('console.masked.fields', '', { valid: anyItems }),
   boolean('console.read.only', 'false'),
   password('console.schema.registry.token', null, { sensitive: true }),
@@ -19,11 +20,16 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // These settings configure the HTTP gateway of `ottla start`.
   boolean('gateway.allow.anonymous', 'false'),
   list('gateway.allowed.origins', '', { valid: { ...anyItems, form: 'origin list' } }),
+  password('gateway.jwt.secret', null, { sensitive: true, valid: { form: 'signing secret' } }),
+  password('gateway.jwt.user.info', null, { sensitive: true, valid: { form: 'user info' } }),
   boolean('gateway.read.only', 'false'),
   password('gateway.schema.registry.token', null, { sensitive: true }),
   string('gateway.schema.registry.url', null),
   password('gateway.schema.registry.user.info', null, { sensitive: true }),
   password('gateway.token', null, { sensitive: true, valid: { nonEmpty: true } }),
+  // These settings apply to all HTTP services.
+  boolean('http.allow.plaintext', 'false'),
+  list('http.allowed.hosts', '', { valid: { ...anyItems, form: 'host list' } }),
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
@@ -35,6 +41,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
+  boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
   // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),

@@ -27,7 +27,7 @@ const OF_PROVIDER = /^config\.providers\.([^.]+)\.(.+)$/
 const PROVIDER_SETTINGS = ['class', 'param.allowed.paths', 'param.allowlist.pattern']
 /** Security settings that exist only broker-wide, not per listener. */
 const OF_WHOLE_BROKER =
-  /^(max\.connections\.per\.ip(\.overrides)?|connections\.max\.idle\.ms|connection\.failed\.authentication\.delay\.ms|socket\.request\.max\.bytes|authorizer\.class\.name|super\.users|allow\.everyone\.if\.no\.acl\.found|(console|gateway)\..+)$/
+  /^(max\.connections\.per\.ip(\.overrides)?|connections\.max\.idle\.ms|connection\.failed\.authentication\.delay\.ms|socket\.request\.max\.bytes|authorizer\.class\.name|super\.users|allow\.everyone\.if\.no\.acl\.found|(console|gateway|registry)\..+|http\.allow.+)$/
 
 type Found = readonly [key: string, reason: string]
 

@@ -140,6 +140,12 @@ const FORMS: { readonly [F in ValueForm]: { expected: string; matches: (text: st
     expected: 'an empty list or origins like https://shop.example.com, without a path or a wildcard',
     matches: (text) => items(text).every((item) => /^https?:\/\/[^\s/*?#@]+\/?$/i.test(item) && URL.canParse(item)),
   },
+  'host list': {
+    expected: 'an empty list or host names like kafka.example.com, without a port or a wildcard',
+    matches: (text) => items(text).every((item) => /^[\w.-]+$/.test(item)),
+  },
+  'signing secret': { expected: 'at least 32 characters', matches: (text) => text.trim().length >= 32 },
+  'user info': { expected: 'USER:PASSWORD', matches: (text) => /^[^:]+:./.test(text) },
   'throttled replicas': {
     expected: 'an empty list, a single *, or items like 0:1 (partition:broker)',
     matches: (text) => text.trim() === '*' || items(text).every((item) => /^\d+:\d+$/.test(item)),

@@ -101,6 +101,8 @@ export interface SchemasTime {
   readonly timers: Pick<Timers, 'after'>
   /** The registry timeout. Defaults to WAIT_MS_MAX. */
   readonly waitMsMax?: number
+  /** The number of unknown ids after which the lookups for a subject pause. Defaults to UNKNOWN_MAX. */
+  readonly unknownMax?: number
 }
 
 /** Thrown if a lookup was not sent because the cluster does not use its built-in registry. */
@@ -111,6 +113,7 @@ export class Schemas {
   readonly #clock: Clock
   readonly #timers: Pick<Timers, 'after'>
   readonly #waitMsMax: number
+  readonly #unknownMax: number
   readonly #entries = new Map<string, Entry>()
   readonly #lookups = new Map<string, Lookup>()
   /** The recent lookups that found no schema, by subject. */
@@ -125,6 +128,12 @@ export class Schemas {
     this.#clock = time.clock
     this.#timers = time.timers
     this.#waitMsMax = time.waitMsMax ?? WAIT_MS_MAX
+    this.#unknownMax = time.unknownMax ?? UNKNOWN_MAX
+  }
+
+  /** Whether lookups are paused because the registry has failed, as opposed to denying the caller one schema. */
+  get isRegistryFailing(): boolean {
+    return this.#pause !== null && this.#clock.monotonicMs() < this.#pause.untilMs
   }
 
   /** `path` comes from `readSchema`. Returns undefined if the schema has not been loaded; call `load` first. */
@@ -135,7 +144,7 @@ export class Schemas {
     if (entry !== undefined && nowMs < entry.untilMs) return entry.found
     if (this.#pause !== null && nowMs < this.#pause.untilMs) return this.#pause.why
     const unknown = this.#unknown.get(subject)
-    if (unknown === undefined || unknown.count < UNKNOWN_MAX || nowMs >= unknown.untilMs) return undefined
+    if (unknown === undefined || unknown.count < this.#unknownMax || nowMs >= unknown.untilMs) return undefined
     return unreadable(
       'schema-unknown',
       'Schema lookups are paused after repeated "schema not found" responses for similar records',
