@@ -23,7 +23,7 @@ const PRODUCT: Readonly<Record<string, readonly string[]>> = {
   registry: ['base', 'protocol', 'schemas', 'client', 'service'],
   server: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'console', 'gateway', 'registry'],
   streams: ['base', 'protocol', 'client'],
-  cli: ['base', 'schemas', 'sql', 'storage', 'config', 'bucket', 'client', 'insight', 'server', 'streams'],
+  cli: ['base', 'schemas', 'sql', 'storage', 'config', 'bucket', 'client', 'broker', 'insight', 'server', 'streams'],
   nestjs: ['base', 'protocol', 'client'],
   testing: ['base', 'protocol', 'metadata', 'config', 'client', 'broker', 'service', 'registry', 'server'],
   ottla: ['protocol', 'server', 'schemas', 'config', 'client', 'broker'],
@@ -74,7 +74,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'network metrics',
     'lifecycle',
   ],
-  'packages/broker/src/cluster/': ['commands', 'controller', 'membership'],
+  'packages/broker/src/cluster/': ['commands', 'controller', 'membership history'],
   'packages/broker/src/partition/': [
     'storage',
     'throttle',

@@ -58,6 +58,20 @@ tests:
             exp_annotations:
               summary: Group still makes no progress in t, partition 0
               action: Check the consumers' logs. A record may be failing repeatedly.
+  - name: a hold fires one alert for the whole cluster
+    interval: 15s
+    input_series:
+      - { series: 'ottla_cluster_on_hold{instance="b1"}', values: '0x4 1x8' }
+      - { series: 'ottla_cluster_on_hold{instance="b2"}', values: '0x4 1x8' }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: OttlaClusterOnHold, exp_alerts: [] }
+      - eval_time: 2m
+        alertname: OttlaClusterOnHold
+        exp_alerts:
+          - exp_labels: { severity: page }
+            exp_annotations:
+              summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
+              action: Start all brokers, and run "ottla cluster recover".
   - name: a background task that keeps failing fires an alert, and a brief failure does not
     interval: 15s
     input_series:

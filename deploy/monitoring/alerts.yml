@@ -10,6 +10,12 @@ groups:
         annotations:
           summary: Broker {{ $labels.instance }} is unreachable
           action: Check the broker's log, and restart the broker. Other replicas serve its partitions in the meantime.
+      - alert: OttlaClusterOnHold
+        expr: max(ottla_cluster_on_hold) > 0
+        labels: { severity: page }
+        annotations:
+          summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
+          action: Start all brokers, and run "ottla cluster recover".
       - alert: OttlaLeaderless
         expr: max(ottla_leaderless_partitions) > 0
         for: 1m
@@ -133,7 +139,7 @@ groups:
           summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
           action: Move leaders to other brokers (ottla cluster balance), or add a broker.
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures > 0
+        expr: ottla_background_task_failures{task!="metadata-hold"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

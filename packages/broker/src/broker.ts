@@ -3,13 +3,12 @@
  * in memory inside a test process. `lifecycle/startup.ts` defines the startup order.
  */
 
-import { TaskHealth } from '@ottla/base/logging'
 import type { IgnoredKey } from '@ottla/config'
 import { verifyImage } from '@ottla/metadata'
 import { portsFor } from './default-ports.ts'
 import { type ForwardedPrincipal, signPrincipal } from './handlers/request/forwarded-principal.ts'
-import { BrokerLifetime } from './lifecycle/lifetime.ts'
-import { type Serving, startServing } from './lifecycle/startup.ts'
+import { BrokerRuns } from './lifecycle/broker-runs.ts'
+import type { Serving } from './lifecycle/startup.ts'
 import type { Partition } from './partition/partition.ts'
 import { type BrokerPorts, bracketed, configFor, type StartOptions } from './start-options.ts'
 
@@ -17,8 +16,7 @@ export type { BrokerPorts, StartOptions }
 
 /** A broker in this process. As exported by `ottla/broker`, it also serves the schema registry at `/registry` of its listeners. */
 export class Broker implements AsyncDisposable {
-  readonly #lifetime: BrokerLifetime
-  readonly #serving: Serving
+  readonly #runs: BrokerRuns
   #dependent: AsyncDisposable | null = null
   /** The settings that this broker ignores, each with the reason. */
   readonly ignoredSettings: readonly IgnoredKey[]
@@ -26,27 +24,29 @@ export class Broker implements AsyncDisposable {
   /**
    * Starts a broker and resolves when it serves requests. Rejects with ConfigError, LogDirectoryError, NetworkError, DiskError,
    * StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. Each message says what to do. A failed start leaves nothing
-   * running.
+   * running. If the cluster is on hold, the promise stays pending until `ottla cluster recover` has run.
    */
   static async start(options: StartOptions = {}): Promise<Broker> {
     const loaded = configFor(options)
-    const given = portsFor(options)
-    const health = new TaskHealth(given.clock)
-    const ports = { ...given, logger: health.observing(given.logger) }
-    const lifetime = new BrokerLifetime(ports.logger, health)
+    const runs = new BrokerRuns({ options, loaded, ports: portsFor(options) })
+    const broker = new this(runs, loaded.ignored)
     try {
-      return new this(lifetime, await startServing(options, { loaded, ports, lifetime: lifetime }), loaded.ignored)
+      await runs.start(() => options.onHold?.(broker))
+      return broker
     } catch (error) {
-      await lifetime.end()
+      await runs[Symbol.asyncDispose]()
       throw error
     }
   }
 
   /** @internal */
-  protected constructor(lifetime: BrokerLifetime, serving: Serving, ignoredSettings: readonly IgnoredKey[]) {
-    this.#lifetime = lifetime
-    this.#serving = serving
+  protected constructor(runs: BrokerRuns, ignoredSettings: readonly IgnoredKey[]) {
+    this.#runs = runs
     this.ignoredSettings = ignoredSettings
+  }
+
+  get #serving(): Serving {
+    return this.#runs.serving
   }
 
   /** The advertised HOST:PORT of the first listener. */
@@ -107,12 +107,12 @@ export class Broker implements AsyncDisposable {
 
   /** Rejects when the broker cannot continue; the owner must then dispose it. Never resolves. */
   get failed(): Promise<never> {
-    return this.#lifetime.failed
+    return this.#runs.failed
   }
 
   /** Stops accepting requests, completes the requests in flight, and closes every log. Idempotent. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#dependent !== null) await this.#dependent[Symbol.asyncDispose]()
-    await this.#lifetime.end()
+    await this.#runs[Symbol.asyncDispose]()
   }
 }

@@ -9,7 +9,7 @@ import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } fr
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
 import { SUPPORTED_FEATURES } from '@ottla/metadata'
-import { StoreThread } from '@ottla/metadata/thread'
+import { STORE_FILE_NAME, StoreThread } from '@ottla/metadata/thread'
 import { TailBudget } from '@ottla/storage'
 import type { BrokerPorts, StartOptions, ThreadPorts } from './start-options.ts'
 
@@ -30,6 +30,8 @@ export function portsFor(options: StartOptions): BrokerPorts {
       if (place.type === 'etcd') return openEtcd(place, ports)
       return inMemory ? openMemoryStore() : openDiskStore(directory, ports)
     },
+    openEmbeddedStore: async (directory) =>
+      ports.disk.exists(`${directory}/${STORE_FILE_NAME}`) ? await openDiskStore(directory, ports) : null,
     openObjects,
     features: SUPPORTED_FEATURES,
     openFilesMax,

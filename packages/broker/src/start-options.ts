@@ -22,7 +22,9 @@ import {
 import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
 import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
+import type { ForwardedPrincipal } from './handlers/request/forwarded-principal.ts'
 import type { SchemaIds } from './partition/leader/schema-ids.ts'
+import type { Partition } from './partition/partition.ts'
 
 export interface StartOptions {
   /** The storage type. `memory` is intended for tests: it uses no disk, so all records are lost when the process exits. */
@@ -60,8 +62,21 @@ export interface StartOptions {
    * user is left unchanged, and a removed user is not recreated.
    */
   readonly addScram?: readonly string[]
+  /**
+   * Called if the cluster is on hold at startup, while `Broker.start` is still pending. Disposing the broker ends the startup.
+   * @internal
+   */
+  readonly onHold?: (broker: HeldBroker) => void
   /** Overrides the broker's external dependencies, such as the clock, disk and network. @internal */
   readonly ports?: Partial<BrokerPorts>
+}
+
+/** A broker that waits for `ottla cluster recover`. @internal */
+export interface HeldBroker extends AsyncDisposable {
+  readonly bootstrap: string
+  readonly port: number
+  partitions(): IteratorObject<Partition>
+  signPrincipal(caller: ForwardedPrincipal): Buffer | null
 }
 
 /** The interface that the service host provides to a broker. */
@@ -90,9 +105,11 @@ export interface BrokerPorts {
   readonly network: Network
   /** The file system for certificates. It is the real disk, even if the storage is in memory. */
   readonly certificateFiles: Pick<Disk, 'readFile' | 'stat'>
-  /** Opens the metadata store. Called once, after the data directory is locked. The broker disposes the store. */
+  /** Opens the metadata store. Called at each start and restart, after the data directory is locked. The broker disposes the store. */
   readonly openStore: (directory: string, config: BrokerConfig) => Promise<MetadataStore>
-  /** Opens the object store. Called once, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
+  /** Opens the store that a standalone broker has left in the directory, or returns null if there is none. The broker disposes it. */
+  readonly openEmbeddedStore: (directory: string) => Promise<MetadataStore | null>
+  /** Opens the object store. Called at each start and restart, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
   readonly openObjects: (place: string) => Promise<ObjectStore>
   /** The feature levels that the broker supports. Tests of mixed versions change them. */
   readonly features: readonly SupportedFeature[]
@@ -100,7 +117,7 @@ export interface BrokerPorts {
   readonly openFilesMax: () => number
   /** The broker's memory limit. If several brokers share a container or machine, this is the broker's share of the total memory. */
   readonly memoryBytesMax: () => number
-  /** Called once. Allocates the in-memory tail cache for all logs, `bytesMax` in total. */
+  /** Allocates the in-memory tail cache for all logs, `bytesMax` in total. */
   readonly openTail: (bytesMax: number) => TailBudget
   /** Creates worker threads for compaction and for inspecting compressed batches. The broker disposes the threads. */
   readonly openThreads: (ports: ThreadPorts) => Threads

@@ -1,6 +1,6 @@
 /** Defines the commands `ottla top`, `ottla cluster` and `ottla broker` and their options. program.ts assembles the full command tree. */
 import { Argument, type Command } from 'commander'
-import { parseRate } from './arguments.ts'
+import { parseDuration, parseRate } from './arguments.ts'
 import {
   addSetOption,
   BROKER_ID_MAX,
@@ -38,6 +38,31 @@ export function addCluster(program: Command, run: Runner): void {
     .argument('<broker>', 'broker id', wholeUpTo(BROKER_ID_MAX, 0))
     .action((broker, options) => run(async (context) => (await load()).drain(context, broker, options)))
   addClusterChanges(cluster, run)
+  addRecover(cluster, run)
+}
+
+const RECOVER_HELP = `
+STORE is the value of the brokers' metadata.store. The command needs access to etcd, and no connection to a broker.
+Run it when the cluster is on hold: after etcd was emptied or restored, or to move a standalone broker's metadata into etcd.
+After an interruption, run it again. See docs/operate/disaster-recovery.md.`
+
+function addRecover(cluster: Command, run: Runner): void {
+  const ids = (text: string, previous: readonly number[] = []) => [
+    ...previous,
+    ...text.split(',').map(wholeUpTo(BROKER_ID_MAX, 0)),
+  ]
+  cluster
+    .command('recover <store>')
+    .description("show how to load the brokers' newest copy of the metadata into etcd; --execute loads it")
+    .option('--execute', 'load the metadata, and start a new timeline of leader epochs')
+    .option('--without <broker,...>', 'do not wait for these brokers; changes that only they have seen are lost', ids)
+    .option('--force', 'start a new timeline although the cluster is not on hold, after a restore of all disks')
+    .option('--wait <duration>', 'how long to wait for the brokers to report (default: 30s)', parseDuration)
+    .option('--json', 'print JSON')
+    .addHelpText('after', RECOVER_HELP)
+    .action((store, options) =>
+      run(async (context) => (await import('./commands/cluster-recover.ts')).recoverCluster(context, store, options)),
+    )
 }
 
 function addClusterChanges(cluster: Command, run: Runner): void {

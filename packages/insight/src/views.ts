@@ -38,6 +38,7 @@ export type ProblemCode =
   | 'replicas-behind'
   | 'topics-behind'
   | 'task-failing'
+  | 'on-hold'
 
 export interface ProblemValues {
   /** Broker ids, separated by commas. */

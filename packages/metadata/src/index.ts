@@ -3,6 +3,7 @@
 export { type Uuid, ZERO_UUID } from '@ottla/protocol'
 export { findAcls } from './image/acl-filters.ts'
 export { DeletedTopics } from './image/deleted-topics.ts'
+export { DocumentError } from './image/document-fields.ts'
 export {
   aclKey,
   brokerDataKey,
@@ -11,7 +12,8 @@ export {
   CONTROLLER_KEY,
   configDocumentKey,
   DOCUMENT_PARTITIONS_MAX,
-  DocumentError,
+  decodeCluster,
+  decodeFeatures,
   decodePartitions,
   encodeAcl,
   encodeBroker,
@@ -33,6 +35,7 @@ export {
   encodeUnresponsiveReport,
   FEATURES_KEY,
   firstUserKey,
+  isLeasedKey,
   nameKey,
   PARTITION_BYTES_MAX,
   PARTITIONS_BYTES_MAX,
@@ -41,6 +44,7 @@ export {
   partitionsKey,
   partitionsPerDocument,
   quotasKey,
+  REPORTS_PREFIX,
   scramKey,
   sessionKey,
   supportsKey,
@@ -65,6 +69,23 @@ export {
   transactionVersion,
   UnsupportedFeatureError,
 } from './image/features.ts'
+export {
+  advanceHistory,
+  applyToHistory,
+  COUNTER_KEY,
+  containsPosition,
+  encodeHold,
+  HISTORY_BYTES_MAX,
+  HISTORY_OPERATIONS_MAX,
+  HISTORY_PREFIX,
+  type History,
+  HOLD_KEY,
+  type Hold,
+  isAheadOf,
+  NO_HISTORY,
+  positionOf,
+  timelineOf,
+} from './image/history.ts'
 export { applyRevision, imageOf } from './image/image-builder.ts'
 export {
   aliveBrokers,
@@ -95,7 +116,7 @@ export {
   type TokenImage,
   type TopicImage,
 } from './image/metadata-image.ts'
-export { IMAGE_WAITERS_MAX, MetadataWatcher, WatcherClosed } from './image/metadata-watcher.ts'
+export { IMAGE_WAITERS_MAX, type MetadataKeeper, MetadataWatcher, WatcherClosed } from './image/metadata-watcher.ts'
 export { newUuid } from './image/new-uuid.ts'
 export { partitionCounter } from './image/partition-counter.ts'
 export { type ImageChange, imageChange, type TopicChange } from './image/topic-changes.ts'
@@ -115,6 +136,8 @@ export {
   type MetadataStore,
   type Snapshot,
   StoreBroken,
+  type StoreEntry,
+  StoreRolledBack,
   StoreUnavailable,
   type WatchEvent,
 } from './store/metadata-store.ts'

@@ -22,6 +22,7 @@ import {
 import { parseMetadataStore } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
+import { startThroughHold } from './held-broker.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
 import type { ServiceEntry } from './services.ts'
@@ -48,7 +49,7 @@ async function warm(): Promise<void> {
 
 interface RunOptions {
   /** Starts the brokers. The `stopping` signal aborts on a shutdown request, in which case this may reject with the abort reason. */
-  readonly start: (options: StartOptions, stopping: AbortSignal) => Promise<Started>
+  readonly start: (options: StartOptions, context: Pick<StartContext, 'host' | 'stopping'>) => Promise<Started>
   readonly endsWithInput: boolean
   /** An additional line to print once the broker is serving. */
   readonly announcement: string | undefined
@@ -70,7 +71,7 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
   onTerminationSignal(stop, { process, timers: systemTimers })
   if (endsWithInput) onInputEnd(() => stop('standard input was closed'))
   const logger = options.ports!.logger!
-  const started = await start(options, stopping.signal).catch((error) => {
+  const started = await start(options, { host, stopping: stopping.signal }).catch((error) => {
     if (error !== stopping.signal.reason) throw error
     return null
   })
@@ -122,15 +123,18 @@ function onInputEnd(end: () => void): void {
 }
 
 interface StartContext extends Pick<StartArguments, 'values'> {
+  readonly host: ServiceHost
   readonly stopping: AbortSignal
   readonly storeThread: StoreThread | null
 }
 
 /** Starts the brokers. Their code is imported lazily, because the supervisor process does not run a broker itself. */
-async function startBrokers(options: StartOptions, { values, stopping, storeThread }: StartContext): Promise<Started> {
+async function startBrokers(options: StartOptions, context: StartContext): Promise<Started> {
+  const { values, stopping, storeThread } = context
   if (values.brokers === undefined) {
     const { Broker } = await import('@ottla/broker')
-    return await Broker.start(storeThread === null ? options : await withStoreThread(options, storeThread))
+    const given = storeThread === null ? options : await withStoreThread(options, storeThread)
+    return await startThroughHold((onHold) => Broker.start({ ...given, onHold }), context)
   }
   const brokers = requestedBrokers(values.brokers, options)
   const held = brokersFor(brokers, options, new NodeDisk())
@@ -142,7 +146,7 @@ async function startBrokers(options: StartOptions, { values, stopping, storeThre
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
     // Use the listeners from the configuration files even for a single broker, so that the listeners do not depend on the number of cores.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
-    return await LocalCluster.start({ ...given, brokers })
+    return await startThroughHold((onHold) => LocalCluster.start({ ...given, brokers, onHold }), context)
   }
   const { Supervisor } = await import('./supervisor/supervisor.ts')
   const { nodeChildProcesses } = await import('@ottla/base/child-processes')
@@ -184,8 +188,8 @@ export async function startCommand(argv: readonly string[], storeThread: StoreTh
     else {
       const { announce: announcement, 'end-with-stdin': endsWithInput = false } = parsed.values
       const services = enabledServices(parsed.values)
-      const start: RunOptions['start'] = (options, stopping) =>
-        startBrokers(options, { ...parsed, stopping, storeThread })
+      const start: RunOptions['start'] = (options, context) =>
+        startBrokers(options, { ...parsed, ...context, storeThread })
       await run(await withNamedValues(startOptions(parsed)), { start, endsWithInput, announcement, services })
     }
     return 0

@@ -26,6 +26,8 @@ const SHOWN_MS = {
   'log-deletion': UNTIL_RECOVERY,
   'log-retention': 15 * MINUTE_MS,
   'metadata-compaction': 15 * MINUTE_MS,
+  'metadata-copy': UNTIL_RECOVERY,
+  'metadata-hold': UNTIL_RECOVERY,
   'oauth-keys': UNTIL_RECOVERY,
   'object-deletion': 15 * MINUTE_MS,
   'object-store': 5 * MINUTE_MS,

@@ -54,9 +54,13 @@ const OPEN_FILES_SHARE = 1 / 2
 /** The fraction of the response memory that is used to cache records from the object store. */
 const OBJECTS_SHARE = 1 / 3
 
+type ServedApis = ReturnType<typeof servedApis>
+
 /** The dependencies that any component may need. */
 interface CommonParts {
   readonly schemaIds: HttpServices['schemaIds']
+  /** Replaces the APIs of a broker that is on hold. */
+  readonly restrict?: ((served: ServedApis) => ServedApis) | undefined
   readonly ports: BrokerPorts
   readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
@@ -118,7 +122,7 @@ export interface Assembly extends CommonParts, Handling, Logs {
 /** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, lifetime, schemaIds }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds'>,
+  { ports, lifetime, schemaIds, restrict }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds' | 'restrict'>,
 ): Promise<Assembly> {
   const { store } = storage
   const { clock, timers, logger } = ports
@@ -126,7 +130,18 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const incarnation = randomUuid(ports.random)
-  const basis: CommonParts = { ports, lifetime, schemaIds, storage, current, brokerId, incarnation, config, image }
+  const basis: CommonParts = {
+    ports,
+    lifetime,
+    schemaIds,
+    restrict,
+    storage,
+    current,
+    brokerId,
+    incarnation,
+    config,
+    image,
+  }
   const limits = new ConnectionLimits()
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
@@ -308,6 +323,7 @@ function makeLogs(
 function openWatcher({ lifetime, storage, current }: CommonParts): Promise<MetadataWatcher> {
   return MetadataWatcher.open({
     store: storage.store,
+    keeper: storage.copy,
     onImage: (image) => current.publish(image),
     onFailure: (error) =>
       lifetime.fail(
@@ -368,7 +384,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, lifetime, schemaIds, brokerId, config, image }: CommonParts,
+  { ports, lifetime, schemaIds, restrict, brokerId, config, image }: CommonParts,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -437,7 +453,7 @@ function makeHandling(
   })
   const requests = new RequestDispatcher({
     ...shared,
-    served,
+    served: restrict?.(served) ?? served,
     clusterPartitions,
     topicName: (id) => image().topicsById.get(id)?.name ?? null,
   })

@@ -13,6 +13,9 @@ export class BrokerLifetime {
   readonly parts = new AsyncDisposableStack()
   /** Tracks background tasks that are failing without stopping the broker. */
   readonly health: TaskHealth
+  /** Whether a failure is resolved by restarting the broker within its process (`broker-runs.ts`). */
+  restartsAfter: (error: unknown) => boolean = () => false
+  #restartCause: unknown = null
   readonly #logger: Logger
   readonly #failed: Deferred<never> = deferred()
   #state: 'starting' | 'serving' | 'stopping' = 'starting'
@@ -33,6 +36,15 @@ export class BrokerLifetime {
     return this.#state === 'stopping'
   }
 
+  get isRestarting(): boolean {
+    return this.#restartCause !== null
+  }
+
+  /** The failure that requires a restart, or null. */
+  get restartCause(): unknown {
+    return this.#restartCause
+  }
+
   /** Rejects when the broker cannot continue. Never resolves. */
   get failed(): Promise<never> {
     return this.#failed.promise
@@ -40,8 +52,15 @@ export class BrokerLifetime {
 
   /** Logs why the broker cannot continue, and rejects `failed`. The broker's owner then disposes it. */
   fail(message: string, error: unknown): void {
-    this.#logger.error(message, { event: 'broker.failed', error })
+    if (this.restartsAfter(error)) this.#restartCause ??= error
+    // Later failures are consequences of the one that requires the restart.
+    if (!this.isRestarting) this.#logger.error(message, { event: 'broker.failed', error })
     this.#failed.reject(error)
+  }
+
+  /** Rejects `failed` without logging an error, which also ends a startup in progress. */
+  interrupt(reason: unknown): void {
+    this.#failed.reject(reason)
   }
 
   /** Awaits a startup step. Also rejects if the broker fails, because the step may then never complete. */

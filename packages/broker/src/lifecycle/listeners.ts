@@ -56,14 +56,19 @@ export class BrokerListeners implements AsyncDisposable {
     return this.#listeners.map(({ port }) => port)
   }
 
-  /** Binds all addresses. Until `serve` is called, connecting clients wait, or are redirected to other brokers. */
+  /**
+   * Binds all addresses. Until `serve` is called, connecting clients wait, or are redirected to other brokers. After a restart within the
+   * process, a listener with port 0 keeps its port from `boundBefore`.
+   */
   async open(
     requests: RequestDispatcher,
     {
       services,
       frames,
       replyBytes,
-    }: { readonly frames: ByteBudget } & Pick<ListenerOptions, 'replyBytes'> & Pick<StartOptions, 'services'>,
+      boundBefore,
+    }: { readonly frames: ByteBudget; readonly boundBefore: readonly number[] } & Pick<ListenerOptions, 'replyBytes'> &
+      Pick<StartOptions, 'services'>,
   ): Promise<void> {
     const { ports, config, limits, authorizer } = this.#options
     const { network, clock, timers, logger } = ports
@@ -76,12 +81,12 @@ export class BrokerListeners implements AsyncDisposable {
     for (const warning of misleadingAddresses(listeners, config().isSet('advertised.listeners')))
       logger.warn(warning, { event: 'listener.address-misleading' })
     await this.#learnHosts()
-    for (const wanted of listeners) {
+    for (const [i, wanted] of listeners.entries()) {
       const listener = await BrokerListener.open({
         ...(await this.#security(wanted)),
         name: wanted.name,
         host: wanted.bindHost,
-        port: wanted.bindPort,
+        port: boundBefore[i] ?? wanted.bindPort,
         network,
         limits,
         requests,

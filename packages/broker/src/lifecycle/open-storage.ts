@@ -16,17 +16,18 @@ import {
   newUuid,
   StoreUnavailable,
 } from '@ottla/metadata'
+import { copyPathsIn } from '../cluster/history/copy-paths.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
+import type { HistoryCheck } from './check-history.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 
 /** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker claims the same id first. */
 const CLAIMS_MAX = 100
 
-export interface BrokerStorage {
+export interface BrokerStorage extends HistoryCheck {
   readonly directories: readonly LogDirectory[]
   readonly syncs: SyncQueue
-  readonly store: MetadataStore
   /** Whether this is the cluster's only broker: its metadata store is then in the first log directory. */
   readonly isAlone: boolean
   /** The static settings, including the broker id. */
@@ -42,14 +43,22 @@ export async function openStorage(
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const store = lifetime.parts.use(await ports.openStore(directories[0]!.path, config))
-  const isAlone = !store.isShared
-  const nodeId = config.isNodeIdGiven ? null : await nodeIdOf(directories, { store, isAlone, random })
+  const opened = lifetime.parts.use(await ports.openStore(directories[0]!.path, config))
+  const isAlone = !opened.isShared
+  let checked: HistoryCheck = { store: opened, copy: null, held: null }
+  if (opened.isExternal === true || config.logDirs.flatMap(copyPathsIn).some((path) => disk.exists(path))) {
+    const { checkHistory } = await import('./check-history.ts')
+    const nodeId = config.isNodeIdGiven ? config.nodeId : null
+    checked = await lifetime.step(checkHistory(opened, { directories, nodeId, ports, lifetime }))
+  }
+  const { store, held } = checked
+  let nodeId = held?.brokerId ?? null
+  if (held === null && !config.isNodeIdGiven) nodeId = await nodeIdOf(directories, { store, isAlone, random })
   const afterLogs = lifetime.parts.use(new AsyncDisposableStack())
   return {
     directories,
     syncs,
-    store,
+    ...checked,
     isAlone,
     config: nodeId === null ? config : config.withNodeId(nodeId),
     afterLogs,

@@ -34,20 +34,33 @@ export interface Serving
   readonly httpPort: number | null
 }
 
+interface Run {
+  readonly loaded: LoadedConfig
+  readonly ports: BrokerPorts
+  readonly lifetime: BrokerLifetime
+  /** The previous run in this process, whose ports are bound again. */
+  readonly previous: Serving | null
+}
+
+/** Resolves when the broker serves clients, or is on hold. `lifetime.isServing` tells which. */
 export async function startServing(
   options: StartOptions,
-  {
-    loaded,
-    ports,
-    lifetime,
-  }: { readonly loaded: LoadedConfig; readonly ports: BrokerPorts; readonly lifetime: BrokerLifetime },
+  { loaded, ports, lifetime, previous }: Run,
 ): Promise<Serving> {
   const users = await usersToAdd(options, ports)
   const storage = await openStorage(loaded, { ports, lifetime })
+  if (storage.held !== null) {
+    const { assembleOnHold } = await import('./on-hold.ts')
+    const parts = await assembleOnHold(storage, { held: storage.held, ports, lifetime })
+    const serving = await bind(parts, { options, previous })
+    parts.listeners.serve()
+    return serving
+  }
   const parts = await assemble(storage, { ports, lifetime, schemaIds: options.services?.schemaIds })
-  if (users.length > 0) await addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher })
-  await listen(parts, options)
-  const httpPort = options.http === undefined ? null : await serveHttp(options, parts)
+  if (storage.copy !== null) storage.copy.onStalled = () => parts.controller.resign()
+  if (users.length > 0)
+    await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
+  const serving = await bind(parts, { options, previous })
   const registration = await lifetime.step(register(parts))
   await openLogs(parts)
   await beginGeneration(parts)
@@ -55,12 +68,24 @@ export async function startServing(
   // broker.
   parts.controller.joinElection()
   await lifetime.step(registration.serve())
-  // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them.
-  lifetime.parts.defer(() => registration.leave(LEAVE_TIMEOUT_MS))
+  // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A hold leaves no
+  // broker to take over.
+  lifetime.parts.defer(() => (lifetime.isRestarting ? undefined : registration.leave(LEAVE_TIMEOUT_MS)))
   parts.listeners.serve()
   lifetime.serves()
   parts.links.publish(parts.current.image)
   lifetime.parts.use(parts.links)
+  return serving
+}
+
+/** Binds the listeners and the HTTP endpoint. */
+async function bind(
+  parts: Assembly,
+  { options, previous }: Pick<Run, 'previous'> & { options: StartOptions },
+): Promise<Serving> {
+  await listen(parts, options, previous?.listeners.ports ?? [])
+  const http = options.http && { ...options.http, port: previous?.httpPort ?? options.http.port }
+  const httpPort = http === undefined ? null : await serveHttp({ ...options, http }, parts)
   const { current, brokerId, listeners, requests, partitions, groups, transactions, shares } = parts
   return { current, brokerId, listeners, requests, partitions, groups, transactions, shares, httpPort }
 }
@@ -72,11 +97,11 @@ async function usersToAdd({ addScram = [] }: StartOptions, { random }: BrokerPor
 }
 
 /** Binds the listeners early, so that startup fails immediately if an address is in use. */
-async function listen(parts: Assembly, { services }: StartOptions): Promise<void> {
+async function listen(parts: Assembly, { services }: StartOptions, boundBefore: readonly number[]): Promise<void> {
   const { ports, lifetime, current, listeners, requests, frames, replyBytes } = parts
   current.setReceivers(parts.withoutLogs)
   lifetime.parts.use(listeners)
-  await listeners.open(requests, { frames, replyBytes, ...(services && { services }) })
+  await listeners.open(requests, { frames, replyBytes, boundBefore, ...(services && { services }) })
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
     ports.logger.info('Reduced the memory pool sizes (shown in bytes) because this process has a low memory limit', {

@@ -254,6 +254,7 @@ const TELEMETRY = {
 }
 
 const PROCESS = {
+  ottla_cluster_on_hold: gauge('1 while this broker waits for `ottla cluster recover`, otherwise 0.'),
   ottla_background_task_failures: gauge('Current failures of a background task.', { task: '' }),
   ottla_budget_used_bytes: gauge('Memory in use in a pool.', POOL),
   ottla_budget_peak_bytes: gauge('Peak memory use of a pool.', POOL),

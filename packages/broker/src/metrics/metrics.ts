@@ -287,10 +287,9 @@ function boundsMs({ first, last, step }: typeof DELAY_EXPONENTS): number[] {
 
 function taskMetrics(health: TaskHealth): string {
   const failures = Map.groupBy(health.failures(), ({ task }) => task)
-  return metric(
-    'ottla_background_task_failures',
-    TASK_NAMES.map((task) => [{ task }, failures.get(task)?.length ?? 0]),
-  )
+  const counts = TASK_NAMES.map((task): Sample => [{ task }, failures.get(task)?.length ?? 0])
+  const isOnHold = failures.has('metadata-hold')
+  return metric('ottla_background_task_failures', counts) + metric('ottla_cluster_on_hold', Number(isOnHold))
 }
 
 /** The metrics of the journals (../../../storage/src/journal/journal.ts), by log directory. */

@@ -34,7 +34,11 @@ interface AdminRoute {
   readonly path: string
   /** The description of the path in docs/reference/http-api.md. */
   readonly summary: string
-  readonly respond: (broker: { isReady: () => boolean; metrics: () => AsyncIterable<string> }) => HttpResponse
+  readonly respond: (broker: {
+    isReady: () => boolean
+    holdMessage: () => string | undefined
+    metrics: () => AsyncIterable<string>
+  }) => HttpResponse
 }
 
 export const ADMIN_ROUTES: readonly AdminRoute[] = [
@@ -45,8 +49,10 @@ export const ADMIN_ROUTES: readonly AdminRoute[] = [
   },
   {
     path: '/ready',
-    summary: 'Readiness probe: 200 while the broker serves clients, otherwise 503',
-    respond: ({ isReady }) => (isReady() ? text(200, 'ready\n') : text(503, 'not ready\n')),
+    summary:
+      'Readiness probe: 200 while the broker serves clients, otherwise 503, with the reason if the cluster is on hold',
+    respond: ({ isReady, holdMessage }) =>
+      isReady() ? text(200, 'ready\n') : text(503, `${holdMessage() ?? 'not ready'}\n`),
   },
   {
     path: '/metrics',
@@ -77,12 +83,13 @@ export class AdminServer implements AsyncDisposable {
       if (options.otherMetrics !== undefined) yield await options.otherMetrics()
     }
     const { host, port, isReady, certificates, otherPaths = onlyPages } = options
+    const holdMessage = () => sources.health.failures().find(({ task }) => task === 'metadata-hold')?.message
     const handler: HttpHandler = (request) => {
       const path = request.url.split('?', 1)[0]
       const route = ADMIN_ROUTES.find((one) => one.path === path)
       if (route === undefined) return otherPaths(request)
       const isRead = request.method === 'GET' || request.method === 'HEAD'
-      return isRead ? route.respond({ isReady, metrics }) : METHOD_NOT_ALLOWED
+      return isRead ? route.respond({ isReady, holdMessage, metrics }) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
       await HttpServer.listen({ host, port, respond: handler, ...(certificates && { tls: certificates }) }),

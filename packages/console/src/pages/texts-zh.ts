@@ -82,6 +82,10 @@ export const chinese: Texts = {
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
     }),
+    'on-hold': () => ({
+      message: '集群已暂停：etcd 中的元数据丢失或已过时，或者运维人员请求了恢复。broker 不读写记录，也不删除任何数据。',
+      advice: '请启动所有 broker，然后运行 ottla cluster recover。',
+    }),
     'no-leader': ({ topic, partitions }) => ({
       message: `主题“${topic}”有 ${partitions} 个分区没有 leader，无法读写。`,
       advice: '请启动保存其副本的 broker。',

@@ -18,6 +18,9 @@ const TOPICS_NAMED_MAX = 5
 
 /** Returns the problems of the cluster, the most severe first. */
 export function problemsOf(state: Found): Problem[] {
+  // A hold explains everything else that is wrong, and the remedies for those symptoms do not apply.
+  const hold = state.failures?.find(({ task }) => task === 'metadata-hold')
+  if (hold !== undefined) return [onHold(hold)]
   const found = [
     ...missingBrokers(state),
     ...unresponsiveBrokers(state),
@@ -28,6 +31,18 @@ export function problemsOf(state: Found): Problem[] {
     ...failingTasks(state),
   ]
   return found.toSorted((a, b) => Number(a.severity === 'warning') - Number(b.severity === 'warning'))
+}
+
+function onHold({ message }: TaskFailure): Problem {
+  const [reason = message] = message.split('. ', 1)
+  return {
+    severity: 'error',
+    message: `${reason}.`,
+    advice: 'Brokers serve no records and delete nothing. Start all brokers, and run: ottla cluster recover',
+    page: null,
+    code: 'on-hold',
+    values: { reason },
+  }
 }
 
 function* missingBrokers({ topics, brokers }: Found): Generator<Problem> {

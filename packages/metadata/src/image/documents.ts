@@ -46,6 +46,8 @@
  *                                                                  a delegation token, without its secret
  *   quotas/<entity>            { v, values: { quota: limit } }     client quotas; the entity is a JSON list of its types and
  *                                                                  names; the name null is the default
+ *   history/…                  see `history.ts`
+ *   reports/…                  the brokers' copies of the metadata, while the cluster is on hold; attached to their leases
  *   producer-ids               { v, next }                         the first id not yet allocated to a broker
  *
  * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is sized for PARTITIONS_BYTES_MAX bytes,
@@ -74,6 +76,18 @@ import {
 } from '@ottla/protocol'
 import { isScram } from '@ottla/protocol/sasl'
 import {
+  arrayOf,
+  decode,
+  encode,
+  malformed,
+  nameIn,
+  numberOf,
+  objectOf,
+  SCHEMA_VERSION,
+  stringOf,
+  textMap,
+} from './document-fields.ts'
+import {
   type BrokerDataImage,
   type BrokerListener,
   type BrokerRegistration,
@@ -89,7 +103,6 @@ import {
   type TokenImage,
 } from './metadata-image.ts'
 
-const SCHEMA_VERSION = 1
 /** The schema version of the features document. Version 1 has the same fields. */
 const FEATURES_SCHEMA_VERSION = 2
 /** The schema version of partitions documents that contain a partition being reassigned. */
@@ -106,15 +119,11 @@ export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its replica lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
 
-/** Thrown for a document that this version cannot read, because it is corrupt or was written by a later version. */
-export class DocumentError extends Error {
-  override readonly name = 'DocumentError'
-}
-
 export const CLUSTER_KEY = 'cluster'
 export const FEATURES_KEY = 'features'
 export const CONTROLLER_KEY = 'controller'
 export const PRODUCER_IDS_KEY = 'producer-ids'
+export const REPORTS_PREFIX = 'reports/'
 const ACL_PREFIX = 'acls/'
 const QUOTA_PREFIX = 'quotas/'
 const SCRAM_PREFIX = 'scram/'
@@ -134,6 +143,11 @@ export const nameKey = (name: string): string => `names/${name}`
 export const topicKey = (id: Uuid): string => `topics/${id}`
 export const partitionsKey = (id: Uuid, first: number): string => `partitions/${id}/${String(first).padStart(6, '0')}`
 export const configDocumentKey = (type: ConfigResourceType, name: string): string => `configs/${type}/${name}`
+
+/** Whether the key is attached to a lease. Such a document describes a running process, so no copy of the metadata includes it. */
+export function isLeasedKey(key: string): boolean {
+  return key === CONTROLLER_KEY || ['alive/', 'silent/', REPORTS_PREFIX].some((prefix) => key.startsWith(prefix))
+}
 
 /** Returns the store key of an ACL. The key encodes the whole ACL, so the store cannot contain duplicate ACLs. */
 export function aclKey(acl: Acl): string {
@@ -474,60 +488,4 @@ function decodeListener(value: unknown): BrokerListener {
     port: numberOf(fields['port']),
     securityProtocol: stringOf(fields['securityProtocol']) as SecurityProtocol,
   }
-}
-
-type Fields = { readonly [name: string]: unknown }
-
-function encode(fields: Fields, version = SCHEMA_VERSION): string {
-  return JSON.stringify({ v: version, ...fields })
-}
-
-function decode(key: string, text: string, versionMax = SCHEMA_VERSION): Fields {
-  let fields: Fields
-  try {
-    fields = objectOf(JSON.parse(text))
-  } catch (cause) {
-    throw new DocumentError(`Cannot read metadata document "${key}": it is corrupt`, { cause })
-  }
-  const version = fields['v']
-  if (!Number.isInteger(version) || Number(version) < 1 || Number(version) > versionMax) {
-    throw new DocumentError(
-      `Cannot read metadata document "${key}": it has schema version ${String(version)}, but this version of Ottla supports ` +
-        `${versionMax === 1 ? '1 only' : `1 to ${versionMax}`}: upgrade this broker`,
-    )
-  }
-  return fields
-}
-
-function textMap(value: unknown): ReadonlyMap<string, string> {
-  return new Map(Object.entries(objectOf(value)).map(([name, text]) => [name, stringOf(text)]))
-}
-
-function objectOf(value: unknown): Fields {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) throw malformed('an object', value)
-  return value as Fields
-}
-
-function arrayOf(value: unknown): readonly unknown[] {
-  if (!Array.isArray(value)) throw malformed('a list', value)
-  return value
-}
-
-function stringOf(value: unknown): string {
-  if (typeof value !== 'string') throw malformed('a text', value)
-  return value
-}
-
-function nameIn<Name extends string>(table: { readonly [name in Name]: number }, value: string | undefined): Name {
-  if (value === undefined || !Object.hasOwn(table, value)) throw malformed(Object.keys(table).join(', '), value)
-  return value as Name
-}
-
-function numberOf(value: unknown): number {
-  if (!Number.isSafeInteger(value)) throw malformed('a whole number', value)
-  return value as number
-}
-
-function malformed(expected: string, value: unknown): DocumentError {
-  return new DocumentError(`Cannot read a metadata document: expected ${expected}, found ${JSON.stringify(value)}`)
 }

@@ -6,6 +6,7 @@ import { assert, LayeredMap } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
 import type { Change, Snapshot } from '../store/metadata-store.ts'
 import * as documents from './documents.ts'
+import { applyToHistory } from './history.ts'
 import {
   type BrokerDataImage,
   type BrokerRegistration,
@@ -72,6 +73,9 @@ class Draft {
           next: change.value === null ? 0 : documents.decodeProducerIds(change.value),
           revision: change.value === null ? 0 : change.revision,
         }
+        return
+      case 'history':
+        this.#image.history = applyToHistory(this.#image.history, [change])
         return
       case 'brokers':
         set(this.#writable('brokers'), Number(id), brokerOf(change, Number(id)))

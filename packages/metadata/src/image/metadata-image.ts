@@ -5,6 +5,7 @@
  */
 import type { Acl, QuotaEntity, Uuid } from '@ottla/protocol'
 import type { ScramMechanism } from '@ottla/protocol/sasl'
+import { type History, NO_HISTORY } from './history.ts'
 
 /** The value of `leader` in a partition without a leader. */
 export const NO_LEADER = -1
@@ -248,6 +249,7 @@ export interface MetadataImage {
   readonly tokens: ReadonlyMap<string, TokenImage>
   readonly features: FeaturesImage
   readonly producerIds: ProducerIdsImage
+  readonly history: History
   /** Keyed by topic id, and sorted by `first`. Includes ids whose topic does not exist yet or has been deleted. */
   readonly partitionsDocuments: ReadonlyMap<Uuid, readonly PartitionsDocument[]>
 }
@@ -275,6 +277,7 @@ export const emptyImage: MetadataImage = {
   tokens: new Map(),
   features: { levels: new Map(), epoch: -1 },
   producerIds: { next: 0, revision: 0 },
+  history: NO_HISTORY,
   partitionsDocuments: new Map(),
 }
 

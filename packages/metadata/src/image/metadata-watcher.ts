@@ -4,12 +4,26 @@
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
-import { type MetadataStore, type Snapshot, StoreUnavailable } from '../store/metadata-store.ts'
+import {
+  type Change,
+  type MetadataStore,
+  type Snapshot,
+  StoreUnavailable,
+  type WatchEvent,
+} from '../store/metadata-store.ts'
 import { applyRevision, imageOf } from './image-builder.ts'
 import type { MetadataImage } from './metadata-image.ts'
 
+/** Receives the metadata before the watcher publishes it. Calls do not overlap. A rejection stops the watcher. */
+export interface MetadataKeeper {
+  replace(snapshot: Snapshot): Promise<void>
+  /** `changes` are all changes since the last call, up to `revision`. */
+  append(revision: number, changes: readonly Change[]): Promise<void>
+}
+
 export interface MetadataWatcherOptions {
   readonly store: MetadataStore
+  readonly keeper?: MetadataKeeper | null
   /** Called with the first image by `open`, then with each later image. It is synchronous, so that no component sees a partial change. */
   readonly onImage: (image: MetadataImage) => void
   /** Called when the watcher cannot continue: a document has a newer schema version, the store is broken, or `onImage` threw. */
@@ -37,6 +51,9 @@ interface Waiter {
  */
 export const IMAGE_WAITERS_MAX = 10_000
 
+/** The maximum number of revisions that are read ahead while the keeper is busy. They are then passed to the keeper together. */
+const BATCH_REVISIONS_MAX = 1000
+
 export class MetadataWatcher implements AsyncDisposable {
   readonly #options: MetadataWatcherOptions
   readonly #stop = new AbortController()
@@ -51,7 +68,9 @@ export class MetadataWatcher implements AsyncDisposable {
   }
 
   static async open(options: MetadataWatcherOptions): Promise<MetadataWatcher> {
-    const watcher = new MetadataWatcher(options, imageOf(await options.store.read('')))
+    const snapshot = await options.store.read('')
+    if (options.keeper) await options.keeper.replace(snapshot)
+    const watcher = new MetadataWatcher(options, imageOf(snapshot))
     watcher.#noteSessions()
     options.onImage(watcher.#image)
     watcher.#running = watcher.#watch()
@@ -105,10 +124,13 @@ export class MetadataWatcher implements AsyncDisposable {
   async #watch(): Promise<void> {
     try {
       while (!this.#stop.signal.aborted) {
-        const outcome = await this.#watchUntilCompacted()
+        const { keeper } = this.#options
+        const outcome = await (keeper ? this.#keepUntilCompacted(keeper) : this.#watchUntilCompacted())
         if (outcome === 'ended') return this.#close()
         const snapshot = await this.#reload()
-        if (snapshot !== null) this.#publish({ ...imageOf(snapshot), isReloaded: true })
+        if (snapshot === null) continue
+        if (keeper) await keeper.replace(snapshot)
+        this.#publish({ ...imageOf(snapshot), isReloaded: true })
       }
     } catch (error) {
       this.#close()
@@ -131,6 +153,25 @@ export class MetadataWatcher implements AsyncDisposable {
     for await (const event of store.watch(this.#image.revision, { signal: this.#stop.signal })) {
       if (event.type === 'compacted') return 'compacted'
       this.#publish(applyRevision(this.#image, event.revision, event.changes))
+    }
+    return 'ended'
+  }
+
+  async #keepUntilCompacted(keeper: MetadataKeeper): Promise<'compacted' | 'ended'> {
+    const events = this.#options.store.watch(this.#image.revision, { signal: this.#stop.signal })
+    for await (const batch of inBatches(events)) {
+      const revisions = batch.filter((event) => event.type === 'revision')
+      const last = revisions.at(-1)
+      if (last !== undefined)
+        await keeper.append(
+          last.revision,
+          revisions.flatMap(({ changes }) => changes),
+        )
+      for (const { revision, changes } of revisions) {
+        if (this.isClosed) return 'ended'
+        this.#publish(applyRevision(this.#image, revision, changes))
+      }
+      if (revisions.length < batch.length) return 'compacted'
     }
     return 'ended'
   }
@@ -161,4 +202,33 @@ export class MetadataWatcher implements AsyncDisposable {
     this.#waiters = []
     for (const waiter of waiters) waiter.done.reject(new WatcherClosed('The broker is stopping'))
   }
+}
+
+/** Yields the events that have arrived while the caller was busy with the previous batch. The caller ends the watch through its signal. */
+async function* inBatches(events: AsyncIterable<WatchEvent>): AsyncIterable<readonly WatchEvent[]> {
+  let waiting: WatchEvent[] = []
+  let arrived = deferred<void>()
+  let taken = deferred<void>()
+  let isOver = false
+  const read = async (): Promise<void> => {
+    for await (const event of events) {
+      waiting.push(event)
+      arrived.resolve()
+      if (waiting.length >= BATCH_REVISIONS_MAX) await taken.promise
+    }
+  }
+  const end = (): void => {
+    isOver = true
+    arrived.resolve()
+  }
+  const reading = read()
+  reading.then(end, end)
+  while (!isOver || waiting.length > 0) {
+    if (waiting.length === 0) await arrived.promise
+    const batch = waiting
+    taken.resolve()
+    ;[waiting, arrived, taken] = [[], deferred(), deferred()]
+    if (batch.length > 0) yield batch
+  }
+  await reading
 }

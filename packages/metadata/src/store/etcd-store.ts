@@ -81,6 +81,7 @@ export async function openEtcdStore(options: EtcdStoreOptions): Promise<EtcdStor
 
 export class EtcdStore implements MetadataStore {
   readonly isShared = true
+  readonly isExternal = true
   readonly #options: EtcdStoreOptions
   readonly #channel: EtcdChannel
   readonly #root: string

@@ -16,6 +16,8 @@ import { assert } from '@ottla/base'
 export interface MetadataStore extends AsyncDisposable {
   /** Whether several brokers may use the store, each through its own view. */
   readonly isShared: boolean
+  /** Whether the store is apart from the brokers' disks, so that it can be lost or restored without them. Default: false. */
+  readonly isExternal?: boolean
   /**
    * Reads all entries whose keys start with the prefix, in key order, at one revision. That revision includes every commit that any process
    * completed before the call. Rejects with StoreUnavailable.
@@ -52,6 +54,9 @@ export class StoreUnavailable extends Error {
 export class StoreBroken extends Error {
   override readonly name = 'StoreBroken'
 }
+
+/** Thrown if the store lacks a revision that this process has seen, because it was restored from a backup or replaced. */
+export class StoreRolledBack extends StoreBroken {}
 
 export interface StoreEntry {
   readonly key: string

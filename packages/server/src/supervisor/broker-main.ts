@@ -7,8 +7,9 @@ import { isDebugged, parentChannel } from '@ottla/base/child-processes'
 import { NodeLogger } from '@ottla/base/logging'
 import { endProcess, memoryBytesMax, onTerminationSignal } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import { Broker } from '@ottla/broker'
+import { Broker, type StartOptions } from '@ottla/broker'
 import { SharedStore } from '@ottla/metadata/shared'
+import { startThroughHold } from '../held-broker.ts'
 import { ServiceHost } from '../host/service-host.ts'
 import { SERVICES } from '../services.ts'
 import { type Explanation, explained } from '../start-errors.ts'
@@ -25,6 +26,8 @@ const store = new SharedStore({
 })
 const started = deferred<StartBroker | null>()
 const stopped = deferred<string>()
+const stopping = new AbortController()
+void stopped.promise.then(() => stopping.abort())
 const traffic = new TrafficCounts(send)
 
 async function run({ name, options: given, log, serviceNames, sharesStore, brokers }: StartBroker): Promise<void> {
@@ -36,7 +39,8 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
   }
   const services = SERVICES.filter((service) => serviceNames.includes(service.name))
   await using host = new ServiceHost({ ...given, ports }, services)
-  const broker = await Broker.start(host.added({ ...given, ports }))
+  const start = (onHold: StartOptions['onHold'] & {}) => Broker.start({ ...host.added({ ...given, ports }), onHold })
+  const broker = await startThroughHold(start, { host, stopping: stopping.signal })
   traffic.count(broker)
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   send({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
@@ -58,7 +62,7 @@ async function outcome(): Promise<Explanation | null> {
     if (start !== null) await run(start)
     return null
   } catch (error) {
-    return explained(error)
+    return error === stopping.signal.reason ? null : explained(error)
   }
 }
 

@@ -43,6 +43,8 @@ const UNKNOWN_PAUSE_MS = 200
 
 export class ControllerElection {
   readonly #options: ControllerElectionOptions
+  /** The lease of the latest election round. */
+  #lease: Lease | null = null
 
   constructor(options: ControllerElectionOptions) {
     this.#options = options
@@ -63,6 +65,11 @@ export class ControllerElection {
     while (!stopping.aborted) await retry(() => this.#runElectionRound(), options)
   }
 
+  /** Ends this broker's term, if it has one, without waiting for the operations in flight. */
+  resign(): void {
+    void this.#lease?.release()
+  }
+
   /** Serves one term as controller, or waits until the current controller's term ends. */
   async #runElectionRound(): Promise<void> {
     const { store, brokerId, config, timers } = this.#options
@@ -71,6 +78,7 @@ export class ControllerElection {
       return
     }
     const lease = await store.lease(config().int('broker.session.timeout.ms'))
+    this.#lease = lease
     try {
       const outcome = await store.commit({
         ifRevision: [{ key: CONTROLLER_KEY, revision: 0 }],

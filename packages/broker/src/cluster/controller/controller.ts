@@ -139,6 +139,11 @@ export class Controller implements ControllerClient, AsyncDisposable {
     this.#electing = this.#election.run().catch((error) => this.#failed(error))
   }
 
+  /** Lets another broker become the controller. This broker takes part in later elections. */
+  resign(): void {
+    if (this.#options.watcher.image.controllerId === this.#options.brokerId) this.#election.resign()
+  }
+
   /** The metrics counters for the partition changes made by this controller. */
   get changes(): PartitionChangeCounters {
     return this.#writer.changes

@@ -1,28 +1,38 @@
 /**
  * Commits the controller's changes to the metadata store, and waits until this broker's image reflects them. Each commit is conditional on
  * the revision at which the controller was elected, and on the revision of each document that it replaces. Neither a deposed controller nor
- * a delayed write can therefore undo a later change.
+ * a delayed write can therefore undo a later change. Each commit also advances the history (`packages/metadata/src/image/history.ts`).
  *
  * After a conflict or an unknown outcome, the image may be stale, so `catchUp` must succeed before the next change is planned.
  */
 
+import type { Random } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Timers } from '@ottla/base/time'
 import {
+  advanceHistory,
   type ChangeSet,
   CONTROLLER_KEY,
   type CommitOutcome,
+  decodeFeatures,
+  FEATURES_KEY,
   HISTORY_REVISIONS_MAX,
+  hasHistory,
   type MetadataStore,
   type MetadataWatcher,
+  newUuid,
   StoreUnavailable,
+  timelineOf,
+  type Uuid,
 } from '@ottla/metadata'
 import { PartitionChangeCounters } from './partition-change-counters.ts'
+import { join } from './plan.ts'
 
 export interface MetadataWriterOptions extends WithProbes {
   readonly store: MetadataStore
   readonly watcher: MetadataWatcher
   readonly timers: Timers
+  readonly random: Random
   /** Aborted when the broker stops, which ends every wait. */
   readonly stopping: AbortSignal
 }
@@ -35,6 +45,8 @@ export class MetadataWriter {
   #isStale = false
   /** The revision at which the store's history was last compacted. */
   #compactedAt = 0
+  /** The id of the latest term in the history, and its controller epoch. */
+  #term: { readonly epoch: number; readonly id: Uuid } | null = null
 
   constructor(options: MetadataWriterOptions) {
     this.#options = options
@@ -46,8 +58,9 @@ export class MetadataWriter {
   }
 
   /** `epoch` is the controller epoch. If the commit succeeds, the image reflects it when the promise resolves. */
-  async commit(set: ChangeSet, epoch: number): Promise<CommitOutcome> {
+  async commit(changes: ChangeSet, epoch: number): Promise<CommitOutcome> {
     const { store, watcher, stopping, probes } = this.#options
+    const set = this.#withHistory(changes, epoch)
     const ifRevision = [{ key: CONTROLLER_KEY, revision: epoch }, ...set.ifRevision]
     const before = watcher.image
     probes?.reach('controller.committing')
@@ -89,6 +102,16 @@ export class MetadataWriter {
     } finally {
       timer.cancel()
     }
+  }
+
+  /** The history begins with the commit that raises the feature level. */
+  #withHistory(set: ChangeSet, epoch: number): ChangeSet {
+    const { watcher, random } = this.#options
+    const { features, history } = watcher.image
+    const changed = set.puts.find(({ key }) => key === FEATURES_KEY)
+    if (!hasHistory(changed === undefined ? features : { levels: decodeFeatures(changed.value) })) return set
+    if (this.#term?.epoch !== epoch) this.#term = { epoch, id: newUuid(random) }
+    return join(set, advanceHistory(history, { id: this.#term.id, timeline: timelineOf(history) }))
   }
 
   /**

@@ -6,6 +6,8 @@ import {
   COMMIT_OPERATIONS_MAX,
   changeSetBytes,
   changeSetOperations,
+  HISTORY_BYTES_MAX,
+  HISTORY_OPERATIONS_MAX,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 
@@ -25,9 +27,9 @@ export interface PackedCommit {
   readonly finishes: readonly number[]
 }
 
-/** One operation is reserved, because the controller adds a controller epoch check to each commit. */
-export const SET_OPERATIONS_MAX = COMMIT_OPERATIONS_MAX - 1
-export const SET_BYTES_MAX = COMMIT_BYTES_MAX - 1024
+/** The controller adds to each commit: it compares its epoch and the history, and writes the history. */
+export const SET_OPERATIONS_MAX = COMMIT_OPERATIONS_MAX - HISTORY_OPERATIONS_MAX
+export const SET_BYTES_MAX = COMMIT_BYTES_MAX - HISTORY_BYTES_MAX - 1024
 
 /** Runs a planner, and returns a thrown ProtocolError as its outcome. Any other error is a bug, and is rethrown. */
 export function attempt<Success>(plan: () => Success): Success | ProtocolError {
@@ -85,7 +87,7 @@ function writtenKeys({ puts, deletes }: ChangeSet): string[] {
   return [...puts.map(({ key }) => key), ...deletes]
 }
 
-function join(first: ChangeSet, second: ChangeSet): ChangeSet {
+export function join(first: ChangeSet, second: ChangeSet): ChangeSet {
   return {
     ifRevision: [...first.ifRevision, ...second.ifRevision],
     puts: [...first.puts, ...second.puts],

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred } from '@ottla/base'
+import { deferred, seededRandom } from '@ottla/base'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { encodePartitions, NO_LEADER, type PartitionImage, partitionsKey } from '@ottla/metadata'
 import { type ControllerFixture, controllerFixture, equalLogs, plaintext } from '../../testing/controller-fixture.ts'
@@ -153,7 +153,7 @@ test('an exception during an election ends the controller’s term, and the elec
     logger: new MemoryLogger(),
     epoch: 1,
     ended: ended.signal,
-    writer: new MetadataWriter(known),
+    writer: new MetadataWriter({ ...known, random: seededRandom('terms') }),
     serialized: (operation) => operation(),
     electUncleanly: async () => assert.fail('broken'),
     onFailure: (error) => failures.push(error),

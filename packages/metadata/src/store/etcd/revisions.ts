@@ -12,7 +12,7 @@
 import { type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
-import { StoreBroken } from '../metadata-store.ts'
+import { StoreRolledBack } from '../metadata-store.ts'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
 
 export interface Header {
@@ -137,7 +137,7 @@ export class Revisions {
     this.#clusterId ??= clusterId
     if (clusterId !== this.#clusterId) {
       const names = `${this.#clusterId.toString(16)} and ${clusterId.toString(16)}`
-      throw new StoreBroken(
+      throw new StoreRolledBack(
         `Cannot continue: ${this.#options.endpoints} are members of different etcd clusters (${names}); correct metadata.store and restart this broker`,
       )
     }
@@ -175,10 +175,10 @@ export class Revisions {
     return new EtcdError(endpoints, { code: GRPC_CODE.unavailable, details })
   }
 
-  #rollbackError(found: string, known: number): StoreBroken {
-    return new StoreBroken(
+  #rollbackError(found: string, known: number): StoreRolledBack {
+    return new StoreRolledBack(
       `Cannot continue: etcd at ${this.#options.endpoints} was rolled back: this broker has seen revision ${known}, but etcd ${found}. ` +
-        'Was it restored from a backup? See docs/operate/etcd.md before restarting brokers',
+        'Was it restored from a backup? See docs/operate/disaster-recovery.md',
     )
   }
 }

@@ -10,7 +10,7 @@ import { SharedStore } from './shared-store.ts'
 import type { FromStoreThread, OpenStoreFile, ToStoreThread } from './store-thread.ts'
 
 /** The name of the SQLite file in the first log directory. */
-const FILE_NAME = 'metadata.sqlite'
+export const STORE_FILE_NAME = 'metadata.sqlite'
 
 export interface ThreadedStoreOptions {
   /** The directory of the SQLite file, which is created if it is missing. */
@@ -48,7 +48,7 @@ export class StoreThread {
     const leaseMs = Number.POSITIVE_INFINITY
     const send = (message: ToStoreThread): void => this.#thread.post(message)
     this.#store = new SharedStore({ isShared: false, clock, timers, send, close: () => this.#close(), leaseMs })
-    send({ path: `${directory}/${FILE_NAME}`, historyRevisionsMax } satisfies OpenStoreFile)
+    send({ path: `${directory}/${STORE_FILE_NAME}`, historyRevisionsMax } satisfies OpenStoreFile)
     try {
       await this.#opened.promise
       return this.#store

@@ -1,0 +1,117 @@
+/**
+ * Compares the history in the metadata store with this broker's disks, before the broker reads or writes any other metadata. If the store
+ * has gone back in time, this puts the cluster on hold (`cluster/history/README.md`).
+ */
+import {
+  CLUSTER_KEY,
+  containsPosition,
+  type History,
+  type Hold,
+  isAheadOf,
+  type MetadataStore,
+  newUuid,
+  positionOf,
+  STORE_RETRY_BACKOFF_MS,
+  StoreRolledBack,
+} from '@ottla/metadata'
+import { ShiftedStore } from '@ottla/metadata/shifted'
+import { placeHold, readHistory } from '../cluster/history/hold.ts'
+import { type Copy, copyOf, findCopy, HistoryBroken, MetadataCopy } from '../cluster/history/metadata-copy.ts'
+import { isOfAbandonedHistory, mayHaveDiverged } from '../cluster/history/recovery-plan.ts'
+import { type LogDirectory, LogDirectoryError } from '../partition/storage/log-directories.ts'
+import { readMetaProperties } from '../partition/storage/meta-properties.ts'
+import type { BrokerPorts } from '../start-options.ts'
+import type { BrokerLifetime } from './lifetime.ts'
+
+export interface HistoryCheck {
+  /** The store, with the revisions of the current timeline. */
+  readonly store: MetadataStore
+  /** Null if the store is on the brokers' own disks, or if the cluster is on hold. */
+  readonly copy: MetadataCopy | null
+  readonly held: Held | null
+}
+
+export interface Held {
+  readonly hold: Hold
+  /** The metadata on this broker's disks. */
+  readonly own: Copy | null
+  /** Null for a new broker that has no id yet. */
+  readonly brokerId: number | null
+}
+
+interface CheckOptions {
+  readonly directories: readonly LogDirectory[]
+  /** The configured broker id. */
+  readonly nodeId: number | null
+  readonly ports: BrokerPorts
+  readonly lifetime: BrokerLifetime
+}
+
+/** Rejects with LogDirectoryError, DiskError, DocumentError or StoreUnavailable. */
+export async function checkHistory(store: MetadataStore, options: CheckOptions): Promise<HistoryCheck> {
+  const { directories, ports, lifetime } = options
+  const paths = directories.map(({ path }) => path)
+  const owners = paths.map((path) => readMetaProperties(ports.disk, path).entries.get('cluster.id'))
+  const clusterId = owners.find((id) => id !== undefined) ?? ''
+  const brokerId = options.nodeId ?? directories.find(({ nodeId }) => nodeId !== null)?.nodeId ?? null
+  const found = findCopy(ports.disk, { directories: paths, clusterId })
+  if (store.isExternal !== true) {
+    if (!containsPosition(await readHistory(store), found && positionOf(found.history))) throw belongsToEtcd(paths[0]!)
+    return { store, copy: null, held: null }
+  }
+  const stored = copyOf(await store.read(CLUSTER_KEY)).clusterId
+  const own = found ?? (stored === '' && clusterId !== '' ? await standaloneCopy(paths[0]!, ports) : null)
+  // Check the owner first, so that a misconfigured broker neither holds another cluster nor overwrites its own copy.
+  if (brokerId !== null && (stored !== '' || own !== null))
+    for (const directory of directories) directory.checkOwner({ clusterId: stored || clusterId, nodeId: brokerId })
+  const history = await holdIfBehind(store, { ...ports, own, brokerId })
+  const canRestart = (error: unknown) => error instanceof HistoryBroken || error instanceof StoreRolledBack
+  if (history.hold !== null) {
+    lifetime.restartsAfter = canRestart
+    return { store, copy: null, held: { hold: history.hold, own, brokerId } }
+  }
+  if (own !== null && isOfAbandonedHistory(own.history, history) && mayHaveDiverged(brokerId!, own))
+    throw abandoned(paths[0]!)
+  const copy = lifetime.parts.use(new MetadataCopy({ ...ports, directories: paths, found, history }))
+  // Without a position, a restarted broker would accept the restored store.
+  lifetime.restartsAfter = (error) => error instanceof HistoryBroken || (copy.hasPosition && canRestart(error))
+  const { revisionOffset } = history
+  return { store: revisionOffset === 0 ? store : new ShiftedStore(store, revisionOffset), copy, held: null }
+}
+
+/** Returns the store's history, which is on hold if it is behind this broker's copy. */
+async function holdIfBehind(
+  store: MetadataStore,
+  { own, brokerId, random, timers }: Pick<Held, 'own' | 'brokerId'> & Pick<BrokerPorts, 'random' | 'timers'>,
+): Promise<History> {
+  for (let attempt = 0; ; attempt++) {
+    const history = await readHistory(store)
+    if (history.hold !== null || own === null || !isAheadOf(positionOf(own.history), history)) return history
+    if (attempt > 0) await timers.sleep(STORE_RETRY_BACKOFF_MS)
+    const reason = `the metadata in etcd is ${history.terms.length === 0 ? 'missing or ' : ''}older than the disk of broker ${brokerId}`
+    await placeHold(store, { history, id: newUuid(random), reason })
+  }
+}
+
+/** Returns the metadata of a broker that has so far been standalone, or null. */
+async function standaloneCopy(directory: string, ports: BrokerPorts): Promise<Copy | null> {
+  await using embedded = await ports.openEmbeddedStore(directory)
+  const copy = embedded === null ? null : copyOf(await embedded.read(''))
+  if (copy === null || copy.clusterId === '') return null
+  if (positionOf(copy.history) !== null) return copy
+  throw new LogDirectoryError(
+    `Cannot move the metadata in "${directory}" to etcd: start the broker without metadata.store, and run "ottla cluster features --set ottla.metadata=5" first`,
+  )
+}
+
+function belongsToEtcd(directory: string): LogDirectoryError {
+  return new LogDirectoryError(
+    `Cannot use the data directory "${directory}" without etcd: its cluster keeps its metadata in etcd. Set metadata.store`,
+  )
+}
+
+function abandoned(directory: string): LogDirectoryError {
+  return new LogDirectoryError(
+    `Cannot use the data directory "${directory}": its records belong to a history that "ottla cluster recover" has given up. Move the directory aside, and start this broker with an empty one`,
+  )
+}

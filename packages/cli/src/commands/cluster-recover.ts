@@ -1,0 +1,98 @@
+/** Implements `ottla cluster recover`. */
+import { systemRandom } from '@ottla/base'
+import { NodeLogger } from '@ottla/base/logging'
+import { nodeBackgroundThreads } from '@ottla/base/threads'
+import { systemTimers } from '@ottla/base/time'
+import { describeRecovery, openConfiguredEtcd, type RecoverySummary, recover } from '@ottla/broker/recovery'
+import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
+import { UsageError } from '../arguments.ts'
+import { type CommandContext, print } from '../context.ts'
+import { countOf, fields, json, table } from '../output.ts'
+
+export interface RecoverOptions {
+  readonly execute?: boolean
+  readonly without?: readonly number[]
+  readonly force?: boolean
+  /** In milliseconds. */
+  readonly wait?: number
+  readonly json?: boolean
+}
+
+/** Running brokers need about 15 seconds to notice that etcd was replaced. */
+const WAIT_MS = 30_000
+
+const NOT_ON_HOLD =
+  'The cluster is not on hold, so there is nothing to recover. If you have restored the disks of all brokers, add --force.\n'
+
+const STATES = {
+  ready: 'ready',
+  missing: 'has not reported: start it, or give it up with --without',
+  'given-up': 'given up: its replicas must catch up before they lead',
+  stale: 'has run on the restored metadata: its changes are discarded',
+} as const
+
+export async function recoverCluster(context: CommandContext, url: string, options: RecoverOptions): Promise<void> {
+  const { clock, disk, signal, streams } = context
+  const { execute = false, without = [], force = false, wait: waitMs = WAIT_MS } = options
+  const logger = new NodeLogger({ clock, level: 'error', format: 'human', write: (line) => streams.writeError(line) })
+  const ports = { clock, timers: systemTimers }
+  await using store = await openConfiguredEtcd(locationOf(url), {
+    ...ports,
+    disk,
+    logger,
+    backgroundThreads: nodeBackgroundThreads,
+  })
+  const onWait = (ids: readonly number[]): void =>
+    streams.writeError(
+      ids.length === 0 ? 'Waiting for a broker to report a hold.\n' : `Waiting for broker ${ids.join(', ')}.\n`,
+    )
+  const run = execute ? recover : describeRecovery
+  const summary = await run({ ...ports, store, random: systemRandom, signal, without, force, waitMs, onWait })
+  if (options.json === true)
+    return await print(context, json({ recovered: execute && summary !== null, plan: summary }))
+  if (summary === null) return await print(context, NOT_ON_HOLD)
+  const outcome = execute
+    ? `The cluster continues in timeline ${summary.timeline}. The brokers resume by themselves, and clients need no restart.`
+    : 'Nothing was changed. To recover, run the command again with --execute.'
+  await print(context, `${planText(summary)}\n${outcome}\n`)
+}
+
+function locationOf(url: string): EtcdLocation {
+  try {
+    const location = parseMetadataStore(url)
+    if (location.type === 'etcd') return location
+  } catch (error) {
+    // The message omits the URL, which may contain a password.
+    throw new UsageError(`Invalid store: ${(error as Error).message}`)
+  }
+  throw new UsageError('Invalid store: expected the etcd:// or etcds:// URL of metadata.store')
+}
+
+function planText({
+  clusterId,
+  reason,
+  source,
+  store,
+  brokers,
+  counts,
+  timeline,
+  leaderEpochMin,
+}: RecoverySummary): string {
+  const positionText = (position: RecoverySummary['store']): string =>
+    position === null ? 'none' : `timeline ${position.timeline}, change ${position.counter}`
+  const contents = [
+    countOf(counts.topics, 'topic'),
+    countOf(counts.partitions, 'partition'),
+    countOf(counts.users, 'user'),
+    countOf(counts.acls, 'ACL'),
+  ]
+  const head = fields([
+    ['cluster', clusterId],
+    ['on hold', reason === null ? 'no; --execute interrupts all brokers for a few seconds' : `yes, because ${reason}`],
+    ['etcd has', positionText(store)],
+    ['continue from', `${source === null ? 'etcd' : `the copy of broker ${source}`}: ${contents.join(', ')}`],
+    ['new timeline', `${timeline}, with leader epochs from ${leaderEpochMin}`],
+  ])
+  const rows = brokers.map(({ id, position, state }) => [id, positionText(position), STATES[state]])
+  return `${head}\n${table(['BROKER', 'COPY', 'STATE'], rows)}`
+}
