@@ -11,7 +11,7 @@ export interface ClientHostsOptions {
   readonly time: FakeTime
   readonly network: MemoryNetwork
   readonly seed: number | string
-  readonly bootstrap: () => string
+  readonly bootstrap: (brokerId?: number) => string
 }
 
 interface ClientProcess {
@@ -39,9 +39,9 @@ export class ClientHosts {
 
   /**
    * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. With
-   * `isSteady`, no faults are injected into the client.
+   * `isSteady`, no faults are injected into the client. With `brokerId`, it bootstraps from that broker only.
    */
-  open(options: { signal?: AbortSignal; isSteady?: boolean } = {}): {
+  open(options: { signal?: AbortSignal; isSteady?: boolean; brokerId?: number } = {}): {
     readonly host: string
     readonly client: Promise<Client>
   } {
@@ -57,7 +57,10 @@ export class ClientHosts {
     const connect = async (): Promise<Client> => {
       for (;;) {
         try {
-          return await openClient({ bootstrap: bootstrap(), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS }, options)
+          return await openClient(
+            { bootstrap: bootstrap(options.brokerId), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS },
+            options,
+          )
         } catch {
           await timers.sleep(RETRY_MS, options)
         }

@@ -14,7 +14,7 @@ import { Broker } from '@ottla/broker'
 import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import type { Client } from '@ottla/client'
 import { imageOf, type MetadataImage } from '@ottla/metadata'
-import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { type MemoryContent, MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import type { JournalLimits } from '@ottla/storage/journal'
 import type { IgnoredSync } from '@ottla/storage/testing/process-disk.ts'
 import { ClientHosts } from './client-hosts.ts'
@@ -64,6 +64,8 @@ export interface Death {
   readonly power: boolean
 }
 
+type MapEntry<Of> = Of extends Map<infer Key, infer Value> ? [Key, Value] : never
+
 const PORT = 9092
 /** An isolated host, to which the old broker process is moved when its machine is replaced. */
 const REPLACED_HOST = 'replaced'
@@ -111,7 +113,8 @@ export class SimulatedCluster implements AsyncDisposable {
     if (trial !== undefined) trial.clock = time
     this.probes = original?.probes ?? (trial === undefined ? null : new ClusterProbes(trial, time))
     const { network } = this
-    this.clients = new ClientHosts({ time, network, seed: options.seed, bootstrap: () => this.bootstrap })
+    const bootstrap = (id?: number) => (id === undefined ? this.bootstrap : `${this.#machineOf(id).host}:${PORT}`)
+    this.clients = new ClientHosts({ time, network, seed: options.seed, bootstrap })
   }
 
   /** Starts a cluster, and resolves when all brokers are serving. Broker ids start at 1. */
@@ -238,7 +241,8 @@ export class SimulatedCluster implements AsyncDisposable {
         bootId: () => `boot ${boots} of ${host}`,
         features: featuresOf(version),
         probes: this.probes?.of(id, () => machine.incarnation === incarnation),
-        openStore: async () => store,
+        openStore: async () => store.open(),
+        openEmbeddedStore: async () => null,
         openObjects: async () => objects,
       },
     })
@@ -435,18 +439,38 @@ export class SimulatedCluster implements AsyncDisposable {
   }
 
   /**
-   * Takes a snapshot of the metadata store, without sessions. Returns the function that restores it while no broker runs, as
-   * `etcdutl snapshot restore --bump-revision --mark-compacted` does.
+   * Takes a snapshot of the metadata store, and returns the function that restores it. By default the restore works like
+   * `etcdutl snapshot restore --bump-revision --mark-compacted`. A leased key returns only if its lease is still in use.
    */
-  snapshotMetadata(): () => void {
+  snapshotMetadata(): (options?: { isBumped: boolean }) => void {
     const content = this.#content
-    const snapshot = [...content.entries].filter(([, { leaseEpoch }]) => leaseEpoch === null)
-    return () => {
-      content.entries.clear()
-      for (const [key, entry] of snapshot) content.entries.set(key, entry)
-      content.history.length = 0
-      content.revision++
+    const [snapshot, revision] = [[...content.entries], content.revision]
+    return ({ isBumped } = { isBumped: true }) => {
+      const isAnyRunning = this.ids.some((id) => this.isRunning(id))
+      const leases = new Set([
+        null,
+        ...(isAnyRunning ? content.entries.values().map(({ leaseEpoch }) => leaseEpoch) : []),
+      ])
+      const entries = snapshot.filter(([, { leaseEpoch }]) => leases.has(leaseEpoch))
+      this.#replaceMetadata(entries, isBumped ? content.revision + 1 : revision)
     }
+  }
+
+  /** Replaces the metadata store with an empty one. */
+  emptyMetadata(): void {
+    this.#replaceMetadata([], 0)
+  }
+
+  #replaceMetadata(entries: Iterable<MapEntry<MemoryContent['entries']>>, revision: number): void {
+    const content = this.#content
+    if (revision < content.revision) this.#storeFaults.rolledBack()
+    content.entries.clear()
+    for (const [key, entry] of entries) content.entries.set(key, entry)
+    content.history.length = 0
+    content.revision = revision
+    this.#image = null
+    // An empty commit wakes the watches.
+    void this.store.commit({ ifRevision: [], puts: [], deletes: [] })
   }
 
   /**

@@ -106,6 +106,7 @@ test('a coordinator partitioned from the metadata store does not reject members 
   const first = fixture.coordinator
   cluster.partitionFromStore(first)
   await cluster.time.untilTrue(() => fixture.coordinator !== first && fixture.coordinator > 0)
+  await cluster.time.run(50)
   const member = await fixture.heartbeat(fixture.coordinator, { memberEpoch: 0 })
   assert.equal(member.error, 'NONE')
   const pending = fixture.heartbeat(first, member)

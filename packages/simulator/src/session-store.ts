@@ -14,6 +14,7 @@ import {
   type Lease,
   type MetadataStore,
   type Snapshot,
+  StoreRolledBack,
   StoreUnavailable,
   type WatchEvent,
 } from '@ottla/metadata'
@@ -22,12 +23,24 @@ import {
 export class StoreFaultState {
   /** Delay of each request and of each response, in ms. */
   readonly delayMs: () => number
-  /** Called when `isDown` changes. */
+  /** Called when `isDown` or `rollbacks` changes. */
   readonly observers = new Set<() => void>()
+  /** The number of times that the store's revision has decreased. */
+  #rollbacks = 0
   #isDown = false
 
   constructor(delayMs: () => number = () => 0) {
     this.delayMs = delayMs
+  }
+
+  get rollbacks(): number {
+    return this.#rollbacks
+  }
+
+  /** Fails each open view of the store, as etcd's client does when it sees a lower revision. */
+  rolledBack(): void {
+    this.#rollbacks++
+    for (const observer of [...this.observers]) observer()
   }
 
   /** Whether the store is down for all processes. */
@@ -63,12 +76,16 @@ export type Absence = 'still' | 'cut'
 
 export class SessionStore implements MetadataStore {
   readonly isShared: boolean
+  readonly isExternal: boolean
   readonly #store: MetadataStore
   /** The store's timers, which keep running while the process is suspended or dead. */
   readonly #timers: Timers
   readonly #faults: StoreFaultState
   readonly #leases = new Set<HeldLease>()
-  readonly #disposed = new AbortController()
+  /** Ends the watches. */
+  #disposed = new AbortController()
+  /** The store's number of rollbacks when the process opened it. */
+  #rollbacks: number
   #isOver = false
   /** Set while the process cannot reach the store. `over` resolves when the outage ends. */
   #absent: { readonly how: Absence; readonly over: Deferred<void> } | null = null
@@ -76,10 +93,30 @@ export class SessionStore implements MetadataStore {
   /** `isShared`: whether the cluster may have other brokers. Default: true. */
   constructor(options: { store: MetadataStore; timers: Timers; faults?: StoreFaultState; isShared?: boolean }) {
     this.isShared = options.isShared ?? true
+    this.isExternal = this.isShared
     this.#store = options.store
     this.#faults = options.faults ?? new StoreFaultState()
     this.#faults.observers.add(this.#updateExpiries)
     this.#timers = options.timers
+    this.#rollbacks = this.#faults.rollbacks
+    this.#faults.observers.add(() => {
+      if (this.#isRolledBack) this.#disposed.abort()
+    })
+  }
+
+  /** Called whenever the broker starts, which includes a restart within the process. */
+  open(): this {
+    if (!this.#isOver) this.#disposed = new AbortController()
+    this.#rollbacks = this.#faults.rollbacks
+    return this
+  }
+
+  get #isRolledBack(): boolean {
+    return this.#rollbacks !== this.#faults.rollbacks
+  }
+
+  #checkRollback(): void {
+    if (this.#isRolledBack && !this.#isOver) throw new StoreRolledBack('The metadata store was rolled back')
   }
 
   /** Called when the process dies. Its leases expire after their TTL, and a store that is not shared stops with the process. */
@@ -130,9 +167,10 @@ export class SessionStore implements MetadataStore {
     for await (const event of this.#store.watch(after, { signal })) {
       await this.#delay()
       while (this.#absent !== null && !signal.aborted) await Promise.race([this.#absent.over.promise, aborted.promise])
-      if (signal.aborted) return
+      if (signal.aborted) break
       yield event
     }
+    if (!options.signal.aborted) this.#checkRollback()
   }
 
   async lease(ttlMs: number): Promise<Lease> {
@@ -158,6 +196,7 @@ export class SessionStore implements MetadataStore {
     if (this.#isOver) return deferred<never>().promise
     await this.#delay()
     await this.#reach()
+    this.#checkRollback()
     const response = await operation()
     await this.#delay()
     // The store has executed the request, even if the response is lost.

@@ -174,7 +174,7 @@ test('preserves batch order if a diskless batch is rejected after its upload', a
   assert.equal(await send(0), 'NOT_ENOUGH_REPLICAS')
   await cluster.time.until(stopped)
   await cluster.startBroker(1)
-  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  await cluster.time.untilTrue(() => w.held(2).image.isr.length === 2)
   assert.deepEqual([await send(1), await send(0), await send(1)], ['OUT_OF_ORDER_SEQUENCE_NUMBER', 'NONE', 'NONE'])
 })
 
@@ -230,7 +230,7 @@ test('a rejected retry does not block a producer after its producer state has ex
   await cluster.stopBroker(1)
   assert.equal(await send(0), 'NOT_ENOUGH_REPLICAS')
   await cluster.startBroker(1)
-  await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  await cluster.time.untilTrue(() => w.held(2).image.isr.length === 2)
   assert.equal(await send(0), 'NONE')
   await cluster.time.run(310_000)
   assert.equal(await send(1), 'NONE')

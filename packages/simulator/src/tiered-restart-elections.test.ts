@@ -22,7 +22,10 @@ async function stopLeaderAt(fsync: number, replicas: number[]): Promise<boolean>
     await syncNames(path)
     if (path.endsWith(`${TOPIC}-0`) && w.held(1)?.log.changes.isTruncating && ++count === fsync) await elected.promise
   })
+  // The test can inspect only a broker that has started, so the follower must not fetch earlier.
+  cluster.network.cut('broker-1')
   await cluster.startBroker(1)
+  cluster.network.heal('broker-1')
   await time.run(2000)
   if (count < fsync) return false
   await cluster.stopBroker(2)

@@ -165,7 +165,7 @@ test('a new cluster starts at the latest metadata level, and a broker that does 
 test('cluster links and diskless topics cannot be created until the metadata level supports them', async () => {
   await using w = await Fixture.start('current')
   await w.force(2)
-  await w.cluster.time.untilTrue(() => w.level === 2)
+  await w.cluster.time.run(100)
   // Links must be rejected, because a broker of the previous version would let producers write to mirror topics.
   assert.match(String(await w.link()), /cluster features --set ottla\.metadata=3/)
   // Such a broker would also misread the object references of a diskless topic as records.

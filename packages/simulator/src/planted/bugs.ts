@@ -6,6 +6,7 @@
 import { BUCKET_BUGS } from './bucket-bugs.ts'
 import { CONSUMER_BUGS } from './consumer-bugs.ts'
 import { DISKLESS_BUGS } from './diskless-bugs.ts'
+import { HISTORY_BUGS } from './history-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
@@ -984,6 +985,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CONSUMER_BUGS,
   ...STREAMS_BUGS,
   ...DISKLESS_BUGS,
+  ...HISTORY_BUGS,
   ...JOURNAL_BUGS,
   ...LINK_BUGS,
   ...QUEUE_BUGS,

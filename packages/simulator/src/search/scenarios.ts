@@ -4,6 +4,7 @@ import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
+import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
 import { SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -15,6 +16,7 @@ export const SCENARIOS: readonly Scenario[] = [
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   COPY_SCENARIO,
+  RESTORE_SCENARIO,
   CONSUMER_SCENARIO,
   STREAMS_SCENARIO,
 ]
