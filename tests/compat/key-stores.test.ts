@@ -28,6 +28,7 @@ const FILES: Readonly<Record<string, () => Buffer>> = {
   'open.p12': () => pkcs12(own.chain + other.chain, '-nokeys', '-certpbe', 'NONE', '-nomac'),
   'old.p12': () => pkcs12(own.key + own.chain, '-certpbe', 'PBE-SHA1-3DES'),
   'own.jks': () => Buffer.from('feedfeed00000002', 'hex'),
+  'own.jceks': () => Buffer.from('cececece00000002', 'hex'),
   'damaged.p12': () => pkcs12(own.key + own.chain).subarray(0, 300),
 }
 
@@ -138,7 +139,8 @@ const PEM = { 'ssl.keystore.type': 'PEM' }
 const INVALID_SETTINGS: readonly (readonly [settings: Readonly<Record<string, string>>, told: RegExp])[] = [
   [{}, /a server needs a certificate/],
   [store('own.p12', 'mistaken'), /own\.p12: /],
-  [store('own.jks'), /own\.jks is a JKS file.*keytool -importkeystore/],
+  [store('own.jks'), /own\.jks: it is a corrupt JKS file/],
+  [store('own.jceks'), /own\.jceks is a JCEKS file.*keytool -importkeystore/],
   [store('own.pem'), /is a PEM file: set ssl\.keystore\.type=PEM/],
   [store('old.p12'), /legacy encryption.*keytool/],
   [store('damaged.p12'), /corrupt/],
@@ -181,10 +183,7 @@ test('an unreadable key store and trust store are reported together', openssl, (
     'ssl.truststore.location': 'damaged.p12',
     'ssl.truststore.password': PASSWORD,
   }
-  assert.throws(
-    () => serverTls(sources(settings)),
-    /own\.jks is a JKS file.*"ssl\.truststore\.location" cannot be used/,
-  )
+  assert.throws(() => serverTls(sources(settings)), /corrupt JKS file.*"ssl\.truststore\.location" cannot be used/)
 })
 
 /** Creates a certificate for this subject, which is given in openssl's syntax. The private key is discarded. */

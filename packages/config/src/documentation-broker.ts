@@ -247,7 +247,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'ssl.keystore.location': 'The path of the keystore file.',
   'ssl.keystore.password': 'The password of the keystore file.',
   'ssl.keystore.type':
-    'The format of the keystore: PEM or PKCS12. JKS files are rejected, and the error shows the command that converts them.',
+    'The format of the keystore: PEM, PKCS12 or JKS. As in Java, the last two each read both formats.',
   'ssl.principal.mapping.rules':
     'The rules that map the distinguished name of a client certificate to a principal name.',
   'ssl.trustmanager.algorithm': 'A custom algorithm is rejected on listeners that use client certificates.',

@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
+import type { TLSSocket } from 'node:tls'
 import { deferred } from '../deferred.ts'
 import { NetworkError, networkError } from '../network/network.ts'
 import type { ClientTls } from '../network/tls/tls-settings.ts'
@@ -38,19 +39,19 @@ export const httpRequest: HttpClient = async (request) => {
   const { url, headers = {}, body, tls, replyBytesMax: bytesMax = REPLY_BYTES_MAX } = request
   const isSecure = url.protocol === 'https:'
   const { request: open } = await (isSecure ? import('node:https') : import('node:http'))
+  const tlsClient = isSecure && tls !== undefined ? await import('../network/tls/tls-client.ts') : null
   const options: RequestOptions = {
     method: request.method ?? (body === undefined ? 'GET' : 'POST'),
     headers: { ...headers, ...(body === undefined ? {} : { 'content-length': Buffer.byteLength(body) }) },
     signal: AbortSignal.timeout(TIMEOUT_MS),
     ...(isSecure ? { rejectUnauthorized: true } : {}),
-    ...(isSecure && tls !== undefined
-      ? (await import('../network/tls/tls-client.ts')).tlsOptions(tls, hostOf(url))
-      : {}),
+    ...tlsClient?.tlsOptions(tls!, hostOf(url)),
   }
   const { promise, resolve, reject } = deferred<HttpReply>()
   try {
     // This call throws synchronously if Node cannot use the URL.
     const sent = open(url, options, (reply) => read(reply, { bytesMax, resolve, reject }))
+    sent.once('socket', (socket) => sent.reusedSocket || tlsClient?.watchServer(socket as TLSSocket, tls!))
     sent.once('error', reject)
     sent.end(body)
     return await promise

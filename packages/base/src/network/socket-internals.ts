@@ -9,6 +9,7 @@ interface Internals {
   [key: symbol]: unknown
   _handle: {
     useUserBuffer?: unknown
+    verifyError?: () => Error | null
     fd?: unknown
     bytesWritten?: unknown
     writeQueueSize?: unknown
@@ -41,6 +42,23 @@ export function takenBytesOf(socket: Socket): number {
   const { bytesWritten, writeQueueSize } = (socket as unknown as Internals)._handle ?? {}
   if (typeof bytesWritten === 'number' && typeof writeQueueSize === 'number') return bytesWritten - writeQueueSize
   return socket.bytesWritten - socket.writableLength
+}
+
+/** Bun and Deno implement `node:tls` themselves. */
+export const CAN_OVERRIDE_VERIFICATION = !('bun' in process.versions || 'deno' in process.versions)
+
+/**
+ * Lets `admits` overrule OpenSSL's rejection of the peer's certificate, for which Node has no option. Call it on a TLS socket's `secure`
+ * event, before Node's own listener. If the runtime lacks the hook, the rejection stands.
+ */
+export function overrideVerification(socket: Socket, admits: () => boolean): void {
+  const handle = (socket as unknown as Internals)._handle
+  const verify = handle?.verifyError
+  if (!handle || typeof verify !== 'function') return
+  handle.verifyError = () => {
+    const error = verify.call(handle)
+    return error && admits() ? null : error
+  }
 }
 
 /**

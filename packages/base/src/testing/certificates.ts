@@ -1,9 +1,10 @@
 /**
- * Makes self-signed X.509 certificates (RFC 5280) for tests. node:crypto cannot issue certificates, and unit tests cannot run openssl, so
+ * Makes X.509 certificates (RFC 5280) for tests. node:crypto cannot issue certificates, and unit tests cannot run openssl, so
  * this file writes the DER itself.
  */
-import { generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
+import { createPrivateKey, generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto'
 import { isIPv4 } from 'node:net'
+import { derValues } from '../network/tls/der.ts'
 import type { ClientTls, ServerTls, TlsIdentity } from '../network/tls/tls-settings.ts'
 
 const TAG = {
@@ -29,10 +30,12 @@ const OBJECT_IDS = {
   CN: '550403',
   subjectAltName: '551d11',
   basicConstraints: '551d13',
+  nameConstraints: '551d1e',
   extendedKeyUsage: '551d25',
   serverAuth: '2b06010505070301',
   clientAuth: '2b06010505070302',
   ecdsaWithSha256: '2a8648ce3d040302',
+  ecdsaWithSha1: '2a8648ce3d0401',
   sha256WithRsa: '2a864886f70d01010b',
 } as const
 
@@ -45,9 +48,30 @@ interface CertificateOptions {
   readonly subject: { readonly O?: string; readonly CN: string }
   /** The key pair. By default a new pair is generated on the curve P-256. */
   readonly keys?: { readonly publicKey: KeyObject; readonly privateKey: KeyObject }
-  /** The validity period in days. Default: 2. */
+  /** The validity period in days. Default: 2. A negative period has ended. */
   readonly days?: number
   readonly extensions?: readonly Buffer[]
+  /** Default: the certificate is self-signed. */
+  readonly issuer?: TlsIdentity
+  /** Whether the certificate is that of a CA, or the number of intermediate CAs that it allows. Default: true. */
+  readonly ca?: boolean | number
+  readonly hash?: 'sha1' | 'sha256'
+}
+
+interface IssueOptions extends Omit<CertificateOptions, 'subject' | 'extensions'> {
+  readonly purpose?: 'serverAuth' | 'clientAuth'
+  /** The only DNS name for which a CA may issue certificates. */
+  readonly permits?: string
+}
+
+/** Returns a certificate for 127.0.0.1 without key identifiers, followed by the issuer's chain. By default it is not that of a CA. */
+export function issued(name: string, { purpose, permits, ...options }: IssueOptions = {}): TlsIdentity {
+  const extensions = [
+    extension('subjectAltName', [hostName('IP:127.0.0.1')]),
+    ...(purpose === undefined ? [] : [extension('extendedKeyUsage', [objectId(purpose)])]),
+    ...(permits === undefined ? [] : [extension('nameConstraints', [der(0xa0, sequence(hostName(`DNS:${permits}`)))])]),
+  ]
+  return identityWith({ subject: { CN: name }, ca: false, extensions, ...options })
 }
 
 /**
@@ -65,9 +89,9 @@ export function weakIdentity(): TlsIdentity {
 }
 
 /** Returns a TLS key and certificate with this extended key usage: `serverAuth`, `clientAuth`, or both separated by a comma. */
-export function identityFor(extendedKeyUsage: string): TlsIdentity {
+export function identityFor(extendedKeyUsage: string, issuer: TlsIdentity): TlsIdentity {
   const purposes = (extendedKeyUsage.split(',') as ObjectName[]).map(objectId)
-  return identityWith({ subject: { CN: 'for' }, extensions: [extension('extendedKeyUsage', purposes)] })
+  return identityWith({ subject: { CN: 'for' }, issuer, extensions: [extension('extendedKeyUsage', purposes)] })
 }
 
 /** Returns a TLS key and a certificate that expires later than the other test certificates. */
@@ -76,31 +100,41 @@ export function longLived(): TlsIdentity {
 }
 
 function identityWith(options: CertificateOptions): TlsIdentity {
-  const { subject, days = 2, extensions = [] } = options
+  const { subject, days = 2, extensions = [], issuer, ca = true, hash = 'sha256' } = options
   const { publicKey, privateKey } = options.keys ?? generateKeyPairSync('ec', { namedCurve: 'P-256' })
+  const signingKey = issuer === undefined ? privateKey : createPrivateKey(issuer.key)
   const algorithm =
-    publicKey.asymmetricKeyType === 'rsa'
+    signingKey.asymmetricKeyType === 'rsa'
       ? sequence(objectId('sha256WithRsa'), der(TAG.null))
-      : sequence(objectId('ecdsaWithSha256'))
+      : sequence(objectId(hash === 'sha1' ? 'ecdsaWithSha1' : 'ecdsaWithSha256'))
   const name = sequence(...Object.entries(subject).map(([type, value]) => attribute(type as ObjectName, value)))
-  const caConstraint = extension('basicConstraints', [der(TAG.boolean, Buffer.of(0xff))])
+  const caConstraint = extension('basicConstraints', [
+    ...(ca === false ? [] : [der(TAG.boolean, Buffer.of(0xff))]),
+    ...(typeof ca === 'number' ? [der(TAG.integer, Buffer.of(ca))] : []),
+  ])
   const nowMs = Date.now()
   const signed = sequence(
     der(TAG.version, der(TAG.integer, Buffer.of(X509_V3))),
     // The serial number. Its first byte is chosen so that the number is positive.
     der(TAG.integer, Buffer.of(1), randomBytes(8)),
     algorithm,
-    name,
-    sequence(utcTime(nowMs), utcTime(nowMs + days * DAY_MS)),
+    issuer === undefined ? name : subjectOf(issuer),
+    sequence(utcTime(nowMs + Math.min(0, 2 * days) * DAY_MS), utcTime(nowMs + days * DAY_MS)),
     name,
     publicKey.export({ type: 'spki', format: 'der' }),
     der(TAG.extensions, sequence(caConstraint, ...extensions)),
   )
-  const signature = der(TAG.bitString, Buffer.of(0), sign('sha256', signed, privateKey))
+  const signature = der(TAG.bitString, Buffer.of(0), sign(hash, signed, signingKey))
   return {
     key: privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
-    chain: new X509Certificate(sequence(signed, algorithm, signature)).toString(),
+    chain: new X509Certificate(sequence(signed, algorithm, signature)).toString() + (issuer?.chain ?? ''),
   }
+}
+
+function subjectOf({ chain }: TlsIdentity): Buffer {
+  const [signed] = derValues(derValues(new X509Certificate(chain).raw)[0]!.content)
+  const [, , , , , subject] = derValues(signed!.content)
+  return sequence(subject!.content)
 }
 
 function hostName(text: string): Buffer {

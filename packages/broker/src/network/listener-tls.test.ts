@@ -159,8 +159,9 @@ for (const [purpose, clientAuth, problem] of [
   ['clientAuth', 'none', /not valid for servers: .* lacks serverAuth/],
 ] as const) {
   test(`a ${purpose} certificate is ${problem ? 'invalid' : 'valid'} for inter-broker TLS with ssl.client.auth=${clientAuth}`, () => {
-    const own = identityFor(purpose)
-    const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': own.chain }
+    const ca = selfSigned('ca')
+    const own = identityFor(purpose, ca)
+    const trust = { 'ssl.truststore.type': 'PEM', 'ssl.truststore.certificates': ca.chain }
     const { disk, open } = fixture({ 'ssl.keystore.location': PATH, 'ssl.client.auth': clientAuth, ...trust }, true)
     disk.replaceFile(PATH, Buffer.from(own.key + own.chain))
     if (problem !== null) assert.throws(open, problem)

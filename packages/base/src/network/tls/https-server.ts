@@ -4,6 +4,7 @@ import { createServer } from 'node:https'
 import { contextOptions } from './secure-context.ts'
 import { tlsOptions } from './tls-server.ts'
 import type { ServerTls } from './tls-settings.ts'
+import { clientTrustOf, watchClients } from './trust-store.ts'
 
 export interface HttpsServerOptions extends ServerOptions {
   readonly handshakeMsMax: number
@@ -16,11 +17,14 @@ export function createHttpsServer(
 ): Server {
   let current = tls()
   const server = createServer({ ...options, ...tlsOptions(current), handshakeTimeout: handshakeMsMax }, serve)
+  let trust = clientTrustOf(current)
+  if (current.clientCertificate !== 'none') watchClients(server, () => trust)
   // This listener is prepended so that it runs before the listener that starts the handshake.
   server.prependListener('connection', () => {
     const newest = tls()
     if (newest === current) return
     current = newest
+    trust = clientTrustOf(newest)
     server.setSecureContext(contextOptions(newest))
   })
   return server

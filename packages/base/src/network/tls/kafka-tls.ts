@@ -1,12 +1,15 @@
 /**
  * Builds TLS settings from Kafka's `ssl.*` settings, which brokers and clients share: keystores and truststores as PEM (a file or inline
- * text) or PKCS#12, protocol versions and cipher suites.
+ * text), PKCS#12 or JKS, protocol versions and cipher suites.
  *
  * Reads the files. Error messages never contain a password, a key or file contents.
  */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { getCACertificates, getCiphers } from 'node:tls'
-import { Pkcs12Error, readPkcs12 } from './pkcs12.ts'
+import { hasPurpose, type Role } from './certificate-rules.ts'
+import { isJks, readJks } from './jks.ts'
+import { KeyStoreError } from './key-store-error.ts'
+import { readPkcs12 } from './pkcs12.ts'
 import { secureContextProblem } from './secure-context.ts'
 import type { ClientTls, ServerTls, TlsIdentity, TlsSettings, TlsVersion } from './tls-settings.ts'
 
@@ -28,10 +31,8 @@ const OLD_VERSIONS: readonly string[] = ['TLSv1.1', 'TLSv1', 'SSLv3', 'SSLv2Hell
 /** A pseudo cipher suite in Java's lists. It only signals support for RFC 5746, which OpenSSL always provides. */
 const NO_CIPHER = 'TLS_EMPTY_RENEGOTIATION_INFO_SCSV'
 const CLIENT_AUTH: readonly string[] = ['none', 'requested', 'required']
-const SERVER_PURPOSE = '1.3.6.1.5.5.7.3.1'
-const CLIENT_PURPOSE = '1.3.6.1.5.5.7.3.2'
-/** A JKS file begins with these bytes. */
-const JKS_MAGIC = 0xfeedfeed
+/** The first bytes of a JCEKS file. */
+const JCEKS_MAGIC = Buffer.from('cececece', 'hex')
 
 /** Builds the TLS settings of a listener. Throws TlsSettingsError. */
 export function serverTls(sources: TlsSources): ServerTls {
@@ -66,11 +67,11 @@ export function peerConnectionProblem({ identity, trusted, clientCertificate }: 
   if (!chain.some((own) => authorities.some((ca) => signs(ca, own)))) {
     return 'ssl.truststore lacks the CA that signed the certificate'
   }
-  // Node exposes the extended key usage as `keyUsage`. A certificate without this extension is valid for all purposes.
-  const purposes = chain[0]!.keyUsage
-  const isFor = (purpose: string): boolean => purposes === undefined || purposes.includes(purpose)
-  if (!isFor(SERVER_PURPOSE)) return 'the certificate is not valid for servers: its extendedKeyUsage lacks serverAuth'
-  if (clientCertificate === 'none' || isFor(CLIENT_PURPOSE)) return null
+  // As in Java, the purposes of a certificate do not matter if it is trusted itself.
+  const isFor = (role: Role): boolean =>
+    authorities.some(({ raw }) => raw.equals(chain[0]!.raw)) || hasPurpose(chain[0]!, role)
+  if (!isFor('server')) return 'the certificate is not valid for servers: its extendedKeyUsage lacks serverAuth'
+  if (clientCertificate === 'none' || isFor('client')) return null
   return `the certificate is not valid for clients, as ssl.client.auth=${clientCertificate} requires: its extendedKeyUsage lacks clientAuth`
 }
 
@@ -191,9 +192,12 @@ function identityOf(sources: TlsSources): TlsIdentity | null {
   if (type !== 'PEM') {
     if (key != null || chain != null)
       throw unusable('ssl.keystore.key', 'inline keys and certificates require ssl.keystore.type=PEM')
-    const { keys, certificates } = storeFile(sources, 'ssl.keystore', { location: location!, password })
-    if (keys.length === 0) throw unusable('ssl.keystore.location', 'the file has no private key')
-    return matched(keys[0]!, certificates, 'ssl.keystore.location')
+    const keyPassword = textOf(sources, 'ssl.key.password')
+    const read = (file: Buffer): TlsIdentity => {
+      if (password === null) throw unusable('ssl.keystore.location', 'ssl.keystore.password is missing')
+      return isJks(file) ? jksIdentity(file, { password, keyPassword }) : pkcs12Identity(file, password)
+    }
+    return storeFile(sources, 'ssl.keystore', { location: location!, password, read })
   }
   const passphrase = textOf(sources, 'ssl.key.password')
   if (location != null) {
@@ -209,6 +213,28 @@ function identityOf(sources: TlsSources): TlsIdentity | null {
   return matched(pemKey(key, { name: 'ssl.keystore.key', passphrase }), certificates, 'ssl.keystore.certificate.chain')
 }
 
+function pkcs12Identity(file: Buffer, password: string): TlsIdentity {
+  const { keys, certificates } = readPkcs12(file, password)
+  if (keys.length === 0) throw unusable('ssl.keystore.location', 'the file has no private key')
+  return matched(keys[0]!, certificates, 'ssl.keystore.location')
+}
+
+/** As in Kafka, the key has the password of the keystore unless `ssl.key.password` is set. */
+function jksIdentity(
+  file: Buffer,
+  { password, keyPassword }: { password: string; keyPassword: string | null },
+): TlsIdentity {
+  const [entry] = readJks(file, password).keys
+  if (entry === undefined) throw unusable('ssl.keystore.location', 'the file has no private key')
+  const key = entry.decrypt(keyPassword ?? password)
+  if (key !== null) return matched(key, entry.chain, 'ssl.keystore.location')
+  throw new KeyStoreError(
+    keyPassword === null
+      ? 'its key has a password of its own: set ssl.key.password'
+      : 'ssl.key.password does not decrypt its key',
+  )
+}
+
 function trustedOf(sources: TlsSources): string | null {
   const [location, texts] = ['ssl.truststore.location', 'ssl.truststore.certificates'].map((name) =>
     textOf(sources, name),
@@ -218,7 +244,9 @@ function trustedOf(sources: TlsSources): string | null {
   if (location == null && texts == null) return null
   if (type !== 'PEM') {
     if (texts != null) throw unusable('ssl.truststore.certificates', 'it needs ssl.truststore.type=PEM')
-    const { trusted } = storeFile(sources, 'ssl.truststore', { location: location!, password })
+    // The password is optional, because Java's default CA truststore has none.
+    const read = (file: Buffer) => (isJks(file) ? readJks(file, password) : readPkcs12(file, password ?? ''))
+    const { trusted } = storeFile(sources, 'ssl.truststore', { location: location!, password, read })
     if (trusted.length === 0) throw unusable('ssl.truststore.location', 'the file has no certificate')
     return trusted.map(String).join('')
   }
@@ -229,35 +257,31 @@ function trustedOf(sources: TlsSources): string | null {
   return pemCertificates(text, 'ssl.truststore.location').map(String).join('')
 }
 
-/** Treats JKS, which is Kafka's default type, as PKCS12, because Java also reads PKCS#12 files under that type. */
-function storeType(sources: TlsSources, name: string): 'PEM' | 'PKCS12' {
+/** As in Java, the types JKS and PKCS12 each read both formats. */
+function storeType(sources: TlsSources, name: string): string {
   const type = (textOf(sources, name) ?? 'JKS').toUpperCase()
-  if (type === 'PEM') return 'PEM'
-  if (type === 'PKCS12' || type === 'JKS') return 'PKCS12'
-  throw unusable(name, `${type} is not one of PEM, PKCS12`)
+  if (['PEM', 'PKCS12', 'JKS'].includes(type)) return type
+  throw unusable(name, `${type} is not one of PEM, PKCS12, JKS`)
 }
 
-function storeFile(
+function storeFile<Content>(
   sources: TlsSources,
   store: 'ssl.keystore' | 'ssl.truststore',
-  { location, password }: { location: string; password: string | null },
-): ReturnType<typeof readPkcs12> {
+  { location, password, read }: { location: string; password: string | null; read: (file: Buffer) => Content },
+): Content {
   const name = `${store}.location`
   const file = fileOf(sources, name, location)
-  if (file.length >= 4 && file.readUInt32BE(0) === JKS_MAGIC) {
+  if (file.subarray(0, JCEKS_MAGIC.length).equals(JCEKS_MAGIC)) {
     const command = `keytool -importkeystore -srckeystore ${location} -destkeystore ${location}.p12 -deststoretype PKCS12`
-    throw unusable(name, `${location} is a JKS file, which is not supported. Convert it: ${command}`)
+    throw unusable(name, `${location} is a JCEKS file, which is not supported. Convert it: ${command}`)
   }
   if (file.includes('-----BEGIN ')) throw unusable(name, `${location} is a PEM file: set ${store}.type=PEM`)
-  const isMissing = password === null
-  if (isMissing && store === 'ssl.keystore') throw unusable(name, `${store}.password is missing`)
   try {
-    // The password is optional, because Java's default CA truststore has none.
-    return readPkcs12(file, password ?? '')
+    return read(file)
   } catch (error) {
-    if (!(error instanceof Pkcs12Error)) throw error
-    if (isMissing) throw unusable(name, `${location}: ${error.message}; ${store}.password is missing`, { cause: error })
-    throw unusable(name, `${location}: ${error.message}`, { cause: error })
+    if (!(error instanceof KeyStoreError)) throw error
+    const hint = password === null && !isJks(file) ? `; ${store}.password is missing` : ''
+    throw unusable(name, `${location}: ${error.message}${hint}`, { cause: error })
   }
 }
 
@@ -313,7 +337,8 @@ function matched(key: string, certificates: readonly X509Certificate[], name: st
   if (own === undefined) throw unusable(name, 'it has no certificate for the private key')
   const chain = [own]
   for (let last = own; ; last = chain.at(-1)!) {
-    const next = certificates.find((certificate) => !chain.includes(certificate) && last.checkIssued(certificate))
+    // The old and the new certificate of a renewed CA have the same name, so the signature decides.
+    const next = certificates.find((ca) => !chain.includes(ca) && last.checkIssued(ca) && last.verify(ca.publicKey))
     if (next === undefined) break
     chain.push(next)
   }

@@ -7,6 +7,7 @@
  */
 import { createDecipheriv, createPrivateKey, pbkdf2Sync, X509Certificate } from 'node:crypto'
 import { DerError, derValues, objectIdentifier } from './der.ts'
+import { KeyStoreError } from './key-store-error.ts'
 
 export interface Pkcs12Content {
   /** Unencrypted PEM keys. */
@@ -23,11 +24,6 @@ interface Entry {
   readonly certificate: X509Certificate
   /** Whether the certificate belongs to a private key, or Java has marked it as trusted. */
   readonly isNamed: boolean
-}
-
-/** Thrown if the file cannot be parsed. The message is a sentence fragment and contains no secrets. */
-export class Pkcs12Error extends Error {
-  override readonly name = 'Pkcs12Error'
 }
 
 const ENCRYPTED_DATA = '1.2.840.113549.1.7.6'
@@ -58,13 +54,13 @@ const ITERATIONS_MAX = 10_000_000
 const OLD_CIPHER =
   'it uses a legacy encryption algorithm; convert it with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'
 
-/** Parses and decrypts a PKCS#12 file. Throws Pkcs12Error if that fails. */
+/** Parses and decrypts a PKCS#12 file. Throws KeyStoreError if that fails. */
 export function readPkcs12(file: Buffer, password: string): Pkcs12Content {
   try {
     return contentOf(file, password)
   } catch (error) {
-    if (error instanceof Pkcs12Error) throw error
-    throw new Pkcs12Error('it is corrupt or not a PKCS#12 file', { cause: error })
+    if (error instanceof KeyStoreError) throw error
+    throw new KeyStoreError('it is corrupt or not a PKCS#12 file', { cause: error })
   }
 }
 
@@ -121,7 +117,7 @@ function keyOf(der: Buffer, passphrase: string | null): string {
     const key = createPrivateKey({ key: der, format: 'der', type: 'pkcs8', ...secret })
     return key.export({ type: 'pkcs8', format: 'pem' }).toString()
   } catch (error) {
-    throw new Pkcs12Error('its key cannot be decrypted with the password', { cause: error })
+    throw new KeyStoreError('its key cannot be decrypted with the password', { cause: error })
   }
 }
 
@@ -130,17 +126,17 @@ function decrypted(data: Buffer, password: string): Buffer {
   const [, info] = derValues(data)
   const [, method, encrypted] = derValues(info!.content)
   const [algorithm, parameters] = derValues(method!.content)
-  if (objectIdentifier(algorithm!.content) !== PBES2) throw new Pkcs12Error(OLD_CIPHER)
+  if (objectIdentifier(algorithm!.content) !== PBES2) throw new KeyStoreError(OLD_CIPHER)
   const [derivation, scheme] = derValues(parameters!.content)
   const [cipherType, iv] = derValues(scheme!.content)
   const cipher = CIPHERS[objectIdentifier(cipherType!.content)]
-  if (cipher === undefined) throw new Pkcs12Error(OLD_CIPHER)
+  if (cipher === undefined) throw new KeyStoreError(OLD_CIPHER)
   const key = derivedKey(derivation!.content, { password, keyBytes: cipher.keyBytes })
   const decipher = createDecipheriv(cipher.name, key, iv!.content)
   try {
     return Buffer.concat([decipher.update(encrypted!.content), decipher.final()])
   } catch (error) {
-    throw new Pkcs12Error('the password is wrong', { cause: error })
+    throw new KeyStoreError('the password is wrong', { cause: error })
   }
 }
 
@@ -151,6 +147,6 @@ function derivedKey(derivation: Buffer, { password, keyBytes }: { password: stri
   const hash = more.find(({ tag }) => tag === 0x30)
   const name = hash === undefined ? 'sha1' : HASHES[objectIdentifier(derValues(hash.content)[0]!.content)]
   const count = iterations!.content.readUIntBE(0, iterations!.content.length)
-  if (name === undefined || count > ITERATIONS_MAX) throw new Pkcs12Error(OLD_CIPHER)
+  if (name === undefined || count > ITERATIONS_MAX) throw new KeyStoreError(OLD_CIPHER)
   return pbkdf2Sync(password, salt!.content, count, keyBytes, name)
 }

@@ -8,6 +8,7 @@ import { HandshakeError, NetworkError } from '../network.ts'
 import { handshakeProblem } from './handshake-problem.ts'
 import { contextOptions } from './secure-context.ts'
 import type { ClientTls } from './tls-settings.ts'
+import { TrustStore } from './trust-store.ts'
 
 export interface Handshake {
   readonly host: string
@@ -23,6 +24,7 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
   const what = `Cannot connect to ${host}:${port} with TLS`
   const { promise, resolve, reject } = deferred<void>()
   const secured = connect({ ...tlsOptions(tls, host), socket })
+  watchServer(secured, tls)
   const failed = (error: Error): void => reject(handshakeError(what, error, secured))
   const closed = (): void => failed(Object.assign(new Error('closed'), { code: 'ECONNRESET' }))
   const abort = (): void => reject(signal?.reason)
@@ -48,6 +50,11 @@ export async function securedSocket(socket: Socket, handshake: Handshake): Promi
     // A further error after a failed handshake must not crash the process.
     if (!secured.destroyed) secured.off('error', failed)
   }
+}
+
+/** Applies Java's rules for truststores to the server of a new connection. */
+export function watchServer(socket: TLSSocket, { trusted }: ClientTls): void {
+  if (trusted !== null) new TrustStore(trusted).watch(socket, 'server')
 }
 
 /** Returns the options for `tls.connect` and `https.request`. */

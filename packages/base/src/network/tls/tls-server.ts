@@ -17,6 +17,7 @@ import { handshakeProblem } from './handshake-problem.ts'
 import { HandshakeQueue } from './handshake-queue.ts'
 import { contextOptions } from './secure-context.ts'
 import type { ServerTls } from './tls-settings.ts'
+import { clientTrustOf, watchClients } from './trust-store.ts'
 
 interface TlsAcceptorOptions {
   readonly handshakeMsMax: number
@@ -69,6 +70,8 @@ export class TlsAcceptor {
   /** Creates a TLS server that does not listen on a port. It is handed connections that a TCP server has accepted. */
   #newServer(settings: ServerTls): Server {
     const server = createServer({ ...tlsOptions(settings), handshakeTimeout: this.#handshakeMsMax })
+    const trust = clientTrustOf(settings)
+    if (trust !== null) watchClients(server, () => trust)
     server.on('secureConnection', (socket) => {
       const connection = this.#take(socket)
       // `authorized` is also false if the client presented no certificate.
