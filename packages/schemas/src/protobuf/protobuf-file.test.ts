@@ -6,7 +6,7 @@ import type { KindOptions } from '../schema-kind.ts'
 import { ProtobufKind } from './protobuf-kind.ts'
 import { parseProtobuf } from './protobuf-schema.ts'
 import { RANDOM_REFERENCES, randomProto } from './testing/random-proto.ts'
-import { VALID_PROTOS } from './testing/written-protos.ts'
+import { TOLERATED_PROTOS, VALID_PROTOS } from './testing/written-protos.ts'
 
 const P3 = 'syntax = "proto3";'
 
@@ -85,9 +85,13 @@ test('a field or type that is named like a member of Object is an ordinary one',
   }
 })
 
-test('compiles every file that protoc accepts, or names the construct', () => {
+test('compiles every file that the registry accepts, or names the construct', () => {
   const random = seededRandom(1)
-  for (const text of [...VALID_PROTOS, ...Array.from({ length: 100 }, () => randomProto(random))]) {
+  for (const text of [
+    ...VALID_PROTOS,
+    ...TOLERATED_PROTOS.map(([one]) => one),
+    ...Array.from({ length: 100 }, () => randomProto(random)),
+  ]) {
     const compile = () => parseProtobuf(text, RANDOM_REFERENCES).messages.map((type) => type.setup())
     if (text.includes('__proto__')) assert.throws(compile, /the name __proto__ cannot be used/)
     else assert.doesNotThrow(compile, text)
