@@ -63,7 +63,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
   // The stream processing runtime does its own I/O in two places: the state file, and the progress display on the terminal.
-  'packages/streams/src/runtime/state/state-file.ts': ['node:fs', 'node:sqlite'],
+  'packages/streams/src/runtime/state/state-file.ts': ['node:fs', 'node:net', 'node:sqlite', 'process'],
   'packages/streams/src/runtime/run.ts': ['process'],
   'packages/streams/src/testing/memory-state-file.ts': ['node:sqlite'],
   // These files read the arguments, handle signals and set the exit code.

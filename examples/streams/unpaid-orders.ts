@@ -12,12 +12,15 @@ export const orderEvents = new TypedTopic('order-events', { value: formats.json<
 export const reminders = new TypedTopic('reminders', { value: formats.text })
 
 export function unpaidOrdersApp(isPaid: (orderId: string, signal: AbortSignal) => Promise<boolean>): StreamsApp {
-  const app = new StreamsApp({ id: 'unpaid-orders' })
+  // A reminder is due even if no further order arrives. The application has no windows, so no record can be dropped as late.
+  const app = new StreamsApp({ id: 'unpaid-orders', advanceByClockAndDropLateAfter: '30s' })
   app
     .stream(orderEvents)
     .process<string, string>('unpaid', {
       state: formats.text,
       concurrency: 16,
+      timeout: '10s',
+      retries: 5,
       onRecord(event, { state, timers }) {
         timers.cancel()
         if (event.type === 'cancelled') return state.delete()

@@ -8,13 +8,15 @@ import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
 import { type Duration, positiveMs } from './duration.ts'
+import type { TimeOptions } from './operators/operator.ts'
 import { Instance } from './runtime/instance.ts'
 import type { RunningStreams, StreamsMetrics, StreamsRunOptions, StreamsStartOptions } from './runtime/options.ts'
 import { runInstance } from './runtime/run.ts'
 import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
-const IDLE_MS = 30_000
+const PARTITION_WAIT_MS = 30_000
+const FUTURE_TOLERANCE_MS = 3_600_000
 
 export interface StreamsAppOptions {
   /**
@@ -23,9 +25,21 @@ export interface StreamsAppOptions {
    */
   readonly id: string
   /**
-   * An input partition becomes idle when it is caught up and receives no record for this long. An idle partition no longer holds back event
-   * time, and the partition's watermark advances with the wall clock, so that windows close. Default: 30 s.
+   * How long an input partition without new records holds back event time. After that, windows close by the records of the other
+   * partitions. Event time never passes the newest record. Default: 30 s.
    */
+  readonly partitionWait?: Duration | 'forever'
+  /**
+   * Advances the event time of a partition with the wall clock once it has had no records for this long, so that windows close and timers
+   * fire without input. Records that a producer delivers after a longer pause are then late, and are dropped. Replaces `partitionWait`.
+   */
+  readonly advanceByClockAndDropLateAfter?: Duration
+  /**
+   * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance the watermark. The
+   * record goes to `undecodable()` if the application consumes that stream. Default: 1 h.
+   */
+  readonly futureTolerance?: Duration | 'unlimited'
+  /** @deprecated Use `advanceByClockAndDropLateAfter` for a duration, and `partitionWait: 'forever'` for `'never'`. */
   readonly idle?: Duration | 'never'
 }
 
@@ -39,9 +53,14 @@ export class StreamsApp {
   readonly #graph: Graph
 
   constructor(options: StreamsAppOptions) {
-    checkOptions('StreamsApp', options, ['id', 'idle'])
-    const { id, idle = IDLE_MS } = options
-    this.#graph = new Graph(id, idle === 'never' ? Infinity : positiveMs(idle, 'idle'))
+    checkOptions('StreamsApp', options, [
+      'id',
+      'partitionWait',
+      'advanceByClockAndDropLateAfter',
+      'futureTolerance',
+      'idle',
+    ])
+    this.#graph = new Graph(options.id, timeOptionsOf(options))
   }
 
   /**
@@ -107,4 +126,17 @@ export class StreamsApp {
     const timeOf = (time === undefined ? time : checkedFunction(time, '"time"')) as SourceOptions['timeOf']
     return source(this.#graph, checkedTopic(topic, 'An input'), { timeOf, keepsTombstones })
   }
+}
+
+function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
+  const { futureTolerance = FUTURE_TOLERANCE_MS } = options
+  const futureMsMax = futureTolerance === 'unlimited' ? Infinity : positiveMs(futureTolerance, 'futureTolerance')
+  const names = (['partitionWait', 'advanceByClockAndDropLateAfter', 'idle'] as const).filter(
+    (one) => options[one] !== undefined,
+  )
+  if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
+  const [name = 'partitionWait'] = names
+  const wait = options[name] ?? PARTITION_WAIT_MS
+  if (wait === 'forever' || wait === 'never') return { idleMs: Infinity, usesClock: false, futureMsMax }
+  return { idleMs: positiveMs(wait, name), usesClock: name !== 'partitionWait', futureMsMax }
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { MemoryCluster } from './driver/memory-cluster.ts'
 import { hopping, type Stream, StreamsApp, session, sliding, sum, tumbling } from './index.ts'
-import { END_RESEND_MS } from './task/repartition.ts'
+import { END_RESEND_MS } from './task/packs.ts'
 import { LEFT, pair, RIGHT, textTopic, windowText } from './testing/app-fixture.ts'
 
 const SEEDS = 4

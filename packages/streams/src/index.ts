@@ -7,6 +7,7 @@ export type {
   AggregateTable,
   GroupedStream,
   GroupedTable,
+  HandledStream,
   HandlerOptions,
   JoinedStream,
   JoinKey,
@@ -25,7 +26,9 @@ export type {
 } from './dsl/streams.ts'
 export { hopping, session, sliding, tumbling, type Windows, type WindowTiming } from './dsl/windows.ts'
 export type { Duration } from './duration.ts'
-export type { StreamRecord } from './operators/operator.ts'
+export type { Failed, FailureOptions } from './operators/attempts.ts'
+export { ProcessingError } from './operators/errors.ts'
+export type { StreamRecord } from './operators/item.ts'
 export type { KeyState, KeyTimers, ProcessContext, ProcessOptions } from './operators/process.ts'
 export type { Windowed } from './operators/windowed.ts'
 export { StreamsError, type StreamsErrorCode } from './runtime/errors.ts'

@@ -2,6 +2,7 @@
  * The boundary between the operators and their caller, which is the runtime or the test driver. A compiled topology describes topics and
  * stores, and creates tasks. A task does no I/O: it receives records, and uses the interfaces that its context provides.
  */
+import type { Timers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
@@ -22,6 +23,8 @@ export interface Topology {
    */
   readonly effects: readonly string[]
   readonly stores: readonly StoreDefinition[]
+  /** The source topics that may gain partitions, and whose event time closes windows after a repartition. */
+  readonly growingTopics: readonly string[]
   /**
    * Returns the partition count of each source, repartition and changelog topic, given those of the source topics. Throws if topics that
    * must be co-partitioned have different counts. `existing` may also have internal topics, which keep their count where they can.
@@ -60,6 +63,8 @@ export interface StoreDefinition {
   readonly changelogTopic: string
   readonly descriptor: StateDescriptor
   readonly codec: StoreCodec
+  /** Returns the record key that an entry belongs to, for error messages. */
+  recordKeyOf(key: StoreKey): unknown
   /** Serves a request that came through `StateAccess.read`. Does not modify the store. Throws if the state cannot be queried. */
   serve(store: ReadonlyStore, request: string): string
 }
@@ -111,6 +116,16 @@ export interface Store extends ReadonlyStore {
   /** The value is neither undefined nor null. */
   put(key: StoreKey, value: unknown): void
   delete(key: StoreKey): void
+  /** Encodes the writes since the last call, for a checkpoint. They remain uncommitted. */
+  takeChanges(): Change[]
+}
+
+/** A changelog record, in the form that the producer accepts. */
+export interface Change {
+  readonly partition: number
+  readonly key: RecordBytes
+  readonly value: RecordBytes | null
+  readonly storeKey: StoreKey
 }
 
 export interface TaskContext {
@@ -123,8 +138,16 @@ export interface TaskContext {
   readonly positions: ReadonlyMap<string, InputPosition>
   /** Aborts when the task is closed or its transaction is aborted. The task then stops using this context, and is discarded. */
   readonly signal: AbortSignal
-  /** Sends a record in the current transaction. Without `partition`, it must be partitioned by the murmur2 hash of its key. */
-  send(topic: string, record: ProducerRecord): void
+  /** Measures the timeouts of handlers. */
+  readonly timers: Pick<Timers, 'sleep'>
+  /** Set in the test driver, which retries a handler without a backoff. */
+  readonly skipsBackoff?: boolean
+  /** Set if the clock has no relation to event time, so that no event time counts as far in the future. */
+  readonly hasArbitraryClock?: boolean
+  /** In a bounded run that leaves its windows open, the wall-clock time by which all of its input had been written. Otherwise null. */
+  readonly stopsAtMs: number | null
+  /** The wall-clock time up to which `partitionCounts` is known to hold for `Topology.growingTopics`. */
+  partitionsConfirmedMs(): number
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
   wake(): void
   report(event: TaskEvent): void
@@ -143,7 +166,7 @@ export interface InputPosition {
  * events every time.
  */
 export type TaskEvent =
-  | { readonly type: 'late' | 'undecodable' | 'skipped'; readonly source: string }
+  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
 /** How far an input partition has been fetched. */
@@ -165,9 +188,52 @@ export interface InputProgress {
   readonly isBlocked?: boolean
 }
 
+/** The work of a task between two barriers. It includes every effect of the input before `positions`, and none of the input after them. */
+export interface Checkpoint {
+  /** Inputs whose position is not known yet are absent. */
+  readonly positions: ReadonlyMap<string, InputPosition>
+  /** The records for each topic. A record without `partition` must be partitioned by the murmur2 hash of its key. */
+  readonly outputs: ReadonlyMap<string, ProducerRecord[]>
+  /** The changelog records, by store name. */
+  readonly changes: ReadonlyMap<string, Change[]>
+  /** What the task has for its repartition topics after `outputs`. A `PackMerger` turns it into records. */
+  readonly channels: readonly ChannelUpdate[]
+  /** The largest record for each topic, so that an error can name it. */
+  readonly largest: ReadonlyMap<string, LargestRecord>
+}
+
+export interface LargestRecord {
+  readonly length: number
+  /** Wraps the error that the record has caused. */
+  blame(cause: unknown): Error
+}
+
+/** A number is the wall-clock time up to which the channel is confirmed to be idle. */
+export type ChannelStatus = 'active' | 'ended' | number
+
+/** The state of a task's channel into a repartition topic. */
+export interface ChannelUpdate {
+  readonly topic: string
+  readonly channel: number
+  readonly watermarkMs: number
+  readonly status: ChannelStatus
+  /** Whether a record may have several events. */
+  readonly packsEvents: boolean
+  /** The unsent events for each partition. */
+  readonly unsent: readonly (UnsentEvents | null)[]
+}
+
+export interface UnsentEvents {
+  readonly texts: string[]
+  length: number
+  readonly baseMs: number
+  /** The channel's watermark before the first event. */
+  readonly beforeMs: number
+}
+
 /**
- * Processes one partition of each input. It uses stores and `send` within `process` and `drain`, and between them while asynchronous
- * handlers are in flight. From the end of `drain` to the next `process` it uses neither. After an error it must be discarded.
+ * Processes one partition of each input. It uses its stores within `process` and `beginCheckpoint`, and at any time while asynchronous
+ * handlers are in flight. After an error it must be discarded.
  */
 export interface Task {
   /** Queues committed records, in offset order. `records` may be empty. The task retains the array and the bytes. */
@@ -179,13 +245,20 @@ export interface Task {
    * It must also be called a few times a second without new records, to detect idle inputs. Rethrows the errors of handlers.
    */
   process(options: { readonly nowMs: number; readonly recordsMax: number }): number
-  /** Completes the work in flight, and writes buffered output, watermarks and event-time state. Call it before each commit. */
-  drain(): Promise<void>
-  /** Valid after `drain`. Inputs whose position is not known yet are absent. */
-  positions(): Map<string, InputPosition>
   /**
-   * Valid after `drain`: whether all inputs have ended and are processed. A bounded run is complete when this holds for all tasks, and
-   * their repartition topics are read to end offsets that were requested after the last commit that sent anything.
+   * Sends a barrier through the operators. The checkpoint is complete when the calls before the barrier have finished, which is at once if
+   * there are none. Unless `isFinal` is set, the task ignores the request while earlier barriers are held up.
+   */
+  beginCheckpoint(options: { readonly isFinal: boolean }): void
+  /** Returns the checkpoints that have completed since the last call, combined into one. Rethrows the errors of handlers. */
+  takeCheckpoint(): Checkpoint | null
+  /** The number of checkpoints that have begun and not been taken, and how many of them are complete. */
+  readonly checkpointCounts: { readonly begun: number; readonly complete: number }
+  /** The estimated size of the output that a checkpoint could commit now. */
+  readonly outputBytes: number
+  /**
+   * Whether all inputs have ended, and the checkpoints that were taken include all of their effects. A bounded run is complete when this
+   * holds for all tasks, and their repartition topics are read to end offsets that were requested after the last commit that sent anything.
    */
   readonly isFinished: boolean
   /** Whether asynchronous work is in flight, which will call `wake`. */

@@ -30,6 +30,18 @@ export const STREAMS_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
+    name: 'streams-barrier-overtakes-calls',
+    focus,
+    what: 'A checkpoint commits the offsets of records whose asynchronous calls are still in flight',
+    edits: [
+      {
+        file: 'streams/src/operators/stateless.ts',
+        from: '(pass) => calls.afterEarlier(pass)',
+        to: '(pass) => pass()',
+      },
+    ],
+  },
+  {
     name: 'streams-zombie-serves-queries',
     focus,
     what: 'An instance whose session has expired serves queries from its stale state',

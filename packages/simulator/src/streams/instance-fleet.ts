@@ -16,6 +16,9 @@ const ABSENCE_MS_MAX = 1_500
 /** The maximum time to wait for an instance's next transaction, so that a fault can hit that transaction. */
 const AIM_MS_MAX = 300
 const QUERY_PAUSE_MS_MAX = 400
+/** One of this many calls is slow, so that it runs across commits. */
+const SLOW_CALL_ODDS = 10
+const SLOW_CALL_MS_MAX = 800
 const ENDS = ['kill', 'kill', 'lost-directory', 'stop', 'pause', 'pause'] as const
 const CHANGELOG_CONFIGS = { 'segment.ms': '1000', 'min.cleanable.dirty.ratio': '0.01' }
 
@@ -119,7 +122,10 @@ export class InstanceFleet {
     const { time, clients } = this.#cluster
     const { host, client } = clients.open({ signal })
     const isExtended = time.monotonicMs() >= this.#rolloutMs
-    const wait = async (): Promise<void> => await (await client).ports.timers.sleep(random.below(5))
+    const wait = async (): Promise<void> => {
+      const delayMs = random.below(random.below(SLOW_CALL_ODDS) === 0 ? SLOW_CALL_MS_MAX : 5)
+      await (await client).ports.timers.sleep(delayMs)
+    }
     const { app, counts } = faultApplication({ isExtended, wait })
     const onEvent = ({ type, message }: StreamsEvent): void => {
       this.#trial.count(`streams ${type}`)

@@ -1,9 +1,12 @@
 /** Holds a topology's topics, stores and tasks in memory. The caller decides which task runs next, and how much input it gets. */
 import { type Deferred, deferred, getOrInsert } from '@ottla/base'
+import { systemTimers } from '@ottla/base/time'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
+import { concatenated } from '../task/checkpoints.ts'
 import { partitionOfBytes } from '../task/key-formats.ts'
+import { PackMerger } from '../task/packs.ts'
 import type { InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
 import { MemoryStore } from './memory-store.ts'
 
@@ -15,7 +18,12 @@ export interface MemoryTask {
   positions: ReadonlyMap<string, InputPosition>
   woken: Deferred<void>
   wasWoken: boolean
-  running: { readonly task: Task; readonly closing: AbortController; readonly fetched: Map<string, number> } | null
+  running: {
+    readonly task: Task
+    readonly closing: AbortController
+    readonly fetched: Map<string, number>
+    readonly merger: PackMerger
+  } | null
 }
 
 export class MemoryCluster implements StateAccess {
@@ -24,6 +32,7 @@ export class MemoryCluster implements StateAccess {
   nowMs = 0
   /** Whether this is a bounded run, in which each source topic ends after its last record. */
   isBounded = false
+  hasArbitraryClock = true
   readonly #topology: Topology
   readonly #counts: Map<string, number>
   readonly #countOf: (topic: string) => number
@@ -89,9 +98,25 @@ export class MemoryCluster implements StateAccess {
 
   /** Fetches up to `recordsMax` records of each input, processes them, and commits. Returns whether the task made progress. */
   async step(one: MemoryTask, recordsMax = Infinity): Promise<boolean> {
+    const appendCount = this.#appendCount
+    const count = this.process(one, recordsMax)
+    const { task, closing } = one.running!
+    task.beginCheckpoint({ isFinal: true })
+    this.commit(one)
+    while (task.isBusy) {
+      await one.woken.promise
+      one.woken = deferred()
+      closing.signal.throwIfAborted()
+      this.commit(one)
+    }
+    this.commit(one)
+    return count > 0 || one.wasWoken || this.#appendCount > appendCount
+  }
+
+  /** The first part of `step`, which does not wait for asynchronous calls. Returns the number of processed records. */
+  process(one: MemoryTask, recordsMax: number): number {
     one.running ??= this.#open(one)
     const { task, fetched } = one.running
-    const appendCount = this.#appendCount
     let count = 0
     for (const [topic, from] of fetched) {
       const log = this.#log(topic).partitions[one.partition]!
@@ -107,18 +132,27 @@ export class MemoryCluster implements StateAccess {
     }
     one.woken = deferred()
     one.wasWoken = false
-    count += task.process({ nowMs: this.nowMs, recordsMax })
-    if (task.isBusy) await one.woken.promise
-    await task.drain()
-    for (const store of one.stores.values()) store.commit()
-    one.positions = task.positions()
-    return count > 0 || one.wasWoken || this.#appendCount > appendCount
+    return count + task.process({ nowMs: this.nowMs, recordsMax })
+  }
+
+  /** Commits the task's complete checkpoints. */
+  commit(one: MemoryTask): void {
+    const { task, merger } = one.running!
+    const checkpoint = task.takeCheckpoint()
+    if (checkpoint === null) return
+    const packs = merger.merge(checkpoint.channels, { nowMs: this.nowMs, isUrgent: true })
+    for (const [topic, records] of concatenated([checkpoint.outputs, packs]))
+      for (const record of records) this.append(topic, record)
+    for (const [name, changes] of checkpoint.changes) one.stores.get(name)!.commit(changes)
+    one.positions = checkpoint.positions
   }
 
   /** Closes the task. The next step recreates it from its committed state. */
   close(one: MemoryTask): void {
     one.running?.closing.abort()
     one.running = null
+    one.woken.resolve()
+    for (const store of one.stores.values()) store.rollBack()
   }
 
   partitionCount(store: string): number {
@@ -140,7 +174,11 @@ export class MemoryCluster implements StateAccess {
       stores,
       positions,
       signal: closing.signal,
-      send: (topic, record) => this.append(topic, record),
+      timers: systemTimers,
+      skipsBackoff: true,
+      hasArbitraryClock: this.hasArbitraryClock,
+      stopsAtMs: null,
+      partitionsConfirmedMs: () => Infinity,
       wake: () => {
         one.wasWoken = true
         one.woken.resolve()
@@ -148,7 +186,12 @@ export class MemoryCluster implements StateAccess {
       report: (event) => void this.events.push(event),
     })
     const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)
-    return { task, closing, fetched: new Map(inputs.map((topic) => [topic, positions.get(topic)?.offset ?? 0])) }
+    return {
+      task,
+      closing,
+      merger: new PackMerger(),
+      fetched: new Map(inputs.map((topic) => [topic, positions.get(topic)?.offset ?? 0])),
+    }
   }
 
   #log(topic: string): { all: ConsumerRecord[]; partitions: ConsumerRecord[][] } {

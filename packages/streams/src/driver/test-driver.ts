@@ -11,7 +11,10 @@ const PARTITIONS_MAX = 1000
 export interface TestOptions {
   /** The partition count of all topics, or of some topics by name. Default: 1. */
   readonly partitions?: number | Readonly<Record<string, number>>
-  /** The initial time of the clock, in ms since the Unix epoch. It is the timestamp of records that have none. Default: 0. */
+  /**
+   * The initial time of the clock, in ms since the Unix epoch. It is the timestamp of records that have none. Default: 0, and no event time
+   * counts as far in the future.
+   */
   readonly nowMs?: number
 }
 
@@ -50,10 +53,11 @@ export class TestDriver {
     }
     this.#topology = topology
     this.#cluster = new MemoryCluster(topology, (topic) => counts.get(topic) ?? otherCount)
+    this.#cluster.hasArbitraryClock = options.nowMs === undefined
     this.#cluster.nowMs = durationMs(nowMs, 'The "nowMs" option of test()')
   }
 
-  /** The records that were late, undecodable or skipped so far, and inputs that are partitioned incorrectly. */
+  /** The records that were late, undecodable, skipped, failed or far in the future, and inputs that are partitioned incorrectly. */
   get events(): readonly TaskEvent[] {
     return this.#cluster.events
   }
@@ -91,7 +95,8 @@ export class TestDriver {
   }
 
   /**
-   * Advances the wall clock. Once an input has had no records for the application's `idle` timeout, its event time advances with the clock.
+   * Advances the wall clock, so that partitions without records become idle. It advances event time only if the application sets
+   * `advanceByClockAndDropLateAfter`.
    */
   async advance(duration: Duration): Promise<void> {
     const ms = durationMs(duration, 'The argument of advance()')

@@ -1,17 +1,19 @@
 /** Compiles a graph into a topology: it finds the sub-topologies, derives the partition counts, and connects the operators of a task. */
 import { getOrInsert } from '@ottla/base'
-import { fanOut, type Receiver, Scope } from '../operators/operator.ts'
+import { Stage } from '../operators/barriers.ts'
+import type { Receiver } from '../operators/item.ts'
+import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
 import type { RepartitionReader, Subtopology, TaskContext, Topology } from '../topology.ts'
-import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode } from './graph.ts'
+import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode, Port } from './graph.ts'
 
 export function compile(graph: Graph): Topology {
   if (graph.nodes.length === 0)
     throw new Error(`The application "${graph.applicationId}" has no input: call stream() or table()`)
   const groups = connectedGroups(graph.nodes)
   const analysis = analyze(graph, groups)
-  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, analysis))
+  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, { facts: analysis, time: graph.time }))
   const inputs = inputsOf(graph.nodes)
   const repartitionTopics = inputs.filter(({ isInternal }) => isInternal).map(({ reads }) => reads)
   const sourceTopics = inputs.filter(({ isInternal }) => !isInternal).map(({ reads }) => reads)
@@ -28,6 +30,9 @@ export function compile(graph: Graph): Topology {
       ),
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
+    growingTopics: repartitionTopics
+      .filter((topic) => analysis.usesTime(topic) && analysis.mayGainChannels(topic))
+      .flatMap(analysis.inputsBefore),
     effects: effectsOf(operatorsOf(graph.nodes), graph.nodes),
     partitionCounts: (existing) => partitionCounts(subtopologies, { sourceTopics, existing, facts: analysis }),
   }
@@ -77,7 +82,10 @@ function effectsOf(operators: readonly OperatorNode[], nodes: readonly Node[]): 
   return operators.flatMap((node) => node.writes ?? node.store?.changelogTopic ?? handlerOf(node)).sort()
 }
 
-function analyze({ nodes, joinedTopics, assumedKeyFormats }: Graph, groups: readonly Node[][]): GraphAnalysis {
+function analyze(
+  { nodes, joinedTopics, loadedTopics, assumedKeyFormats }: Graph,
+  groups: readonly Node[][],
+): GraphAnalysis {
   const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
   const [timed, tabled] = [new Set<Node | undefined>(), new Set<Node | undefined>()]
   for (const node of operatorsOf(nodes).toReversed()) {
@@ -89,23 +97,30 @@ function analyze({ nodes, joinedTopics, assumedKeyFormats }: Graph, groups: read
     }
   }
   const groupWith = (has: (node: Node) => boolean): Node[] => groups.find((group) => group.some(has))!
-  const joined = new Set(joinedTopics)
+  const writersOf = (topic: string): Node[] => groupWith((node) => 'parents' in node && node.writes === topic)
+  const [joined, loaded] = [new Set(joinedTopics), new Set(loadedTopics)]
   const assumed = new Map(Array.from(assumedKeyFormats, ([topic, formats]) => [topic, [...formats]]))
   return {
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
     isJoined: (topic) => joined.has(topic),
+    loadsFirst: (topic) => loaded.has(topic),
+    mayGainChannels: (topic) => operatorsOf(writersOf(topic)).every(({ store }) => store === undefined),
     assumedKeyFormats: (topic) => assumed.get(topic) ?? [],
     allowsPacks(topic) {
       const group = groupWith((node) => node === readerOf.get(topic))
       return inputsOf(group).length === 1 && !operatorsOf(group).some(({ needsSingleEvents }) => needsSingleEvents)
     },
-    inputsBefore: (topic) =>
-      inputsOf(groupWith((node) => 'parents' in node && node.writes === topic)).map(({ reads }) => reads),
+    inputsBefore: (topic) => inputsOf(writersOf(topic)).map(({ reads }) => reads),
   }
 }
 
-function subtopologyOf(nodes: readonly Node[], analysis: GraphAnalysis): Subtopology {
+interface TaskPlan {
+  readonly facts: GraphAnalysis
+  readonly time: TimeOptions
+}
+
+function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
   const inputs = inputsOf(nodes)
     .map(({ reads }) => reads)
     .sort()
@@ -115,34 +130,52 @@ function subtopologyOf(nodes: readonly Node[], analysis: GraphAnalysis): Subtopo
     inputs,
     outputs: Array.from(new Set(operators.flatMap(({ writes }) => writes ?? []))),
     stores: operators.flatMap(({ store }) => store ?? []),
-    createTask: (context) => createTask(nodes, { context, facts: analysis }),
+    createTask: (context) => createTask(nodes, { context, ...plan }),
   }
 }
 
 /** Creates the operators in reverse order, because each operator needs the receivers of its outputs. */
-function createTask(
-  nodes: readonly Node[],
-  { context, facts }: { context: TaskContext; facts: GraphAnalysis },
-): StreamTask {
-  const scope = new Scope(context)
-  const consumers = new Map<Node, { index: number; receiver: Receiver }[]>()
+function createTask(nodes: readonly Node[], { context, facts, time }: TaskPlan & { context: TaskContext }): StreamTask {
+  const scope = new Scope(context, time)
+  const consumers = new Map<Node, Edge[]>()
   const inputs: Input[] = []
+  const roots: Stage[] = []
   const absent: Receiver[] = []
   for (const node of nodes.toReversed()) {
+    const edges = consumers.get(node) ?? []
     const outputs = (node.outputs ?? ['']).map((_, index) =>
-      fanOut((consumers.get(node) ?? []).filter((one) => one.index === index).map(({ receiver }) => receiver)),
+      fanOut(edges.filter((one) => one.index === index).map(({ receiver }) => receiver)),
     )
+    scope.stage = new Stage(scope, 'parents' in node ? node.store : undefined)
+    scope.stage.children.push(...edges.map(({ barrier }) => barrier))
     if ('parents' in node) {
-      const receivers = node.create(scope, outputs, facts)
-      const edges = node.parents.map((port, at) => ({ ...port, receiver: receivers[at]! }))
-      for (const edge of edges.toReversed()) getOrInsert(consumers, edge.node, () => []).unshift(edge)
-    } else if (context.partition < context.partitionCounts.get(node.reads)!) {
-      inputs.unshift(node.createInput(scope, outputs, facts))
-    } else absent.push(...outputs)
+      const incoming = edgesInto(node, { stage: scope.stage, receivers: node.create(scope, outputs, facts) })
+      for (const edge of incoming.toReversed()) getOrInsert(consumers, edge.node, () => []).unshift(edge)
+      continue
+    }
+    roots.unshift(scope.stage)
+    if (context.partition >= context.partitionCounts.get(node.reads)!) absent.push(...outputs)
+    else inputs.unshift(node.createInput(scope, outputs, facts))
   }
   // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
   for (const receiver of absent) receiver.advance(Infinity, null)
-  return new StreamTask(scope, inputs)
+  return new StreamTask(scope, inputs, { roots, count: nodes.length })
+}
+
+interface Edge extends Port {
+  readonly receiver: Receiver
+  readonly barrier: () => void
+}
+
+function edgesInto(node: OperatorNode, { stage, receivers }: { stage: Stage; receivers: readonly Receiver[] }): Edge[] {
+  const edges = node.parents
+    .map((port, at) => ({ ...port, receiver: receivers[at]!, barrier: stage.arrive }))
+    .filter(({ receiver }, at) => at === 0 || receiver !== NOWHERE)
+  if (edges.length === 1 && node.drainsAtBarrier !== true) return edges
+  return edges.map((edge) => {
+    const gate = stage.gate(edge.receiver)
+    return { ...edge, receiver: gate, barrier: gate.barrier }
+  })
 }
 
 /**

@@ -1,6 +1,8 @@
 /** The graph that the DSL builds: a node for each operator, which instantiates the operator for a task, and the named stores. */
+import { END, keyOf, TIME_LENGTH } from '../encoding/keys.ts'
 import { decodeValue, detachValue, encodeValue } from '../encoding/values.ts'
-import type { Receiver, Scope } from '../operators/operator.ts'
+import type { Receiver } from '../operators/item.ts'
+import type { Scope, TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import type { KeyFormat, TopicKeyFormat } from '../task/key-formats.ts'
 import type { StateDescriptor, StoreDefinition } from '../topology.ts'
@@ -28,7 +30,9 @@ export interface OperatorNode extends Described {
   readonly isTable?: boolean
   /** Whether the node has timers, or a handler that is known to be asynchronous. */
   readonly needsSingleEvents?: boolean
-  /** Returns one receiver for each parent. */
+  /** Whether the node must receive nothing after a barrier until its asynchronous calls have finished. */
+  readonly drainsAtBarrier?: boolean
+  /** Returns one receiver for each parent, or `NOWHERE` for a table that it only looks up. */
   create(scope: Scope, outputs: readonly Receiver[], analysis: GraphAnalysis): readonly Receiver[]
 }
 
@@ -48,6 +52,10 @@ export interface GraphAnalysis {
   usesTime(topic: string): boolean
   feedsTable(topic: string): boolean
   isJoined(topic: string): boolean
+  /** Whether a source topic feeds a table that is loaded before a repartitioned stream looks it up. */
+  loadsFirst(topic: string): boolean
+  /** Whether a repartition topic is written by a stateless sub-topology, whose inputs may gain partitions. */
+  mayGainChannels(topic: string): boolean
   /** The key formats that stateful operators assume were used to partition a source topic. */
   assumedKeyFormats(topic: string): readonly TopicKeyFormat[]
   /**
@@ -76,18 +84,19 @@ export interface Flow {
 
 export class Graph {
   readonly applicationId: string
-  readonly idleMs: number
+  readonly time: TimeOptions
   /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
   readonly joinedTopics = new Set<string>()
+  readonly loadedTopics = new Set<string>()
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
   /** The normalized names of the operators. */
   readonly #names = new Set<string>()
 
-  constructor(applicationId: string, idleMs: number) {
+  constructor(applicationId: string, time: TimeOptions) {
     checkName(applicationId, 'The application id')
     this.applicationId = applicationId
-    this.idleMs = idleMs
+    this.time = time
   }
 
   /** Returns the node's first output. */
@@ -125,6 +134,7 @@ export class Graph {
         decode: (bytes) => decodeValue(bytes.toString()),
         detach: detachValue,
       },
+      recordKeyOf: (key) => keyOf(key.slice(keyIdIndex(descriptor, key)).split(END)[0]!),
       serve:
         serve ??
         (() => {
@@ -136,6 +146,13 @@ export class Graph {
   internalTopic(name: string, role: 'changelog' | 'repartition'): string {
     return `${this.applicationId}-${name}-${role}`
   }
+}
+
+/** The index of the key id in a store key. The file of each operator has the layout of its keys. */
+function keyIdIndex({ kind, window = '' }: Partial<StateDescriptor>, key: string): number {
+  if (kind!.endsWith('stream-stream join')) return 2 + TIME_LENGTH
+  const hasTime = /^[sx]/.test(key) || /^(tumbling|hopping|calendar)/.test(window)
+  return hasTime ? 1 + TIME_LENGTH : 1
 }
 
 function checkName(name: unknown, what: string): void {

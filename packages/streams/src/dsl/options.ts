@@ -1,9 +1,16 @@
 /** Checks the arguments of the DSL, which a JavaScript application can get wrong without a compiler error. */
 import { nearest } from '@ottla/base'
 import { TypedTopic } from '@ottla/client'
+import { durationMs, positiveMs } from '../duration.ts'
+import type { FailureOptions, FailurePolicy } from '../operators/attempts.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 
 const CONCURRENCY_MAX = 10_000
+const BACKOFF_MS = 100
+/** The longest delay of a timer in Node.js, which is about 24 days. */
+const DELAY_MS_MAX = 2 ** 31 - 1
+
+export const HANDLER_OPTIONS = ['concurrency', 'timeout', 'retries', 'backoff']
 
 export function checkOptions(of: string, options: unknown, known: readonly string[]): void {
   if (typeof options !== 'object' || options === null)
@@ -30,4 +37,11 @@ export function checkedTopic(topic: unknown, of: string): AnyTopic {
 export function checkedConcurrency(concurrency = 1): number {
   if (Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= CONCURRENCY_MAX) return concurrency
   throw new RangeError(`concurrency must be a whole number from 1 to ${CONCURRENCY_MAX}, not ${concurrency}`)
+}
+
+export function checkedPolicy({ timeout, retries = 0, backoff = BACKOFF_MS }: FailureOptions): FailurePolicy {
+  if (retries !== Infinity && !(Number.isInteger(retries) && retries >= 0))
+    throw new RangeError(`retries must be a whole number or Infinity, not ${retries}`)
+  const timeoutMs = timeout === undefined ? null : Math.min(positiveMs(timeout, 'timeout'), DELAY_MS_MAX)
+  return { timeoutMs, retries, backoffMs: Math.min(durationMs(backoff, 'backoff'), DELAY_MS_MAX) }
 }

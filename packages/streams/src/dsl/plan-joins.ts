@@ -24,6 +24,7 @@ import {
   placed,
   rekeyed,
   repartitioned,
+  upstreamOf,
 } from './plan-streams.ts'
 import { materialized, type TableFlow } from './plan-tables.ts'
 import { serveRows } from './queries.ts'
@@ -47,6 +48,9 @@ export function joinStreamWithTable(stream: Flow, table: TableFlow, plan: JoinPl
   const keyed = options.on === undefined ? stream : rekeyed(stream, options.on, `"${name}"`)
   const aligned = alignedWith(keyed, { name, store: name, target: table })
   const retainsVersions = table.isVersioned && hasPassedRepartition(aligned)
+  // A repartitioned stream cannot be merged with the table by event time, so it sees at least the rows that existed at the start.
+  if (!table.isVersioned && hasPassedRepartition(aligned))
+    for (const node of upstreamOf(table)) if ('reads' in node) stream.graph.loadedTopics.add(node.reads)
   const port = stream.graph.add({
     label: `${kind} join ${name}`,
     parents: [aligned.port, table.port],

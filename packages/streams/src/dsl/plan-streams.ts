@@ -3,7 +3,9 @@ import { getOrInsert } from '@ottla/base'
 import { type Format, formats } from '@ottla/client'
 import { canonicalKey } from '../encoding/keys.ts'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
-import { changed, type Item, mergeInputs, type Receiver, relay, type Scope } from '../operators/operator.ts'
+import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts'
+import type { Item, Receiver } from '../operators/item.ts'
+import { changed, fanOut, mergeInputs, NOWHERE, relay, type Scope } from '../operators/operator.ts'
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
 import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
 import type { InputOptions } from '../task/input.ts'
@@ -12,7 +14,7 @@ import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
 import type { StoreDefinition } from '../topology.ts'
 import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
-import { checkedConcurrency, checkedFunction, checkOptions } from './options.ts'
+import { checkedConcurrency, checkedFunction, checkedPolicy, checkOptions, HANDLER_OPTIONS } from './options.ts'
 import { type QueriedState, serveRows } from './queries.ts'
 
 export type Partitioned = Flow & { readonly partitioning: Partitioning }
@@ -43,12 +45,13 @@ export function source(
     reads: topic,
     isInternal: false,
     createInput(scope, [next, undecodable], analysis) {
-      const input = inputOptions(graph, { topic, next: next!, facts: analysis })
+      const input = inputOptions({ topic, next: next!, facts: analysis })
       return new SourceInput(scope, {
         ...input,
         ...options,
         typed,
         isJoined: analysis.isJoined(topic),
+        loadsFirst: analysis.loadsFirst(topic),
         keyFormats: analysis.assumedKeyFormats(topic),
         undecodable: undecodable!,
       })
@@ -62,11 +65,8 @@ export function source(
   }
 }
 
-function inputOptions(
-  graph: Graph,
-  { topic, next, facts }: { topic: string; next: Receiver; facts: GraphAnalysis },
-): InputOptions {
-  return { topic, next, idleMs: facts.usesTime(topic) ? graph.idleMs : Infinity, feedsTable: facts.feedsTable(topic) }
+function inputOptions({ topic, next, facts }: { topic: string; next: Receiver; facts: GraphAnalysis }): InputOptions {
+  return { topic, next, usesTime: facts.usesTime(topic), feedsTable: facts.feedsTable(topic) }
 }
 
 /** How each operator applies its handler's result. */
@@ -85,29 +85,44 @@ const DELIVERIES = {
   forEach: (next, item) => next.push(item),
 } satisfies Record<string, (next: Receiver, item: Item, result: unknown) => void>
 
+/** Adds a handler, whose second output emits the records that have failed. */
 export function handled(
   flow: Flow,
   {
     label,
     handler,
     options = {},
-  }: { label: keyof typeof DELIVERIES; handler: unknown; options: { concurrency?: number } | undefined },
+  }: {
+    label: keyof typeof DELIVERIES
+    handler: unknown
+    options: (FailureOptions & { concurrency?: number }) | undefined
+  },
 ): Flow {
-  checkOptions(`${label}()`, options, ['concurrency'])
+  checkOptions(`${label}()`, options, HANDLER_OPTIONS)
   const handle = checkedFunction(handler, `The argument of ${label}()`)
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
-  return append(flow, {
+  const policy = checkedPolicy(options)
+  const invoke = (item: Item): unknown => handle(item.value, item)
+  const port = flow.graph.add({
     label,
+    outputs: ['', 'failed'],
+    parents: [flow.port],
     needsSingleEvents: concurrency > 1 || isAsyncFunction(handle),
-    create: (scope, next) =>
-      calling(scope, {
+    create(scope, [next, failed]) {
+      const attempts = new Attempts(scope, { name: label, policy, failed: failed! })
+      const hasPolicy = policy.retries > 0 || policy.timeoutMs !== null || failed !== NOWHERE
+      const receiver = calling(scope, {
         concurrency,
         idOf: idOfKey,
-        call: (item) => handle(item.value, item),
-        deliver: (item, result) => deliver(next, item, result),
-        next,
-      }),
+        call: hasPolicy ? (item) => attempts.run(item, invoke) : invoke,
+        deliver: (item, result) =>
+          hasPolicy && result instanceof Failure ? attempts.divert(result) : deliver(next!, item, result),
+        next: failed === NOWHERE ? next! : fanOut([next!, failed!]),
+      })
+      return [receiver]
+    },
   })
+  return { ...flow, port }
 }
 
 function isAsyncFunction(handler: unknown): boolean {
@@ -183,7 +198,7 @@ export function hasPassedRepartition(flow: Flow): boolean {
 }
 
 /** The node of a flow, and the nodes before it in its sub-topology. */
-function upstreamOf({ port }: Flow): Node[] {
+export function upstreamOf({ port }: Flow): Node[] {
   const upstream = new Set([port.node])
   for (const node of upstream) if ('parents' in node) for (const parent of node.parents) upstream.add(parent.node)
   return Array.from(upstream)
@@ -217,7 +232,12 @@ export function repartitioned(
       const channelCount = Math.max(
         ...facts.inputsBefore(topic).map((input) => scope.context.partitionCounts.get(input)!),
       )
-      return new RepartitionInput(scope, { ...inputOptions(graph, { topic, next: next!, facts }), store, channelCount })
+      return new RepartitionInput(scope, {
+        ...inputOptions({ topic, next: next!, facts }),
+        store,
+        channelCount,
+        mayGainChannels: facts.usesTime(topic) && facts.mayGainChannels(topic),
+      })
     },
   })
   return { graph, port, partitioning: { keyFormat, sources: [] } }
@@ -250,7 +270,7 @@ export function processed(
   name: string,
   handlers: ProcessOptions<unknown, unknown, unknown, unknown>,
 ): [Flow, QueriedState] {
-  checkOptions('process()', handlers, ['state', 'version', 'concurrency', 'onRecord', 'onTimer'])
+  checkOptions('process()', handlers, ['state', 'version', 'onRecord', 'onTimer', ...HANDLER_OPTIONS])
   const store = flow.graph.store(name, { kind: 'process', format: describeState(handlers) }, serveRows)
   checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
   const format: Format<unknown> = handlers.state ?? {
@@ -258,14 +278,21 @@ export function processed(
     decode: (bytes) => decodeValue(bytes.toString()),
   }
   const concurrency = checkedConcurrency(handlers.concurrency)
+  const policy = checkedPolicy(handlers)
   const keyed = byKey(flow, name)
-  const result = append(keyed, {
+  const port = flow.graph.add({
     label: `process ${name}`,
+    outputs: ['', 'failed'],
+    parents: [keyed.port],
     store: placed(store, keyed),
     usesTime: true,
     needsSingleEvents: true,
-    create: (scope, next) => new Process(scope, { name, handlers, format, concurrency, next }),
+    drainsAtBarrier: true,
+    create: (scope, [next, failed]) => [
+      new Process(scope, { name, handlers, format, concurrency, policy, next: next!, failed: failed! }),
+    ],
   })
+  const result = { ...keyed, port }
   return [
     result,
     { store: name, view: (stored) => decodeState(format, stored), keyFormat: result.partitioning.keyFormat },

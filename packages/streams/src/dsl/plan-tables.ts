@@ -1,7 +1,8 @@
 /** Adds the nodes of tables and aggregations to the graph. A table is a flow of changes, and a view of one store. */
 import { END, keyId } from '../encoding/keys.ts'
 import { FixedWindows } from '../operators/fixed-windows.ts'
-import { changed, type Item, relay } from '../operators/operator.ts'
+import type { Item } from '../operators/item.ts'
+import { changed, relay } from '../operators/operator.ts'
 import { SessionWindows } from '../operators/session-windows.ts'
 import { SlidingWindows } from '../operators/sliding-windows.ts'
 import { coalescing, synchronous } from '../operators/stateless.ts'

@@ -4,7 +4,8 @@
  */
 import type { TypedTopic } from '@ottla/client'
 import { type Duration, positiveMs } from '../duration.ts'
-import type { StreamRecord } from '../operators/operator.ts'
+import type { Failed, FailureOptions } from '../operators/attempts.ts'
+import type { StreamRecord } from '../operators/item.ts'
 import type { ProcessOptions } from '../operators/process.ts'
 import { synchronous } from '../operators/stateless.ts'
 import type { View } from '../operators/tables.ts'
@@ -20,7 +21,7 @@ import { aggregated, type TableFlow, tabled, updatesOf, viewed, type WindowFlows
 import { type QueriedState, type TableReader, tableReader, type WindowReader, windowReader } from './queries.ts'
 import type { Windows } from './windows.ts'
 
-export interface HandlerOptions {
+export interface HandlerOptions extends FailureOptions {
   /**
    * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap, and results keep the
    * order of the input. Default: 1.
@@ -82,31 +83,31 @@ export class Stream<K, V> {
   }
 
   /** Keeps the records that the predicate accepts. A type guard narrows the value. The predicate may be asynchronous. */
-  filter<Narrow extends V>(accepts: (value: V, record: StreamRecord<K>) => value is Narrow): Stream<K, Narrow>
+  filter<Narrow extends V>(accepts: (value: V, record: StreamRecord<K>) => value is Narrow): HandledStream<K, Narrow, V>
   filter(
     accepts: (value: V, record: StreamRecord<K>) => boolean | PromiseLike<boolean>,
     options?: HandlerOptions,
-  ): Stream<K, V>
-  filter(handler: unknown, options?: HandlerOptions): Stream<K, V> {
-    return new Stream(handled(this.#flow, { label: 'filter', handler, options }))
+  ): HandledStream<K, V, V>
+  filter(handler: unknown, options?: HandlerOptions): HandledStream<K, V, V> {
+    return new HandledStream(handled(this.#flow, { label: 'filter', handler, options }))
   }
 
   /** Replaces each value, and keeps its key. The function may be asynchronous. Null is written as a tombstone. */
-  map<R>(handler: (value: V, record: StreamRecord<K>) => R, options?: HandlerOptions): Stream<K, Awaited<R>> {
-    return new Stream(handled(this.#flow, { label: 'map', handler, options }))
+  map<R>(handler: (value: V, record: StreamRecord<K>) => R, options?: HandlerOptions): HandledStream<K, Awaited<R>, V> {
+    return new HandledStream(handled(this.#flow, { label: 'map', handler, options }))
   }
 
   /** Replaces each value by any number of values with the same key. The function may be asynchronous. */
   flatMap<R>(
     handler: (value: V, record: StreamRecord<K>) => Iterable<R> | PromiseLike<Iterable<R>>,
     options?: HandlerOptions,
-  ): Stream<K, R> {
-    return new Stream(handled(this.#flow, { label: 'flatMap', handler, options }))
+  ): HandledStream<K, R, V> {
+    return new HandledStream(handled(this.#flow, { label: 'flatMap', handler, options }))
   }
 
   /** Calls a function for its side effects, and forwards the record. The call is repeated after a failure (at-least-once). */
-  forEach(handler: (value: V, record: StreamRecord<K>) => unknown, options?: HandlerOptions): Stream<K, V> {
-    return new Stream(handled(this.#flow, { label: 'forEach', handler, options }))
+  forEach(handler: (value: V, record: StreamRecord<K>) => unknown, options?: HandlerOptions): HandledStream<K, V, V> {
+    return new HandledStream(handled(this.#flow, { label: 'forEach', handler, options }))
   }
 
   /** Replaces the key. The next stateful operator repartitions the stream. Keys may be strings, numbers, or objects and arrays of them. */
@@ -212,7 +213,7 @@ export class Stream<K, V> {
   process<S = unknown, Out = V>(
     name: string,
     handlers: ProcessOptions<NonNullable<K>, V, S, Out>,
-  ): ProcessedStream<NonNullable<K>, Out, S> {
+  ): ProcessedStream<NonNullable<K>, Out, S, V> {
     return new ProcessedStream(
       ...processed(this.#flow, name, handlers as ProcessOptions<unknown, unknown, unknown, unknown>),
     )
@@ -252,6 +253,22 @@ export class SourceStream<K, V> extends Stream<K, V> {
   }
 }
 
+/** The results of a handler that received values of type `In`. */
+export class HandledStream<K, V, In> extends Stream<K, V> {
+  readonly #failed: Flow
+
+  /** @internal */
+  constructor(flow: Flow) {
+    super(flow)
+    this.#failed = output(flow, 1)
+  }
+
+  /** Returns the records for which the handler has failed in every attempt. Unless the application consumes this stream, they are errors. */
+  failed(): Stream<K, Failed<In>> {
+    return new Stream(this.#failed)
+  }
+}
+
 /** The results of a join of two streams. */
 export class JoinedStream<K, V, Late> extends Stream<K, V> {
   readonly #late: Flow
@@ -268,8 +285,11 @@ export class JoinedStream<K, V, Late> extends Stream<K, V> {
   }
 }
 
-/** The stream that the handlers of `process` emit. Querying it reads the handlers' state. */
-export class ProcessedStream<K, V, S> extends Stream<K, V> implements Queryable<TableReader<K, S>> {
+/** The stream that the handlers of `process` emit. Querying it reads the handlers' state. A failed timer has the value null. */
+export class ProcessedStream<K, V, S, In = unknown>
+  extends HandledStream<K, V, In | null>
+  implements Queryable<TableReader<K, S>>
+{
   readonly #state: QueriedState
 
   /** @internal */

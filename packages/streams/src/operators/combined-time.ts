@@ -1,9 +1,16 @@
 /**
  * Combines the event times of several inputs into one watermark.
  *
- * Invariant: the watermark advances past an idle input only because of records that were read before that input was last confirmed to be
- * idle. So an input whose task is stalled holds back the watermark, and the records that it has not delivered yet do not become late.
+ * Invariant: the watermark passes an idle input only up to an event time that another input had reached by the time up to which the idle
+ * input is confirmed. So an input whose task is stalled holds back the watermark, and the records that it has not delivered yet do not
+ * become late.
  */
+import { firstIndex } from '@ottla/base'
+
+/** The history has one sample for each interval of this length. */
+const SAMPLE_MS = 100
+/** A full history drops every other sample of its older half, which can only delay the watermark. */
+const SAMPLES_MAX = 1024
 
 export interface InputTime {
   watermarkMs: number
@@ -12,39 +19,44 @@ export interface InputTime {
 }
 
 export class CombinedTime {
-  /** The highest watermark that the idle inputs allow. */
-  #allowedMs = -Infinity
-  /** The watermark that is allowed once all idle inputs are confirmed up to `readMs`. */
-  #pending: { readonly watermarkMs: number; readonly readMs: number } | null = null
+  /** The highest event time of any input, by the wall-clock time at which it was reached. Both fields ascend. */
+  #history: { readMs: number; watermarkMs: number }[] = []
 
   /**
-   * Returns the minimum time of the active inputs or, if none is active, the maximum time of the idle inputs. Returns Infinity when all
-   * inputs have ended. `readMs` is a wall-clock time by which the records that determine these times had been read.
+   * Returns the minimum time of the inputs, where an idle input counts as having kept up with the others. Returns Infinity when all inputs
+   * have ended. `readMs` is a wall-clock time by which the records that determine these times had been read.
    */
   of(inputs: readonly InputTime[], readMs: number): InputTime {
-    let activeMs = Infinity
-    let idleMs = -Infinity
-    let confirmedMs = Infinity
+    let [activeMs, idleMs, confirmedMs, newestMs] = [Infinity, Infinity, Infinity, -Infinity]
     for (const { watermarkMs, idleAsOfMs } of inputs) {
+      if (watermarkMs !== Infinity) newestMs = Math.max(newestMs, watermarkMs)
       if (idleAsOfMs === null) activeMs = Math.min(activeMs, watermarkMs)
       else {
-        idleMs = Math.max(idleMs, watermarkMs)
+        idleMs = Math.min(idleMs, watermarkMs)
         confirmedMs = Math.min(confirmedMs, idleAsOfMs)
       }
     }
-    if (activeMs !== Infinity) return { watermarkMs: this.#limit(activeMs, { readMs, confirmedMs }), idleAsOfMs: null }
-    if (confirmedMs === Infinity) return { watermarkMs: Infinity, idleAsOfMs: null }
-    return { watermarkMs: this.#limit(idleMs, { readMs, confirmedMs }), idleAsOfMs: confirmedMs }
+    this.#record(newestMs, readMs)
+    if (confirmedMs === Infinity) return { watermarkMs: activeMs, idleAsOfMs: null }
+    const watermarkMs = Math.min(activeMs, Math.max(idleMs, this.reachedBy(confirmedMs)))
+    return { watermarkMs, idleAsOfMs: activeMs === Infinity ? confirmedMs : null }
   }
 
-  #limit(watermarkMs: number, { readMs, confirmedMs }: { readMs: number; confirmedMs: number }): number {
-    if (readMs <= confirmedMs) {
-      this.#allowedMs = watermarkMs
-      this.#pending = null
-    } else if (this.#pending === null || this.#pending.readMs <= confirmedMs) {
-      this.#allowedMs = this.#pending?.watermarkMs ?? this.#allowedMs
-      this.#pending = { watermarkMs, readMs }
+  /** The highest event time that any input is known to have reached by a wall-clock time. */
+  reachedBy(wallMs: number): number {
+    const history = this.#history
+    const index = firstIndex((at) => history[at]!.readMs > wallMs, { to: history.length })
+    return index === 0 ? -Infinity : history[index - 1]!.watermarkMs
+  }
+
+  #record(watermarkMs: number, readMs: number): void {
+    const last = this.#history.at(-1)
+    if (watermarkMs <= (last?.watermarkMs ?? -Infinity)) return
+    if (last !== undefined && Math.ceil(readMs / SAMPLE_MS) <= Math.ceil(last.readMs / SAMPLE_MS)) {
+      last.readMs = Math.max(last.readMs, readMs)
+      last.watermarkMs = watermarkMs
+    } else if (this.#history.push({ readMs, watermarkMs }) > SAMPLES_MAX) {
+      this.#history = this.#history.filter((_, index) => index % 2 === 0 || index >= SAMPLES_MAX / 2)
     }
-    return Math.min(watermarkMs, this.#allowedMs)
   }
 }

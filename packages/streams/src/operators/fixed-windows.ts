@@ -17,7 +17,7 @@ import {
   timeKey,
 } from '../encoding/keys.ts'
 import type { ReadonlyStore, StoreKey } from '../topology.ts'
-import type { Item } from './operator.ts'
+import type { Item } from './item.ts'
 import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
 
 const WINDOWS = 'v'
@@ -90,10 +90,13 @@ export class FixedWindows extends WindowOperator {
     let isDone = page.length < limit
     for (const [key, entry] of page) {
       const start = timeAt(key, 1)
-      const window = { start, end: start + sizeMs, value: this.fold.result((entry as WindowEntry)[0]) }
-      this.reach(window.end + graceMs)
-      this.#cursor = keyAfter(key)
-      if (retentionMs === 0) this.store.delete(key)
+      const window = { start, end: start + sizeMs, value: (entry as WindowEntry)[0] }
+      const isFuture = this.isFuture(start)
+      if (!isFuture) {
+        this.reach(window.end + graceMs)
+        this.#cursor = keyAfter(key)
+      }
+      if (retentionMs === 0 || isFuture) this.store.delete(key)
       this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH)), window, window.end - 1)
       if (!this.scope.isSaturated) continue
       isDone = false

@@ -1,36 +1,11 @@
-/** Definitions shared by the operators of a task: the records that flow between them, event time, and the task's scope. */
-import { inspect } from 'node:util'
+/** Definitions shared by the operators of a task: ways to connect them, and the task's scope. */
+import { DecodingError } from '@ottla/client'
 import type { RecordHeader } from '@ottla/protocol/records'
 import type { Store, TaskContext } from '../topology.ts'
+import { Epoch, type Stage } from './barriers.ts'
 import { CombinedTime, type InputTime } from './combined-time.ts'
-
-/** The record metadata that a handler receives in addition to the value. */
-export interface StreamRecord<K> {
-  readonly key: K
-  /** The event time, in ms since the Unix epoch. */
-  readonly timestampMs: number
-  /** The headers of the input record. The results of aggregations, timers and joins of two streams or tables have none. */
-  readonly headers: readonly RecordHeader[]
-  /** Aborts when the task is closed, for example at a rebalance. Pass it to calls that can be cancelled. */
-  readonly signal: AbortSignal
-}
-
-/** An immutable record that is passed between operators. In a table's changelog, a null value is a tombstone. */
-export interface Item extends StreamRecord<unknown> {
-  readonly value: unknown
-  /** The watermark of the record's source partition when the record was read. It determines whether the record is late. */
-  readonly watermarkMs: number
-}
-
-export interface Receiver {
-  push(item: Item): void
-  /**
-   * Propagates the watermark. Infinity marks the end of a bounded run. An idle input reports the wall-clock time up to which it is
-   * confirmed to be idle, and an active input reports null. The event time can decrease when an idle input becomes active, so an operator
-   * that acts on time keeps its own maximum.
-   */
-  advance(watermarkMs: number, idleAsOfMs: number | null): void
-}
+import { type Origin, ProcessingError } from './errors.ts'
+import type { Item, Receiver } from './item.ts'
 
 export const NO_HEADERS: readonly RecordHeader[] = []
 
@@ -39,8 +14,8 @@ export const NOWHERE: Receiver = { push() {}, advance() {} }
 
 /** Every item is created with the same fields in the same order, which keeps property access monomorphic. */
 export function changed(item: Item, key: unknown, value: unknown): Item {
-  const { timestampMs, watermarkMs, headers, signal } = item
-  return { key, value, timestampMs, watermarkMs, headers, signal }
+  const { timestampMs, watermarkMs, headers, signal, origin } = item
+  return { key, value, timestampMs, watermarkMs, headers, signal, origin }
 }
 
 /** An operator that acts on each record and forwards event time. */
@@ -72,12 +47,7 @@ export function mergeInputs(
     advance(watermarkMs, idleAsOfMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
-      // While a task that reads only source topics processes a backlog, it does not wait for idle inputs to be confirmed up to the current
-      // time. Its timers therefore fire in order with the old records.
-      const combined = combinedTime.of(
-        times,
-        scope.readsRepartition ? scope.nowMs : Math.min(scope.sourceMs, scope.nowMs),
-      )
+      const combined = combinedTime.of(times, scope.mergeReadMs)
       next.advance(combined.watermarkMs, combined.idleAsOfMs)
     },
   }))
@@ -87,36 +57,80 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && typeof (value as { then?: unknown }).then === 'function'
 }
 
-/** Describes what the application's code has thrown, which may be any value. */
-export function reasonOf(thrown: unknown): string {
-  if (thrown instanceof Error) return thrown.message
-  return typeof thrown === 'string' ? thrown : `${inspect(thrown)} was thrown`
+/** How an application's inputs advance event time. */
+export interface TimeOptions {
+  /** How long an input is waited for while it has no records. Infinity if it is never passed. */
+  readonly idleMs: number
+  /** Whether the wall clock advances the event time of an idle input. */
+  readonly usesClock: boolean
+  /** An event time is far in the future if it is more than this ahead of both the wall clock and its partition's watermark. */
+  readonly futureMsMax: number
 }
 
 /** The services that a task provides to its operators. */
 export class Scope {
   readonly context: TaskContext
+  readonly time: TimeOptions
   /** The operators with unfinished incremental work, which resumes before the next input record. */
   readonly deferred = new Set<{ resume(): void }>()
   /** Operators with asynchronous calls in flight. */
   readonly busy = new Set<{ readonly isFull: boolean }>()
-  /** The callbacks that operators run before a commit. The last operator comes first, because operators are created in reverse order. */
-  readonly drains: (() => void | Promise<void>)[] = []
+  /** The epoch of the next input record. */
+  epoch = new Epoch()
+  /** The stage of the operator that is being created. */
+  stage!: Stage
+  /** The number of operators that take no input until their calls have finished, because a barrier waits for them. */
+  drainingCount = 0
+  /** The record that is being processed, which an error names. */
+  current: Pick<Item, 'origin' | 'key'> = { origin: { topic: '', partition: 0, offset: 0 }, key: null }
+  /** The number of late records since the task was created. */
+  lateCount = 0
+  /** The controllers of the handler calls that have a timeout. */
+  readonly timedCalls = new Set<AbortController>()
   /** The event times of the repartitioned streams that join a versioned table, keyed by the table's store. */
   readonly joinedTimes = new Map<string, InputTime[]>()
   /** The wall-clock time of the last call of `process`. */
   nowMs = 0
   /**
-   * The time up to which idle inputs must be confirmed before a merge of source topics overtakes them. It estimates when the newest
-   * processed record was written, and also advances with the wall clock while an input is idle.
+   * If the clock advances event time, an estimate of when the newest processed record was written. It also advances with the wall clock
+   * while an input is idle.
    */
   sourceMs = -Infinity
   /** Whether an input of the task is a repartition topic. */
   readsRepartition = false
   #failure: { readonly error: unknown } | null = null
 
-  constructor(context: TaskContext) {
+  constructor(context: TaskContext, time: TimeOptions) {
     this.context = context
+    this.time = context.hasArbitraryClock === true ? { ...time, futureMsMax: Infinity } : time
+    context.signal.addEventListener('abort', () => {
+      for (const call of this.timedCalls) call.abort(context.signal.reason)
+    })
+  }
+
+  /** A wall-clock time by which the records that have been read so far were written. */
+  get readMs(): number {
+    return Math.min(this.nowMs, this.context.stopsAtMs ?? Infinity)
+  }
+
+  /**
+   * The time up to which idle inputs must be confirmed before a merge passes them. If the clock advances event time, a task that reads only
+   * source topics trusts their timestamps, so that within a backlog its timers fire in order with the old records.
+   */
+  get mergeReadMs(): number {
+    return this.time.usesClock && !this.readsRepartition ? Math.min(this.sourceMs, this.readMs) : this.readMs
+  }
+
+  /** The position to name for work that has no record of its own. */
+  get derivedOrigin(): Origin {
+    const { origin } = this.current
+    if (origin.isDerived) return origin
+    return { topic: origin.topic, partition: origin.partition, offset: origin.offset, isDerived: true }
+  }
+
+  /** Makes later errors name this key, for work that a watermark has triggered. */
+  actsOn(key: unknown): void {
+    this.current = { origin: this.derivedOrigin, key }
   }
 
   store(name: string): Store {
@@ -125,7 +139,11 @@ export class Scope {
 
   /** A record that an operator has computed. It is never late, because the operator holds back its output watermark. */
   result(key: unknown, value: unknown, timestampMs: number): Item {
-    return { key, value, timestampMs, watermarkMs: timestampMs, headers: NO_HEADERS, signal: this.context.signal }
+    const { signal } = this.context
+    const origin = this.derivedOrigin
+    const item = { key, value, timestampMs, watermarkMs: timestampMs, headers: NO_HEADERS, signal, origin }
+    this.current = item
+    return item
   }
 
   /** Counts a record that an operator cannot use, such as one without a key. */
@@ -135,11 +153,19 @@ export class Scope {
 
   /** Whether any operator has reached its limit of queued asynchronous calls. No new work is started in that case. */
   get isSaturated(): boolean {
-    return this.busy.size > 0 && this.busy.values().some(({ isFull }) => isFull)
+    if (this.busy.size === 0) return false
+    for (const { isFull } of this.busy) if (isFull) return true
+    return this.drainingCount > 0
   }
 
   get isStopped(): boolean {
     return this.#failure !== null || this.context.signal.aborted
+  }
+
+  /** Returns an error that names the current record. */
+  blame(cause: unknown): unknown {
+    const isNamed = cause instanceof ProcessingError || cause instanceof DecodingError
+    return isNamed ? cause : new ProcessingError(this.current, cause)
   }
 
   /** Records the failure of asynchronous work, which `check` then throws. */

@@ -2,19 +2,20 @@
  * Runs the handler calls of one operator. Execution stays synchronous until a call returns a promise. Calls then run concurrently, except
  * that those of the same key run sequentially, and results are delivered in input order.
  */
-import { type Deferred, deferred } from '@ottla/base'
+import type { Item } from './item.ts'
 import { isPromise, type Scope } from './operator.ts'
 
-/**
- * The queue may be longer than the number of calls in flight, because finished results wait for an earlier slow call. The same limit
- * applies to the calls of one key, because a commit waits for all of them.
- */
-const QUEUED_PER_CALL_MAX = 16
+/** The limit on calls that have not finished, for each unit of concurrency and for each key. A shutdown waits for these calls. */
+const UNFINISHED_PER_CALL_MAX = 16
+/** The limit on all calls for each unit of concurrency, including the finished ones whose results wait for an earlier slow call. */
+const QUEUED_PER_CALL_MAX = 512
 
 export interface CallOptions<Job, Result> {
   readonly concurrency: number
   /** Jobs with the same id do not overlap. A job with a null id may run concurrently with any other. */
   idOf(job: Job): string | null
+  /** The record that an error names. */
+  subjectOf(job: Job): Pick<Item, 'origin' | 'key'>
   call(job: Job): Result | PromiseLike<Result>
   deliver(job: Job, result: Result): void
 }
@@ -29,36 +30,45 @@ interface Slot<Job> {
 /** A position in the output order. `act` is null until the result is known. */
 interface Turn {
   act: (() => void) | null
+  next: Turn | null
+  /** Whether the turn only forwards a watermark. */
+  readonly isWatermark: boolean
 }
 
 export class OrderedCalls<Job, Result> {
   readonly #scope: Scope
   readonly #options: CallOptions<Job, Result>
-  readonly #turns: Turn[] = []
+  #first: Turn | null = null
+  #last: Turn | null = null
   /** The calls that are ready to run as soon as the `concurrency` limit allows. */
   readonly #ready: Slot<Job>[] = []
   readonly #chains = new Map<string, { last: Slot<Job>; length: number }>()
   #fullChainCount = 0
   #runningCount = 0
-  #emptied: Deferred<void> | null = null
+  #unfinishedCount = 0
+  #queuedCount = 0
 
   constructor(scope: Scope, options: CallOptions<Job, Result>) {
     this.#scope = scope
     this.#options = options
-    scope.drains.push(() => this.#drain())
   }
 
   get isEmpty(): boolean {
-    return this.#turns.length === 0
+    return this.#first === null
   }
 
   get isFull(): boolean {
-    return this.#fullChainCount > 0 || this.#turns.length >= this.#options.concurrency * QUEUED_PER_CALL_MAX
+    const { concurrency } = this.#options
+    return (
+      this.#fullChainCount > 0 ||
+      this.#unfinishedCount >= concurrency * UNFINISHED_PER_CALL_MAX ||
+      this.#queuedCount >= concurrency * QUEUED_PER_CALL_MAX
+    )
   }
 
   submit(job: Job): void {
     if (this.isEmpty) {
-      const result = this.#options.call(job)
+      const result = this.#call(job)
       if (isPromise(result)) this.#await(this.#enqueue(job).slot, result as PromiseLike<Result>)
       else this.#options.deliver(job, result)
       return
@@ -71,12 +81,32 @@ export class OrderedCalls<Job, Result> {
   /** Runs `act` when the results of all earlier jobs have been delivered. */
   afterEarlier(act: () => void): void {
     if (this.isEmpty) act()
-    else this.#turns.push({ act })
+    else this.#append({ act, next: null, isWatermark: false })
+  }
+
+  /** Like `afterEarlier` while calls are queued, but replaces a watermark that no record follows. */
+  queueWatermark(act: () => void): void {
+    if (this.#last!.isWatermark) this.#last!.act = act
+    else this.#append({ act, next: null, isWatermark: true })
+  }
+
+  #call(job: Job): Result | PromiseLike<Result> {
+    this.#scope.current = this.#options.subjectOf(job)
+    return this.#options.call(job)
+  }
+
+  #append(turn: Turn): void {
+    if (this.#first === null) this.#first = turn
+    else this.#last!.next = turn
+    this.#last = turn
   }
 
   #enqueue(job: Job): { slot: Slot<Job>; isFirstOfKey: boolean } {
-    const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, turn: { act: null } }
-    this.#turns.push(slot.turn)
+    const turn = { act: null, next: null, isWatermark: false }
+    const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, turn }
+    this.#append(turn)
+    this.#unfinishedCount++
+    this.#queuedCount++
     this.#scope.busy.add(this)
     if (slot.id === null) return { slot, isFirstOfKey: true }
     const chain = this.#chains.get(slot.id)
@@ -84,7 +114,7 @@ export class OrderedCalls<Job, Result> {
     else {
       chain.last.nextOfKey = slot
       chain.last = slot
-      if (++chain.length === QUEUED_PER_CALL_MAX) this.#fullChainCount++
+      if (++chain.length === UNFINISHED_PER_CALL_MAX) this.#fullChainCount++
     }
     return { slot, isFirstOfKey: chain === undefined }
   }
@@ -92,53 +122,53 @@ export class OrderedCalls<Job, Result> {
   #startReady(): void {
     while (this.#runningCount < this.#options.concurrency && this.#ready.length > 0) {
       const slot = this.#ready.shift()!
-      const result = this.#options.call(slot.job)
+      const result = this.#call(slot.job)
       if (isPromise(result)) this.#await(slot, result as PromiseLike<Result>)
       else this.#complete(slot, result)
     }
   }
 
   #await(slot: Slot<Job>, result: PromiseLike<Result>): void {
+    const scope = this.#scope
     this.#runningCount++
-    Promise.resolve(result)
-      .then((value) => this.#resolved(slot, value))
-      .catch((error: unknown) => {
-        this.#scope.fail(error)
-        this.#emptied?.resolve()
-      })
+    Promise.resolve(result).then(
+      (value) => {
+        try {
+          if (!scope.isStopped) this.#resolved(slot, value)
+        } catch (error) {
+          scope.fail(scope.blame(error))
+        }
+      },
+      (error: unknown) => {
+        scope.current = this.#options.subjectOf(slot.job)
+        scope.fail(scope.blame(error))
+      },
+    )
   }
 
   #resolved(slot: Slot<Job>, result: Result): void {
-    this.#scope.check()
     this.#runningCount--
     this.#complete(slot, result)
     this.#startReady()
-    while (this.#turns[0]?.act) this.#turns.shift()!.act!()
-    if (this.isEmpty) {
-      this.#scope.busy.delete(this)
-      this.#emptied?.resolve()
+    while (this.#first?.act) {
+      const { act, next } = this.#first
+      this.#first = next
+      act()
     }
+    if (this.isEmpty) this.#scope.busy.delete(this)
     this.#scope.context.wake()
   }
 
   #complete(slot: Slot<Job>, result: Result): void {
-    slot.turn.act = () => this.#options.deliver(slot.job, result)
+    this.#unfinishedCount--
+    slot.turn.act = () => {
+      this.#queuedCount--
+      this.#scope.current = this.#options.subjectOf(slot.job)
+      this.#options.deliver(slot.job, result)
+    }
     if (slot.id === null) return
-    if (this.#chains.get(slot.id)!.length-- === QUEUED_PER_CALL_MAX) this.#fullChainCount--
+    if (this.#chains.get(slot.id)!.length-- === UNFINISHED_PER_CALL_MAX) this.#fullChainCount--
     if (slot.nextOfKey === null) this.#chains.delete(slot.id)
     else this.#ready.push(slot.nextOfKey)
-  }
-
-  /** Waits for all calls to finish, or for the task to be closed, because a handler may ignore the abort signal. */
-  async #drain(): Promise<void> {
-    if (this.isEmpty) return
-    const emptied = deferred<void>()
-    const stop = (): void => emptied.resolve()
-    const { signal } = this.#scope.context
-    this.#emptied = emptied
-    signal.addEventListener('abort', stop)
-    await emptied.promise
-    signal.removeEventListener('abort', stop)
-    this.#emptied = null
   }
 }

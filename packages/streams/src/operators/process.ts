@@ -13,7 +13,9 @@ import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
 import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
-import { changed, type Item, isPromise, type Receiver, type Scope, type StreamRecord } from './operator.ts'
+import { Attempts, Failure, type FailureOptions, type FailurePolicy } from './attempts.ts'
+import type { Item, Receiver, StreamRecord } from './item.ts'
+import { changed, fanOut, isPromise, type Scope } from './operator.ts'
 import { OrderedCalls } from './ordered-calls.ts'
 import { Schedule } from './schedule.ts'
 import { ROWS } from './tables.ts'
@@ -52,7 +54,7 @@ export interface ProcessContext<K, S, Out> extends StreamRecord<K> {
   readonly emit: (value: Out) => void
 }
 
-export interface ProcessOptions<K, V, S, Out> {
+export interface ProcessOptions<K, V, S, Out> extends FailureOptions {
   /** The format of the state, such as `formats.json<Order>()`. Default: JSON. */
   readonly state?: Format<S>
   /**
@@ -75,7 +77,19 @@ interface Job {
   /** Timers up to this time fire before and after the record. */
   readonly timeMs: number
   record: Item | null
-  readonly emitted: Item[]
+  /** The record or timer of the current call. */
+  subject: Pick<Item, 'origin' | 'key'>
+  readonly emitted: (Item | Failure)[]
+}
+
+export interface ProcessPlan {
+  readonly name: string
+  readonly handlers: Handlers
+  readonly format: Format<unknown>
+  readonly concurrency: number
+  readonly policy: FailurePolicy
+  readonly next: Receiver
+  readonly failed: Receiver
 }
 
 export function decodeState(format: Format<unknown>, stored: unknown): unknown {
@@ -85,7 +99,8 @@ export function decodeState(format: Format<unknown>, stored: unknown): unknown {
 export class Process extends TimedOperator implements Receiver {
   readonly #handlers: Handlers
   readonly #format: Format<unknown>
-  readonly #next: Receiver
+  readonly #outputs: Pick<Receiver, 'advance'>
+  readonly #attempts: Attempts
   readonly #timers = new Schedule(this.store, 's')
   readonly #calls: OrderedCalls<Job, void>
   /**
@@ -95,29 +110,55 @@ export class Process extends TimedOperator implements Receiver {
   #endMs = (this.store.get(END_KEY) as number | undefined) ?? null
   #isWaiting = false
 
-  constructor(
-    scope: Scope,
-    options: { name: string; handlers: Handlers; format: Format<unknown>; concurrency: number; next: Receiver },
-  ) {
+  /** Whether a barrier waits for the calls in flight. */
+  #isDraining = false
+
+  constructor(scope: Scope, options: ProcessPlan) {
     super(scope, options.name, 0)
+    const { next, failed } = options
     this.#handlers = options.handlers
     this.#format = options.format
-    this.#next = options.next
+    this.#outputs = fanOut([next, failed])
+    this.#attempts = new Attempts(scope, options)
     this.#calls = new OrderedCalls<Job, void>(scope, {
       concurrency: options.concurrency,
       idOf: ({ id }) => id,
+      subjectOf: ({ subject }) => subject,
       call: (job) => this.#run(job),
       deliver: ({ emitted }) => {
-        for (const item of emitted) this.#next.push(item)
+        for (const one of emitted) {
+          if (one instanceof Failure) this.#attempts.divert(one)
+          else next.push(one)
+        }
       },
     })
+    scope.stage.hold = (pass) => this.#drain(pass)
+  }
+
+  override resume(): void {
+    if (!this.#isDraining) super.resume()
+  }
+
+  /** Handlers write to the store in the order in which they finish, so no call may start until the barrier has passed. */
+  #drain(pass: () => void): void {
+    if (this.#calls.isEmpty) return pass()
+    this.#isDraining = true
+    this.scope.drainingCount++
+    const passWhenEmpty = (): void => {
+      if (!this.#calls.isEmpty) return this.#calls.afterEarlier(passWhenEmpty)
+      this.#isDraining = false
+      this.scope.drainingCount--
+      this.scope.deferred.add(this)
+      pass()
+    }
+    passWhenEmpty()
   }
 
   push(item: Item): void {
     if (this.#endMs !== null) this.store.delete(END_KEY)
     this.#endMs = null
     if (item.key === null) this.scope.skip(this.name)
-    else this.#calls.submit({ id: keyId(item.key), timeMs: this.watermarkMs, record: item, emitted: [] })
+    else this.#calls.submit({ id: keyId(item.key), timeMs: this.watermarkMs, record: item, subject: item, emitted: [] })
   }
 
   protected expire(timeMs: number): boolean {
@@ -129,12 +170,13 @@ export class Process extends TimedOperator implements Receiver {
     // Timers that fire at the end of a bounded run do not move the watermark. Otherwise the next run's earlier timers would fire as soon as
     // they are set.
     return this.takeDue(this.#timers, dueMs + 1, (timer) => {
-      this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, emitted: [] })
+      const subject = { origin: this.scope.derivedOrigin, key: keyOf(timer.subject) }
+      this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, subject, emitted: [] })
     })
   }
 
   protected forward(timeMs: number, idleAsOfMs: number | null): void {
-    if (this.#calls.isEmpty) return this.#next.advance(timeMs, idleAsOfMs)
+    if (this.#calls.isEmpty) return this.#outputs.advance(timeMs, idleAsOfMs)
     if (this.#isWaiting) return
     // Handlers in flight may still set timers before `timeMs`. Once they finish, each such timer is either in the schedule or belongs to a
     // queued job. The watermark is forwarded only after those jobs.
@@ -144,7 +186,7 @@ export class Process extends TimedOperator implements Receiver {
       const safeMs = Math.min(reachedMs, this.#timers.firstMs)
       this.#calls.afterEarlier(() => {
         this.#isWaiting = false
-        this.#next.advance(safeMs, null)
+        this.#outputs.advance(safeMs, null)
         this.scope.deferred.add(this)
       })
     })
@@ -158,25 +200,35 @@ export class Process extends TimedOperator implements Receiver {
   #run(job: Job): void | PromiseLike<void> {
     for (;;) {
       const stored = this.store.get(ROWS + job.id) as Entry | undefined
-      const entry: Entry = stored === undefined ? [null, []] : [stored[0], [...stored[1]]]
-      const isTimerDue = (entry[1][0] ?? Infinity) <= job.timeMs
-      if (!isTimerDue && job.record === null) return
-      const item = isTimerDue ? this.scope.result(keyOf(job.id), null, entry[1].shift()!) : job.record!
-      if (!isTimerDue) job.record = null
-      const call = new Call({ name: this.name, format: this.#format, entry, item, isTimer: isTimerDue, job })
-      const result = isTimerDue
-        ? this.#handlers.onTimer?.(call.context)
-        : this.#handlers.onRecord(item.value, call.context)
-      const save = (): void => this.#save(job.id, { stored, entry: call.finish() })
-      if (!isPromise(result)) save()
-      else {
-        return result.then(() => {
-          this.scope.check()
-          save()
-          return this.#run(job)
-        })
-      }
+      const timerMs = stored?.[1][0] ?? Infinity
+      const isTimer = timerMs <= job.timeMs
+      if (!isTimer && job.record === null) return
+      const item = isTimer ? this.scope.result(keyOf(job.id), null, timerMs) : job.record!
+      if (!isTimer) job.record = null
+      job.subject = item
+      this.scope.current = item
+      const pending = this.#call(job, { stored, item, isTimer })
+      if (pending !== undefined) return pending.then(() => this.#run(job))
     }
+  }
+
+  /** Each attempt starts from the stored entry, so a failed attempt has no effect. A timer is removed even if its handler fails. */
+  #call(job: Job, { stored, item, isTimer }: { stored: Entry | undefined; item: Item; isTimer: boolean }) {
+    const entryOf = (): Entry => [stored?.[0] ?? null, stored?.[1].slice(Number(isTimer)) ?? []]
+    let call: Call | undefined
+    const result = this.#attempts.run(item, (attempted) => {
+      call?.finish()
+      call = new Call({ name: this.name, format: this.#format, entry: entryOf(), item: attempted, isTimer })
+      return isTimer ? this.#handlers.onTimer?.(call.context) : this.#handlers.onRecord(item.value, call.context)
+    })
+    const save = (outcome: unknown): void => {
+      this.scope.check()
+      const entry = call!.finish()
+      if (outcome instanceof Failure) job.emitted.push(outcome)
+      else for (const value of call!.emitted) job.emitted.push(changed(item, item.key, value))
+      this.#save(job.id, { stored, entry: outcome instanceof Failure ? entryOf() : entry })
+    }
+    return isPromise(result) ? result.then(save) : void save(result)
   }
 
   #save(id: string, { stored, entry }: { stored: Entry | undefined; entry: Entry }): void {
@@ -196,18 +248,18 @@ interface CallOptions {
   readonly entry: Entry
   readonly item: Item
   readonly isTimer: boolean
-  readonly job: Job
 }
 
 /** One call of a handler. It works on a copy of the key's entry, so a handler that outlives its task cannot modify the store. */
 class Call {
   readonly context: ProcessContext<unknown, unknown, unknown>
+  readonly emitted: unknown[] = []
   readonly #options: CallOptions
   #isFinished = false
 
   constructor(options: CallOptions) {
     this.#options = options
-    const { format, item, job } = options
+    const { format, item } = options
     const { key, timestampMs, headers, signal } = item
     const state: KeyState<unknown> = {
       get: () => decodeState(format, this.#entry()[0]),
@@ -230,7 +282,7 @@ class Call {
     const emit = (value: unknown): void => {
       this.#entry()
       // The record is forwarded after the handler has ended, and the handler may modify the value until then.
-      job.emitted.push(changed(item, key, copyValue(value)))
+      this.emitted.push(copyValue(value))
     }
     this.context = { key, timestampMs, headers, signal, state, timers, emit }
   }

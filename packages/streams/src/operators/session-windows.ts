@@ -12,7 +12,7 @@
  */
 import { END, keyOf, RecentKeys, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore } from '../topology.ts'
-import type { Item } from './operator.ts'
+import type { Item } from './item.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
 import { type Windowed, WindowOperator, type WindowQuery } from './windowed.ts'
 
@@ -100,13 +100,13 @@ export class SessionWindows extends WindowOperator {
     }
     for (const [start, end, accumulator] of sessions) {
       if (end > timeMs) continue
-      this.reach(end + gapMs + graceMs + 1)
+      if (!this.isFuture(start)) this.reach(end + gapMs + graceMs + 1)
       if (retentionMs > 0) {
         const key = CLOSED + id + END + timeKey(start) + timeKey(end)
         this.store.put(key, [accumulator])
         this.#retained.add(end, key)
       }
-      this.emitFinal(keyOf(id), { start, end, value: this.fold.result(accumulator) }, end)
+      this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
     }
   }
 

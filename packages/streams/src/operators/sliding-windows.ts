@@ -11,7 +11,7 @@
  */
 import { END, keyId, keyOf, scan, timeAt, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore } from '../topology.ts'
-import type { Item } from './operator.ts'
+import type { Item } from './item.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
 import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
 
@@ -82,10 +82,10 @@ export class SlidingWindows extends WindowOperator {
     const start = end - sizeMs
     const key = WINDOWS + id + END + timeKey(start)
     const [accumulator] = this.store.get(key) as WindowEntry
-    this.reach(end + graceMs + 1)
+    if (!this.isFuture(end - sizeMs)) this.reach(end + graceMs + 1)
     if (retentionMs === 0) this.store.delete(key)
     else this.#expiring.add(end + retentionMs, key)
-    this.emitFinal(keyOf(id), { start, end, value: this.fold.result(accumulator) }, end)
+    this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
   }
 
   protected hasPendingResults(): boolean {

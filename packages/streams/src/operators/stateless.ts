@@ -4,7 +4,8 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
 import { keyId } from '../encoding/keys.ts'
 import type { InputTime } from './combined-time.ts'
-import { type Item, isPromise, NOWHERE, type Receiver, type Scope } from './operator.ts'
+import type { Item, Receiver } from './item.ts'
+import { isPromise, NOWHERE, type Scope } from './operator.ts'
 import { type CallOptions, OrderedCalls } from './ordered-calls.ts'
 
 export type AnyTopic = TypedTopic<unknown, unknown, unknown, unknown>
@@ -18,15 +19,16 @@ export const ENCODINGS_IN_FLIGHT_MAX = 64
 /** Calls a handler that may be asynchronous. A watermark is forwarded only after the records that precede it. */
 export function calling<Result>(
   scope: Scope,
-  options: CallOptions<Item, Result> & { next: Pick<Receiver, 'advance'> },
+  options: Omit<CallOptions<Item, Result>, 'subjectOf'> & { next: Pick<Receiver, 'advance'> },
 ): Receiver {
-  const calls = new OrderedCalls(scope, options)
+  const calls = new OrderedCalls(scope, { ...options, subjectOf: (item: Item) => item })
   const { next } = options
+  scope.stage.hold = (pass) => calls.afterEarlier(pass)
   return {
     push: (item) => calls.submit(item),
     advance(watermarkMs, idleAsOfMs) {
       if (calls.isEmpty) next.advance(watermarkMs, idleAsOfMs)
-      else calls.afterEarlier(() => next.advance(watermarkMs, idleAsOfMs))
+      else calls.queueWatermark(next.advance.bind(next, watermarkMs, idleAsOfMs))
     },
   }
 }
@@ -63,11 +65,14 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
   const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null }
   const flush = (): void => {
     if (latest.size === 0) return
-    for (const item of latest.values()) next.push(item)
+    for (const item of latest.values()) {
+      scope.current = item
+      next.push(item)
+    }
     latest.clear()
     next.advance(time.watermarkMs, time.idleAsOfMs)
   }
-  scope.drains.push(flush)
+  scope.stage.flushes.push(flush)
   return {
     push(item) {
       latest.set(idOf(item), item)
@@ -83,7 +88,7 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
 
 export function sink(scope: Scope, topic: AnyTopic): Receiver {
   const { name, formats } = topic
-  const { context } = scope
+  const { stage } = scope
   if (formats.isAsync) {
     const copying = (format: typeof formats.value): typeof formats.value => ({
       isAsync: true,
@@ -95,7 +100,7 @@ export function sink(scope: Scope, topic: AnyTopic): Receiver {
       concurrency: ENCODINGS_IN_FLIGHT_MAX,
       idOf: () => null,
       call: ({ key, value, timestampMs, headers }) => target.encode({ key, value, timestampMs, headers }),
-      deliver: (_item, record) => context.send(name, record),
+      deliver: (item, record) => stage.epoch.send(name, record, item),
       next: NOWHERE,
     })
   }
@@ -111,8 +116,9 @@ export function sink(scope: Scope, topic: AnyTopic): Receiver {
   }
   const [encodeKey, encodeValue] = [encoder('key'), encoder('value')]
   return {
-    push({ key, value, timestampMs, headers }) {
-      context.send(name, { key: encodeKey(key), value: encodeValue(value), timestampMs, headers })
+    push(item) {
+      const { key, value, timestampMs, headers } = item
+      stage.epoch.send(name, { key: encodeKey(key), value: encodeValue(value), timestampMs, headers }, item)
     },
     advance() {},
   }

@@ -12,7 +12,8 @@
  */
 import { END, keyId, keyOf, PAGE_ENTRIES, timeKey } from '../encoding/keys.ts'
 import type { StoreKey } from '../topology.ts'
-import type { Item, Receiver, Scope } from './operator.ts'
+import type { Item, Receiver } from './item.ts'
+import type { Scope } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
 import type { JoinOptions } from './table-joins.ts'
 import { TimedOperator } from './timed.ts'
@@ -123,8 +124,9 @@ export class StreamJoin extends TimedOperator {
     const side = subject[0] as Side
     const id = subject.slice(1, subject.indexOf(END))
     const own = payload as Stored
-    this.reach(timeMs + this.#options.graceMs + 1)
+    if (!this.isFuture(own[0])) this.reach(timeMs + this.#options.graceMs + 1)
     if (this.#partners(id, { side, timestampMs: own[0], isOneEnough: true }).length > 0) return
+    this.scope.actsOn(keyOf(id))
     this.#emit(keyOf(id), { side, own, partner: null })
   }
 

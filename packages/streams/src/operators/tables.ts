@@ -9,7 +9,8 @@
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
 import type { ReadonlyStore, Store } from '../topology.ts'
 import { CombinedTime } from './combined-time.ts'
-import { changed, type Item, NO_HEADERS, NOWHERE, type Receiver, relay, type Scope } from './operator.ts'
+import type { Item, Receiver } from './item.ts'
+import { changed, NO_HEADERS, NOWHERE, relay, type Scope } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
 import { TimedOperator } from './timed.ts'
 import type { Fold } from './windowed.ts'
@@ -68,8 +69,8 @@ export function materializing(scope: Scope, { name, next }: { name: string; next
 }
 
 /** A change that an operator derives from `item`. It keeps the watermark, so it is late downstream only if `item` would be. */
-export function derived({ key, watermarkMs, signal }: Item, value: unknown, timestampMs: number): Item {
-  return { key, value, timestampMs, watermarkMs, headers: NO_HEADERS, signal }
+export function derived({ key, watermarkMs, signal, origin }: Item, value: unknown, timestampMs: number): Item {
+  return { key, value, timestampMs, watermarkMs, headers: NO_HEADERS, signal, origin }
 }
 
 /** Orders the versions of a key by event time. Only changes of the latest version are forwarded. */
@@ -108,7 +109,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
     // time.
     const streams = this.scope.joinedTimes.get(this.name) ?? []
     const own = { watermarkMs: this.watermarkMs, idleAsOfMs: null }
-    const timeMs = this.#retainedTime.of([own, ...streams], this.scope.nowMs).watermarkMs
+    const timeMs = this.#retainedTime.of([own, ...streams], this.scope.readMs).watermarkMs
     return this.takeDue(this.#versions, timeMs - this.#historyMs, (version) => this.#expireBefore(version))
   }
 

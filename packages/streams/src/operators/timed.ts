@@ -7,7 +7,8 @@
  */
 import { PAGE_ENTRIES } from '../encoding/keys.ts'
 import type { Store } from '../topology.ts'
-import type { Item, Scope } from './operator.ts'
+import type { Item } from './item.ts'
+import type { Scope } from './operator.ts'
 import type { Schedule, Scheduled } from './schedule.ts'
 
 const WATERMARK_KEY = 'w'
@@ -34,7 +35,7 @@ export abstract class TimedOperator {
     this.store = scope.store(name)
     this.watermarkMs = ((this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity) + graceMs
     this.#storedMs = this.watermarkMs
-    scope.drains.push(() => this.#save())
+    scope.stage.flushes.push(() => this.#save())
   }
 
   advance(watermarkMs: number, idleAsOfMs: number | null): void {
@@ -76,6 +77,14 @@ export abstract class TimedOperator {
     return true
   }
 
+  /**
+   * Whether the end of a bounded run is closing a result far in the future. Such a result must not advance the watermark, or all records
+   * of the next run would be late.
+   */
+  protected isFuture(startMs: number): boolean {
+    return this.#isEnding && startMs > Math.max(this.scope.nowMs, this.#inputMs) + this.scope.time.futureMsMax
+  }
+
   protected reach(timeMs: number): void {
     if (timeMs > this.watermarkMs) this.watermarkMs = timeMs
   }
@@ -89,6 +98,7 @@ export abstract class TimedOperator {
   }
 
   protected reportLate(): void {
+    this.scope.lateCount++
     this.scope.context.report({ type: 'late', source: this.name })
   }
 

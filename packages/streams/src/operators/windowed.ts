@@ -1,5 +1,6 @@
 /** The base of the aggregations over all four window types: their outputs, and the watermark that they forward to each output. */
-import type { Item, Receiver, Scope } from './operator.ts'
+import type { Item, Receiver } from './item.ts'
+import type { Scope } from './operator.ts'
 import { NOWHERE } from './operator.ts'
 import { TimedOperator } from './timed.ts'
 
@@ -72,8 +73,9 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
   }
 
   /** A final result has the last instant of its window as its timestamp. */
-  protected emitFinal(key: unknown, window: Windowed<unknown>, lastMs: number): void {
-    this.#options.final.push(this.scope.result(key, window, lastMs))
+  protected emitFinal(key: unknown, { start, end, value: accumulator }: Windowed<unknown>, lastMs: number): void {
+    this.scope.actsOn(key)
+    this.#options.final.push(this.scope.result(key, { start, end, value: this.fold.result(accumulator) }, lastMs))
   }
 
   protected emitLate(item: Item): void {

@@ -2,26 +2,20 @@
  * One active task of an instance: it restores its stores, feeds its inputs to the operators, and collects what the next commit must
  * contain. A rollback closes it, and opens a new one.
  */
-import { getOrInsert } from '@ottla/base'
 import { listOffsets } from '@ottla/client'
 import type { ConsumerRecord, fetchOnce, NewOffset } from '@ottla/client/consumer'
-import type { ProducerRecord } from '@ottla/client/producer'
 import { ProtocolError } from '@ottla/protocol'
-import type { InputPosition, InputProgress, Subtopology, Task } from '../topology.ts'
+import type { Change, Checkpoint, InputPosition, InputProgress, Subtopology, Task } from '../topology.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
 import type { TaskMetrics } from './options.ts'
 import type { PartitionReader } from './partition-readers.ts'
-import { CachedStore, type Change } from './state/cached-store.ts'
+import { CachedStore } from './state/cached-store.ts'
 import { resetAdvice } from './state-checks.ts'
 
 /** An input's queue is filled up to this many records, or this many bytes. */
 const QUEUED_RECORDS_MAX = 2_000
 const FED_BYTES_MAX = 1024 * 1024
-/** The estimated memory of an uncommitted record beyond its bytes. */
-const PENDING_OVERHEAD_BYTES = 100
-/** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
-const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
 
 export interface TaskPlace {
   readonly id: string
@@ -36,13 +30,17 @@ export interface ActiveTaskOptions extends TaskPlace {
   readonly fetchOffsets: (call: Omit<Parameters<typeof fetchOnce>[1], 'identity'>) => ReturnType<typeof fetchOnce>
   /** Returns the offset at which a bounded run stops reading a source partition. */
   readonly endOffsetOf: (topic: string, partition: number) => number | undefined
+  /** See `TaskContext`. */
+  readonly stopsAtMs: number | null
+  readonly partitionsConfirmedMs: () => number
   readonly wake: () => void
   readonly fail: (error: unknown) => void
 }
 
-/** The uncommitted work of a task. */
-export interface TaskCommit {
-  readonly outputs: ReadonlyMap<string, readonly ProducerRecord[]>
+/** The work of a task that is ready to commit. */
+export interface TaskCommit extends Pick<Checkpoint, 'outputs' | 'channels' | 'largest'> {
+  /** Whether the task has nothing to commit, except perhaps for its channels. */
+  readonly isEmpty: boolean
   readonly changes: readonly { readonly topic: string; readonly store: CachedStore; readonly records: Change[] }[]
   /**
    * The offsets of all inputs of the task, even if none has advanced, because the offset commit fences a zombie's outputs and state
@@ -70,21 +68,12 @@ export class ActiveTask {
   readonly #replays: readonly ChangelogReplay[]
   #inputs: readonly Input[] = []
   #task: Task | null = null
-  #outputs = new Map<string, ProducerRecord[]>()
-  #outputBytes = 0
-  /**
-   * An output timestamp that is further in the future than this is replaced by the current time. The limit is 0 in a bounded run, which
-   * closes future windows.
-   */
-  readonly #aheadMsMax: number
-  #nowMs = Number.POSITIVE_INFINITY
 
   constructor(host: TaskHost, options: ActiveTaskOptions) {
     const { subtopology, partition } = options
     this.place = options
     this.#host = host
     this.#options = options
-    this.#aheadMsMax = host.context.settings.until === 'end' ? 0 : TIMESTAMP_AHEAD_MS_MAX
     this.#replays = subtopology.stores.map((store) => new ChangelogReplay(host, { store, partition }))
   }
 
@@ -98,12 +87,18 @@ export class ActiveTask {
 
   /** The estimated size of the next commit. */
   get pendingBytes(): number {
-    let bytes = this.#outputBytes
+    const { outputBytes, checkpointCounts } = this.#task!
+    if (checkpointCounts.complete < checkpointCounts.begun) return outputBytes
+    let bytes = outputBytes
     for (const store of this.stores.values()) bytes += store.dirtyBytes
     return bytes
   }
 
-  /** Valid after `drain`: whether all inputs have ended, and all fetched records are processed. */
+  get checkpointCounts(): Task['checkpointCounts'] {
+    return this.#task!.checkpointCounts
+  }
+
+  /** Whether all inputs have ended, and the commits that were taken include all fetched records. */
   get isFinished(): boolean {
     const task = this.#task
     return task?.isFinished === true && this.#inputs.every(({ topic }) => task.queuedCount(topic) === 0)
@@ -143,21 +138,20 @@ export class ActiveTask {
    */
   async open(): Promise<void> {
     const { signal } = this
-    const { context, layout, state } = this.#host
-    const { subtopology, partition, wake, activated } = this.#options
+    const { context, layout } = this.#host
+    const { subtopology, partition, wake, activated, stopsAtMs, partitionsConfirmedMs } = this.#options
     await activated()
     signal.throwIfAborted()
     const positions = await this.#committedPositions()
     const copies = await Promise.all(this.#replays.map((replay) => replay.restore(signal)))
     signal.throwIfAborted()
-    state.save()
     for (const [index, { name, codec }] of subtopology.stores.entries()) {
       this.stores.set(name, new CachedStore(copies[index]!, codec))
     }
     this.#inputs = Array.from(positions, ([topic, position]) => this.#openInput(topic, position))
     this.#task = subtopology.createTask({
       ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
-      send: (topic, record) => this.#send(topic, record),
+      ...{ timers: context.client.ports.timers, stopsAtMs, partitionsConfirmedMs },
       report: (event) => context.report(event),
     })
     wake()
@@ -166,18 +160,19 @@ export class ActiveTask {
   /** Returns zero if the task has no work. Rethrows errors from handlers. */
   process(options: { readonly nowMs: number; readonly recordsMax: number }): number {
     const task = this.#task!
-    this.#nowMs = options.nowMs
     for (const input of this.#inputs) this.#feed(task, input, options.nowMs)
     return task.process(options)
   }
 
-  drain(): Promise<void> {
-    return this.#task!.drain()
+  beginCheckpoint(options: { readonly isFinal: boolean }): void {
+    this.#task!.beginCheckpoint(options)
   }
 
-  /** Called after `drain`. Returns null if there is nothing to commit. The task must be closed unless the commit succeeds. */
+  /** Returns null if no checkpoint is complete. The task must be closed unless the commit succeeds. */
   takeCommit(): TaskCommit | null {
-    const positions = this.#task!.positions()
+    const checkpoint = this.#task!.takeCheckpoint()
+    if (checkpoint === null) return null
+    const { positions, outputs, channels, largest } = checkpoint
     let hasMoved = false
     for (const input of this.#inputs) {
       const position = positions.get(input.topic) ?? input.position
@@ -185,14 +180,11 @@ export class ActiveTask {
       input.position = position
     }
     const changes = this.place.subtopology.stores.flatMap(({ name, changelogTopic: topic }) => {
-      const store = this.stores.get(name)!
-      const records = store.takeChanges()
-      return records.length === 0 ? [] : [{ topic, store, records }]
+      const records = checkpoint.changes.get(name)
+      return records === undefined ? [] : [{ topic, store: this.stores.get(name)!, records }]
     })
-    const outputs = this.#outputs
-    this.#outputs = new Map()
-    this.#outputBytes = 0
-    return hasMoved || changes.length > 0 || outputs.size > 0 ? { outputs, changes, offsets: this.offsets } : null
+    const isEmpty = !hasMoved && changes.length === 0 && outputs.size === 0
+    return { outputs, changes, channels, largest, isEmpty, offsets: this.offsets }
   }
 
   /** Drops the uncommitted work. Idempotent. */
@@ -280,14 +272,4 @@ export class ActiveTask {
       `was recreated. Accept the loss with onOutOfRange: 'beginning', or ${resetAdvice(context.topology.applicationId)}`
     throw new StreamsError('input-out-of-range', text, { cause })
   }
-
-  #send(topic: string, record: ProducerRecord): void {
-    const isEarly = record.timestampMs !== undefined && record.timestampMs > this.#nowMs + this.#aheadMsMax
-    getOrInsert(this.#outputs, topic, newList).push(isEarly ? { ...record, timestampMs: this.#nowMs } : record)
-    this.#outputBytes += PENDING_OVERHEAD_BYTES + (record.key?.length ?? 0) + (record.value?.length ?? 0)
-  }
-}
-
-function newList(): ProducerRecord[] {
-  return []
 }

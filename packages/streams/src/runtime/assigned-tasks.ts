@@ -7,13 +7,14 @@ import type { TaskAssignment } from './group/assignor.ts'
 import { type MemberReport, type Structure, taskCount, taskId } from './group/group-protocol.ts'
 import type { TaskMetrics } from './options.ts'
 import { savedView } from './state/cached-store.ts'
-import type { StoreCopy } from './state/local-state.ts'
+import type { StoreCopy } from './state/store-copy.ts'
 
 /**
  * Local state without an assigned task is deleted after this time, in ms. Until then, the task can be reassigned here without a full
  * restore.
  */
 const UNUSED_COPY_MS_MAX = 10 * 60_000
+const QUERIED_UNSAVED_BYTES_MAX = 512 * 1024
 
 export type AssignedTasksOptions = Omit<ActiveTaskOptions, keyof TaskPlace>
 
@@ -113,26 +114,31 @@ export class AssignedTasks {
     this.assign({ active: [], standby: [], warmUp: [] })
   }
 
-  /** Called after a commit. Shrinks the caches proportionally to a total of `bytesMax`. */
+  /** Called after a commit and a save. Shrinks the caches proportionally to a total of `bytesMax`. */
   evict(bytesMax: number): void {
     const share = bytesMax / this.cacheBytes
-    this.host.state.save()
     for (const { stores } of this.running) for (const store of stores.values()) store.evict(store.bytes * share)
+  }
+
+  /** Saves a store partition if it has many unsaved changes, because a query of a range would save them without yielding. */
+  async prepareQuery(name: string, { partition }: { partition: number }): Promise<void> {
+    const { state, context } = this.host
+    const copy = this.#taskOf(name, partition)?.stores.get(name)?.copy
+    if (copy !== undefined && copy.unsavedBytes > QUERIED_UNSAVED_BYTES_MAX)
+      await state.flush(context.client.ports.timers, [copy])
   }
 
   /** Serves a query from committed state. Returns null if the partition's task does not run here. */
   serve(name: string, { partition, request }: { partition: number; request: string }): string | null {
-    const task = this.running.find(({ place, stores }) => place.partition === partition && stores.has(name))
+    const task = this.#taskOf(name, partition)
     if (task === undefined) return null
     const definition = task.place.subtopology.stores.find((store) => store.name === name)!
     const { copy } = task.stores.get(name)!
-    if (copy.unsavedBytes > 0) this.host.state.save()
     return definition.serve(savedView(copy, definition.codec), request)
   }
 
   /**
-   * Saves all local state, and deletes state whose task has been unassigned for a while. An instance without any tasks keeps its state for
-   * a rolling upgrade.
+   * Deletes local state whose task has been unassigned for a while. An instance without any tasks keeps its state for a rolling upgrade.
    */
   maintainCopies(): void {
     const { state, context } = this.host
@@ -144,7 +150,10 @@ export class AssignedTasks {
       if (sinceMs === undefined) this.#unusedSinceMs.set(copy, clock.monotonicMs())
       else if (clock.monotonicMs() - sinceMs > UNUSED_COPY_MS_MAX) state.delete(copy)
     }
-    state.save()
+  }
+
+  #taskOf(store: string, partition: number): ActiveTask | undefined {
+    return this.running.find(({ place, stores }) => place.partition === partition && stores.has(store))
   }
 
   #copiesOf({ subtopology, partition }: TaskPlace): StoreCopy[] {

@@ -1,12 +1,14 @@
-/** Decides where a run with `until: 'end'` stops reading its sources, and when it is complete. */
+/** Decides where a run with `until` stops reading its sources, and when it is complete. */
 import { type Isolation, listOffsets } from '@ottla/client'
 import { partitionKey } from '@ottla/client/consumer'
-import type { TaskCommit } from './active-task.ts'
 import type { AssignedTasks } from './assigned-tasks.ts'
+import type { Commit } from './committer.ts'
 import type { InstanceContext } from './context.ts'
 import type { Layout } from './layout.ts'
 
 export class BoundedRun {
+  /** The wall-clock time at which the end offsets were known, if the run leaves its windows open. */
+  readonly stopsAtMs: number | null
   readonly #context: InstanceContext
   readonly #sourceEnds: ReadonlyMap<string, number>
   /** The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were listed. */
@@ -21,6 +23,7 @@ export class BoundedRun {
   private constructor(context: InstanceContext, sourceEnds: ReadonlyMap<string, number>) {
     this.#context = context
     this.#sourceEnds = sourceEnds
+    this.stopsAtMs = context.settings.until === 'caught-up' ? context.client.ports.clock.wallMs() : null
   }
 
   /** Returns undefined for a repartition topic. A source partition that was added during the run is not read. */
@@ -38,10 +41,9 @@ export class BoundedRun {
   }
 
   /** Called before each commit, because even a failed commit may have written records. */
-  committing(commits: readonly TaskCommit[]): void {
+  committing({ outputs }: Commit): void {
     const { repartitionTopics } = this.#context.topology
-    if (commits.some(({ outputs }) => repartitionTopics.some((topic) => outputs.has(topic))))
-      this.#repartitionEnds = null
+    if (repartitionTopics.some((topic) => outputs.has(topic))) this.#repartitionEnds = null
   }
 
   /** Called after a commit. Sub-topologies can form cycles, so finished tasks may still have records in flight between them. */

@@ -8,11 +8,14 @@ import { WARM_LAG_MAX } from './group/assignor.ts'
 import type { Layout } from './layout.ts'
 import type { TaskMetrics } from './options.ts'
 import type { PartitionReader, PartitionReaders } from './partition-readers.ts'
-import type { LocalState, StoreCopy } from './state/local-state.ts'
+import type { LocalState } from './state/local-state.ts'
+import type { StoreCopy } from './state/store-copy.ts'
 
 const PROGRESS_INTERVAL_MS = 1_000
 /** A replay yields to the event loop after this many records. */
 const TURN_RECORDS_MAX = 10_000
+/** A replay of more records than this stages them in sorted runs (state/copy-tables.ts). */
+const LOADED_RECORDS_MIN = 500_000
 /** A shorter pause of a replay is never an interruption, so that a replay can finish even if delete.retention.ms is very low. */
 const INTERRUPTION_MS_MIN = 60_000
 
@@ -40,7 +43,7 @@ export class ChangelogReplay {
   }
 
   get isWarm(): boolean {
-    return this.#copy !== null && this.#endOffset - this.#copy.nextOffset <= WARM_LAG_MAX
+    return this.#copy !== null && !this.#copy.isStaged && this.#endOffset - this.#copy.nextOffset <= WARM_LAG_MAX
   }
 
   get progress(): TaskMetrics['partitions'][number] {
@@ -57,11 +60,13 @@ export class ChangelogReplay {
    */
   async restore(signal: AbortSignal): Promise<StoreCopy> {
     const copy = await this.#open(signal)
-    if (copy.nextOffset < this.#endOffset) {
-      if (!(await this.#read(copy, { signal, step: () => this.#restoreStep(copy) }))) return await this.restore(signal)
-      this.#report('restored')
-    }
+    const isBehind = copy.nextOffset < this.#endOffset
+    if (isBehind && !(await this.#read(copy, { signal, step: () => this.#restoreStep(copy) })))
+      return await this.restore(signal)
     copy.completeAtMs = this.#nowMs
+    await this.#finishLoading(copy)
+    signal.throwIfAborted()
+    if (isBehind) this.#report('restored')
     return copy
   }
 
@@ -76,6 +81,11 @@ export class ChangelogReplay {
       }
       await this.#read(copy, { signal, step })
     }
+  }
+
+  async #finishLoading(copy: StoreCopy): Promise<void> {
+    copy.isLoading = false
+    await this.#host.state.flush(this.#host.context.client.ports.timers, [copy])
   }
 
   get #nowMs(): number {
@@ -99,11 +109,12 @@ export class ChangelogReplay {
     }
     this.#copy = existing !== undefined && reason === null ? existing : state.create(name, this.#nowMs)
     this.#copy.nextOffset = Math.max(this.#copy.nextOffset, start!.offset)
+    this.#copy.isLoading = this.#copy.isStaged || this.#endOffset - this.#copy.nextOffset > LOADED_RECORDS_MIN
     return this.#copy
   }
 
-  #reasonToDiscard({ nextOffset, completeAtMs }: StoreCopy, startOffset: number): string | null {
-    if (nextOffset === 0) return null
+  #reasonToDiscard({ nextOffset, completeAtMs, isEmpty }: StoreCopy, startOffset: number): string | null {
+    if (nextOffset === 0 && isEmpty) return null
     if (nextOffset < startOffset || nextOffset > this.#endOffset)
       return `its checkpointed offset ${nextOffset} is not in the changelog`
     // A lag of one offset is only the marker of the last transaction, so no record is missing.
@@ -140,9 +151,12 @@ export class ChangelogReplay {
         if (reader.nextOffset > copy.nextOffset) progressMs = this.#nowMs
         copy.nextOffset = reader.nextOffset
         context.counters.restoredRecords += count
-        if (count > 0) state.saveIfFull()
         if (!step(reader)) return true
-        await (reader.held === null ? changelogs.changes.wait({ signal }) : nextTurn(context.client.ports.timers))
+        if (copy.isLoading && this.#endOffset - copy.nextOffset <= WARM_LAG_MAX) await this.#finishLoading(copy)
+        else if (count > 0 && state.isFull) await state.flush(context.client.ports.timers)
+        signal.throwIfAborted()
+        const isWaiting = reader.held === null && reader.nextOffset === copy.nextOffset
+        await (isWaiting ? changelogs.changes.wait({ signal }) : nextTurn(context.client.ports.timers))
         signal.throwIfAborted()
       }
       return false

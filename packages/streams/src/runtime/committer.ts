@@ -5,8 +5,8 @@
 import { randomUuid } from '@ottla/base'
 import { blameOf, isRetriable } from '@ottla/client'
 import type { MemberIdentity } from '@ottla/client/consumer'
-import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
-import { type BatchResult, Producer } from '@ottla/client/producer'
+import { DeliveryTimeoutError, ProducerFencedError, RecordTooLargeError } from '@ottla/client/errors'
+import { type BatchResult, Producer, type ProducerRecord } from '@ottla/client/producer'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TaskCommit } from './active-task.ts'
 import type { InstanceContext } from './context.ts'
@@ -22,6 +22,12 @@ const ABORTED: readonly ErrorName[] = [
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
 ]
 
+/** The contents of one transaction. */
+export interface Commit {
+  readonly tasks: readonly Pick<TaskCommit, 'changes' | 'offsets' | 'largest'>[]
+  readonly outputs: ReadonlyMap<string, readonly ProducerRecord[]>
+}
+
 export class Committer {
   readonly #context: InstanceContext
   readonly #state: LocalState
@@ -35,13 +41,12 @@ export class Committer {
   }
 
   /** If this rejects, the outcome may be unknown. The local state stores are updated only on success. */
-  async commit(commits: readonly TaskCommit[], { memberId, epoch: generation }: MemberIdentity): Promise<void> {
+  async commit({ tasks: commits, outputs }: Commit, { memberId, epoch: generation }: MemberIdentity): Promise<void> {
     const changes = commits.flatMap((commit) => commit.changes)
     const offsets = commits.flatMap((commit) => commit.offsets)
     const results = await this.#producer.transaction((transaction) => {
       const stored = Promise.all(changes.map(({ topic, records }) => transaction.sendBatch(topic, records)))
-      for (const { outputs } of commits)
-        for (const [topic, records] of outputs) void transaction.sendBatch(topic, records)
+      for (const [topic, records] of outputs) void transaction.sendBatch(topic, records)
       void transaction.sendOffsets({ group: this.#context.topology.applicationId, memberId, generation, offsets })
       return stored
     })
@@ -86,6 +91,16 @@ export function isRecoverable(error: unknown): boolean {
   if (error instanceof ProducerFencedError || error instanceof DeliveryTimeoutError) return true
   if (error instanceof ProtocolError && ABORTED.includes(error.error)) return true
   return isRetriable(error) || blameOf(error) === 'transient'
+}
+
+/** If a commit has failed because a record is too large, returns an error that names the record's key and input. */
+export function blameLargest(error: unknown, { tasks }: Commit): unknown {
+  const isTooLarge =
+    error instanceof RecordTooLargeError || (error instanceof ProtocolError && error.error === 'MESSAGE_TOO_LARGE')
+  if (!isTooLarge) return error
+  const all = tasks.flatMap(({ largest }) => [...largest]).sort(([, left], [, right]) => right.length - left.length)
+  const named = all.find(([topic]) => error.message.includes(`"${topic}"`) || error.message.includes(`"${topic}-`))
+  return (named ?? all[0])?.[1].blame(error) ?? error
 }
 
 /** Returns the end offset of a produced batch. The broker may not report the offset of a retried batch. */

@@ -7,6 +7,8 @@ import type { Settings, StreamsEvent } from './options.ts'
 /** A failing request is reported at most this often, in ms. */
 const RETRY_REPORT_INTERVAL_MS = 30_000
 
+type CountedType = Exclude<TaskEvent['type'], 'mispartitioned'> | 'past-retention'
+
 export class InstanceContext {
   readonly client: Client
   readonly topology: Topology
@@ -33,10 +35,21 @@ export class InstanceContext {
   report(event: TaskEvent): void {
     const { type, source } = event
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
+    this.count({ type, source }, { count: 1, text: null })
+  }
+
+  /** Counts records, and warns about the first of each type and source. */
+  count(
+    { type, source }: { type: CountedType; source: string },
+    { count, text }: { count: number; text: string | null },
+  ): void {
     const known = this.dropped.get(`${type} ${source}`)
-    if (known !== undefined) return void known.count++
-    this.dropped.set(`${type} ${source}`, { type, source, count: 1 })
-    const message = `A record was ${type} at "${source}". Further occurrences are only counted in the metric "dropped"`
+    if (known !== undefined) {
+      known.count += count
+      return
+    }
+    this.dropped.set(`${type} ${source}`, { type, source, count })
+    const message = `${text ?? describe(type, source)}. Further occurrences are only counted in the metric "dropped"`
     this.emit({ type, source, level: 'warn', message })
   }
 
@@ -58,4 +71,11 @@ export class InstanceContext {
     const error = asError(cause)
     this.emit({ type: 'retrying', error, level: 'warn', message: `Failed to ${what}; retrying: ${error.message}` })
   }
+}
+
+function describe(type: CountedType, source: string): string {
+  if (type === 'failed') return `A handler of "${source}" has failed, and its record was sent to failed()`
+  if (type !== 'future') return `A record was ${type} at "${source}"`
+  const advice = 'To divert such records, consume undecodable() of the input. To accept them, raise futureTolerance'
+  return `A record of "${source}" has an event time far in the future, so it was processed without advancing event time. ${advice}`
 }

@@ -172,12 +172,12 @@ test('a handler error stops the instance, and the next instance processes the un
   }))
 
 for (const [what, handler, message] of [
-  ['a rejection without a reason', () => Promise.reject(), /^undefined was thrown/],
+  ['a rejection without a reason', () => Promise.reject(), /key 'a' at offset 0 of "words-\d": undefined was thrown/],
   ['a rejection with a plain object', () => Promise.reject({ status: 500 }), /status: 500/],
   [
     'an error of its own SQLite database',
     async () => new DatabaseSync(':memory:').exec('nonsense'),
-    /^near "nonsense"/,
+    /: near "nonsense"/,
   ],
 ] as const) {
   test(`the instance fails if an asynchronous handler ends with ${what}`, () =>

@@ -12,6 +12,7 @@ import type { MemberAssignment } from './group/group-protocol.ts'
 import { Membership } from './group/membership.ts'
 import { activateStates, type Layout, prepareLayout } from './layout.ts'
 import { type RunningStreams, type StreamsMetrics, type StreamsRunOptions, settingsOf } from './options.ts'
+import { OutputTimes } from './output-times.ts'
 import { PartitionReaders } from './partition-readers.ts'
 import { ProcessingLoop } from './processing-loop.ts'
 import { Queries, type Query } from './queries.ts'
@@ -28,6 +29,7 @@ interface Prepared {
   readonly state: LocalState
   readonly layout: Layout
   readonly boundedRun: BoundedRun | null
+  readonly outputTimes: OutputTimes
 }
 
 export class Instance implements RunningStreams {
@@ -64,13 +66,15 @@ export class Instance implements RunningStreams {
     const context = new InstanceContext(client, { topology, settings })
     const signal = AbortSignal.any([client.connections.disposed, ...(settings.signal ? [settings.signal] : [])])
     signal.throwIfAborted()
-    const state = openLocalState(context)
+    const state = await openLocalState(context)
     let instance: Instance
     try {
       const layout = await context.retry('prepare the topics', () => prepareLayout(context, signal), { signal })
-      const boundedRun = settings.until === 'end' ? await BoundedRun.open(context, layout, signal) : null
+      const boundedRun = settings.until === undefined ? null : await BoundedRun.open(context, layout, signal)
+      const outputTimes = new OutputTimes(context)
+      await context.retry('describe the sinks', () => outputTimes.refresh(signal), { signal })
       signal.throwIfAborted()
-      instance = new Instance(context, { state, layout, boundedRun })
+      instance = new Instance(context, { state, layout, boundedRun, outputTimes })
     } catch (error) {
       state.close()
       throw error
@@ -82,7 +86,7 @@ export class Instance implements RunningStreams {
     return instance
   }
 
-  private constructor(context: InstanceContext, { state, layout, boundedRun }: Prepared) {
+  private constructor(context: InstanceContext, { state, layout, boundedRun, outputTimes }: Prepared) {
     const { client, settings } = context
     this.#context = context
     this.#state = state
@@ -93,10 +97,10 @@ export class Instance implements RunningStreams {
       changes: this.#wakeUps,
     })
     this.#changelogs = new PartitionReaders(client, {})
-    this.#maintenance = new TopicMaintenance(context, layout)
+    this.#maintenance = new TopicMaintenance(context, { layout, outputTimes })
     this.#tasks = this.#newTasks(layout)
     this.#loop = new ProcessingLoop(context, {
-      ...{ committer: this.#committer, boundedRun, wakeUps: this.#wakeUps },
+      ...{ committer: this.#committer, boundedRun, outputTimes, wakeUps: this.#wakeUps },
       ...{ stopping: this.#stopping.signal, aborting: this.#aborting.signal },
       tasks: () => this.#tasks,
       onCommitted: (commits) => this.#maintenance.committed(commits),
@@ -163,6 +167,7 @@ export class Instance implements RunningStreams {
     try {
       const host = {
         commitInFlight: () => this.#loop.commitInFlight,
+        prepare: (query: Query) => this.#tasks.prepareQuery(query.store, query),
         serve: (query: Query) => (this.#membership.isAssignmentCurrent ? this.#tasks.serve(query.store, query) : null),
         fail: (error: unknown) => this.#fail(error),
       }
@@ -183,13 +188,14 @@ export class Instance implements RunningStreams {
 
   async #release(): Promise<void> {
     const { client } = this.#context
+    this.#lastMetrics = this.metrics()
     try {
       if (this.#failure === null) this.#tasks.maintainCopies()
-      else this.#state.save()
+      this.#tasks.close()
+      await this.#state.flush(client.ports.timers)
     } catch (error) {
       this.#fail(error)
     }
-    this.#lastMetrics = this.metrics()
     this.#tasks.close()
     this.#deactivate()
     const parts = [this.#committer, this.#queries, this.#inputs, this.#changelogs]
@@ -214,6 +220,8 @@ export class Instance implements RunningStreams {
       activated: () => this.#activation!.done,
       fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
       endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
+      stopsAtMs: this.#boundedRun?.stopsAtMs ?? null,
+      partitionsConfirmedMs: () => (this.#boundedRun === null ? this.#maintenance.confirmedMs(layout) : Infinity),
       wake: () => this.#wakeUps.notifyAll(),
       fail: (error) => this.#fail(error),
     })
@@ -283,6 +291,8 @@ export class Instance implements RunningStreams {
   }
 }
 
-function openLocalState({ settings, topology }: InstanceContext): LocalState {
-  return new LocalState(settings.openStateFile?.() ?? openStateFile(settings.stateDirectory, topology.applicationId))
+async function openLocalState({ settings, topology }: InstanceContext): Promise<LocalState> {
+  return new LocalState(
+    settings.openStateFile?.() ?? (await openStateFile(settings.stateDirectory, topology.applicationId)),
+  )
 }

@@ -3,7 +3,7 @@
  * catalog. It rejects a topology that would lose or misread state (state-checks.ts) before it creates any topic.
  */
 import { randomUuid } from '@ottla/base'
-import { Coordinator, listOffsets } from '@ottla/client'
+import { Coordinator, isRetriable, listOffsets } from '@ottla/client'
 import { createTopics, describeConfigs, describeTopics, type NewTopic } from '@ottla/client/admin'
 import { fetchOnce } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
@@ -83,6 +83,17 @@ export async function activateStates(
   checkTakeover(topology, { catalog }, settings)
   const changes = statusChanges(topology, catalog)
   if (changes.size > 0) await writeCatalog(client, changes, call)
+}
+
+/** Whether the topology's `growingTopics` still have the partition counts of the layout. */
+export async function hasSamePartitions(
+  { client, topology }: InstanceContext,
+  layout: Layout,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const found = await describeTopics(client, [...new Set(topology.growingTopics)], { signal })
+  for (const { error } of found) if (error !== null && isRetriable(error)) throw error
+  return found.every(({ name, partitions }) => partitions.length <= layout.topics.get(name)!.partitionCount)
 }
 
 /** Whether a topic was deleted or recreated, or has more partitions. */

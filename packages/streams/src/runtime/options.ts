@@ -55,8 +55,11 @@ export interface StreamsStartOptions {
 }
 
 export interface StreamsRunOptions extends StreamsStartOptions {
-  /** With `end`, processes the records that exist at the start, closes all windows, and stops. Default: runs until `signal` aborts. */
-  readonly until?: 'end'
+  /**
+   * Processes the records that exist at the start, and stops. `end` then closes all windows, for input that is complete. `caught-up` leaves
+   * them open for the next run. Default: runs until `signal` aborts.
+   */
+  readonly until?: 'end' | 'caught-up'
   /** Whether a run with `until` shows its progress on standard error. Default: true if standard error is a terminal. */
   readonly showsProgress?: boolean
 }
@@ -64,7 +67,7 @@ export interface StreamsRunOptions extends StreamsStartOptions {
 /** A running instance of an application. */
 export interface RunningStreams extends AsyncDisposable {
   /**
-   * Resolves when the instance has stopped. Rejects if it has failed, with StreamsError or the error of a handler; the work since the last
+   * Resolves when the instance has stopped. Rejects if it has failed, with StreamsError or ProcessingError; the work since the last
    * commit is rolled back then. If the application does not handle this promise, a failure ends the process.
    */
   readonly closed: Promise<void>
@@ -99,7 +102,10 @@ export type StreamsEventData =
   /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
   | { readonly type: 'waiting' }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
-  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned'; readonly source: string }
+  | {
+      readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned' | 'future' | 'failed' | 'past-retention'
+      readonly source: string
+    }
 
 /** An event that the application may want to log. To log all events: `({ level, message }) => console[level](message)`. */
 export type StreamsEvent = StreamsEventData & { readonly level: 'info' | 'warn'; readonly message: string }
@@ -115,7 +121,10 @@ export interface StreamsMetrics {
   readonly rebalances: number
   /** The estimated memory of decoded state. */
   readonly cacheBytes: number
-  /** Records that were late, undecodable or skipped, by operator or topic. */
+  /**
+   * Records that need attention, by operator or topic. The types are `late`, `undecodable`, `skipped`, `failed`, `future` (the event time was
+   * ignored) and `past-retention` (a result that its topic may delete at once).
+   */
   readonly dropped: readonly { readonly type: string; readonly source: string; readonly count: number }[]
   readonly tasks: readonly TaskMetrics[]
 }
@@ -172,7 +181,8 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   }
   for (const name of ['retiredState', 'acceptStaleState'] as const)
     if (!Array.isArray(settings[name] ?? [])) throw new TypeError(`The option ${name} must be an array of names`)
-  if (until !== 'end') throw new RangeError(`until must be "end", not ${String(until)}`)
+  if (until !== 'end' && until !== 'caught-up')
+    throw new RangeError(`until must be "end" or "caught-up", not ${String(until)}`)
   if (onOutOfRange !== 'error' && onOutOfRange !== 'beginning') {
     throw new RangeError(`onOutOfRange must be "error" or "beginning", not ${String(onOutOfRange)}`)
   }

@@ -1,19 +1,24 @@
 /**
- * The loop of an instance: it processes the running tasks in slices, commits them together, and rolls them back if a commit fails. It is
- * the only code that processes or commits, so the two never overlap.
+ * The loop of an instance: it processes the running tasks in slices, commits them together, and rolls them back if a commit fails. One
+ * commit is in flight at a time, and processing continues meanwhile. A failed commit also discards the work that followed it.
  */
 import { aborted, type Deferred, deferred, type Notifier } from '@ottla/base'
-import { nextTurn, pause, type Timer } from '@ottla/base/time'
+import { nextTurn, pause } from '@ottla/base/time'
 import type { MemberIdentity } from '@ottla/client/consumer'
-import type { ActiveTask, TaskCommit } from './active-task.ts'
+import { concatenated } from '../task/checkpoints.ts'
+import { PackMerger } from '../task/packs.ts'
+import type { ActiveTask } from './active-task.ts'
 import type { AssignedTasks } from './assigned-tasks.ts'
 import type { BoundedRun } from './bounded-run.ts'
-import { type Committer, isRecoverable } from './committer.ts'
+import { blameLargest, type Commit, type Committer, isRecoverable } from './committer.ts'
 import type { InstanceContext } from './context.ts'
 import { asError } from './errors.ts'
+import type { OutputTimes } from './output-times.ts'
 
 /** The loop yields to the event loop after this time, in ms, or after this many rounds over its tasks. */
 const SLICE_MS_MAX = 20
+/** A commit needs several turns of the event loop, so slices are shorter while one is in flight. */
+const COMMITTING_SLICE_MS_MAX = 4
 const SLICE_ROUNDS_MAX = 100
 const ROUND_RECORDS_MAX = 500
 /** Uncommitted outputs and changes are buffered in memory. Reaching this size triggers a commit before the interval has elapsed. */
@@ -27,6 +32,8 @@ const PENDING_BYTES_MIN = 64 * 1024
 const PENDING_GROWTH = 1.05
 /** Without records, tasks run this often, in ms, to detect idle inputs. */
 const IDLE_WAIT_MS_MAX = 100
+/** A checkpoint that had to wait for asynchronous calls is committed at most this long after the previous commit began, in ms. */
+const DELAYED_COMMIT_MS_MAX = 100
 /** The interval at which local state is saved to disk, in ms. After a crash, the changes since then are read from the changelogs. */
 const SAVE_INTERVAL_MS = 10_000
 /** An eviction shrinks the caches to this fraction of `cacheBytesMax`. */
@@ -41,6 +48,7 @@ const HAND_OVER_MS_MAX = 20_000
 export interface LoopHost {
   readonly committer: Committer
   readonly boundedRun: BoundedRun | null
+  readonly outputTimes: OutputTimes
   /** Notified when a task may have work. */
   readonly wakeUps: Notifier
   /** Signals the loop to stop after a final commit. */
@@ -48,7 +56,7 @@ export interface LoopHost {
   /** Signals the loop to stop without committing. */
   readonly aborting: AbortSignal
   tasks(): AssignedTasks
-  onCommitted(commits: readonly TaskCommit[]): void
+  onCommitted(commits: Commit['tasks']): void
 }
 
 export class ProcessingLoop {
@@ -61,43 +69,51 @@ export class ProcessingLoop {
   /** The member that owns the tasks. Null during a rebalance, when nothing is processed or uncommitted. */
   #identity: MemberIdentity | null = null
   #pausing: Deferred<void> | null = null
+  #checkpointedMs = 0
   #committedMs = 0
+  #merger = new PackMerger()
+  /** The error of a commit whose tasks are closed, and not reopened yet. */
+  #failure: { readonly error: unknown } | null = null
   #pendingBytesMax = PENDING_BYTES_MAX
   #savedMs: number
-  /** Ends the wait for asynchronous handlers. Resolves with true if they have finished. */
-  #draining: Deferred<boolean> | null = null
-  #handOverTimer: Timer | null = null
 
   constructor(context: InstanceContext, host: LoopHost) {
     this.#context = context
     this.#host = host
     this.#savedMs = this.#nowMs
     void aborted(host.stopping).then(() => host.wakeUps.notifyAll())
-    void aborted(host.aborting).then(() => this.#draining?.reject(host.aborting.reason))
+    void aborted(host.aborting).then(() => host.wakeUps.notifyAll())
   }
 
   /** Resolves after the work so far is committed or rolled back. */
   pause(): Promise<void> {
     this.#pausing ??= deferred()
-    if (this.#draining !== null) this.#limitDrain()
     this.#host.wakeUps.notifyAll()
     return this.#pausing.promise
   }
 
   resume(identity: MemberIdentity): void {
     this.#identity = identity
+    this.#merger = new PackMerger()
     this.#host.wakeUps.notifyAll()
   }
 
   /** Rejects with the error of a handler, or with any other non-retriable error. */
   async run(): Promise<void> {
     const { stopping, aborting } = this.#host
-    while (!stopping.aborted && !this.isComplete) {
-      if (this.#pausing !== null) await this.#handOver(this.#pausing)
-      else if (this.#identity === null) await this.#wait(IDLE_WAIT_MS_MAX)
-      else await this.#step()
+    try {
+      while (!stopping.aborted && !this.isComplete) {
+        if (this.#failure !== null) await this.#finishCommit()
+        else if (this.#pausing !== null) await this.#handOver(this.#pausing)
+        else if (this.#identity === null) await this.#wait(IDLE_WAIT_MS_MAX)
+        else await this.#step()
+      }
+      if (!aborting.aborted) await this.#commitAll()
+    } catch (error) {
+      // The commit in flight precedes the failure, so it may finish.
+      await this.commitInFlight
+      throw error
     }
-    if (!aborting.aborted) await this.#commit()
   }
 
   get #nowMs(): number {
@@ -105,7 +121,7 @@ export class ProcessingLoop {
   }
 
   async #handOver(pausing: Deferred<void>): Promise<void> {
-    await this.#commit()
+    await this.#commitAll()
     this.#identity = null
     this.#pausing = null
     pausing.resolve()
@@ -115,26 +131,29 @@ export class ProcessingLoop {
     const { client, settings } = this.#context
     const { boundedRun, stopping } = this.#host
     const outcome = this.#processSlice()
-    const untilCommitMs = this.#committedMs + settings.commitIntervalMs - this.#nowMs
-    const isAtEnd = outcome === 'idle' && boundedRun?.hasReadSources(this.#host.tasks()) === true
-    if (outcome === 'full' || untilCommitMs <= 0 || isAtEnd) {
-      const hasCommitted = await this.#commit()
-      this.#maintainState()
-      // The interval begins after the commit. Otherwise a slow commit would be followed by another commit after a single processing slice.
-      this.#committedMs = this.#nowMs
-      if (isAtEnd && !stopping.aborted)
-        this.isComplete = await boundedRun.isComplete(this.#host.tasks(), this.#host.aborting)
-      if (hasCommitted || this.isComplete) return
+    const tasks = this.#host.tasks()
+    const isAtEnd = outcome === 'idle' && boundedRun?.hasReadSources(tasks) === true
+    if (outcome === 'full' || isAtEnd) await this.#finishCommit()
+    if (this.commitInFlight === null && this.#failure === null) {
+      const hasBegun = this.#commitIfDue({ isFull: outcome === 'full', isAtEnd })
+      if (isAtEnd || this.#isCacheFull) await this.#finishCommit()
+      await this.#maintainState()
+      if (isAtEnd && !stopping.aborted) this.isComplete = await boundedRun.isComplete(tasks, this.#host.aborting)
+      if ((hasBegun && isAtEnd) || this.isComplete) return
     }
+    const untilCommitMs = this.#checkpointedMs + settings.commitIntervalMs - this.#nowMs
     if (outcome !== 'idle') await nextTurn(client.ports.timers)
     else await this.#wait(untilCommitMs > 0 ? Math.min(untilCommitMs, IDLE_WAIT_MS_MAX) : IDLE_WAIT_MS_MAX)
   }
 
+  get #isCacheFull(): boolean {
+    return this.#host.tasks().cacheBytes > this.#context.settings.cacheBytesMax
+  }
+
   #processSlice(): 'idle' | 'busy' | 'full' {
-    const { client, settings } = this.#context
-    const tasks = this.#host.tasks()
-    const { running } = tasks
-    const endMs = this.#nowMs + SLICE_MS_MAX
+    const { client } = this.#context
+    const { running } = this.#host.tasks()
+    const endMs = this.#nowMs + (this.commitInFlight === null ? SLICE_MS_MAX : COMMITTING_SLICE_MS_MAX)
     for (let round = 0; round < SLICE_ROUNDS_MAX && this.#nowMs < endMs; round++) {
       const options = { nowMs: client.ports.clock.wallMs(), recordsMax: ROUND_RECORDS_MAX }
       let count = 0
@@ -143,15 +162,18 @@ export class ProcessingLoop {
         count += task.process(options)
         pendingBytes += task.pendingBytes
       }
-      if (pendingBytes >= this.#pendingBytesMax || tasks.cacheBytes > settings.cacheBytesMax) return 'full'
+      if (pendingBytes >= this.#pendingBytesMax || (count > 0 && this.#isCacheFull)) return 'full'
       if (count === 0) return 'idle'
     }
     return 'busy'
   }
 
-  /** The sleep timer also keeps the process from exiting. */
   async #wait(delayMs: number): Promise<void> {
-    if (this.#pausing !== null || this.#host.stopping.aborted) return
+    if (this.#pausing === null && !this.#host.stopping.aborted && this.#failure === null) await this.#sleep(delayMs)
+  }
+
+  /** Ends early if a task may have work. The timer also keeps the process from exiting. */
+  async #sleep(delayMs: number): Promise<void> {
     const ended = new AbortController()
     const { signal } = ended
     const { timers } = this.#context.client.ports
@@ -159,62 +181,85 @@ export class ProcessingLoop {
     ended.abort(null)
   }
 
-  /** Returns false if there was nothing to commit. */
-  async #commit(): Promise<boolean> {
-    const identity = this.#identity
-    if (identity === null) return false
-    const { committer, boundedRun, aborting } = this.#host
+  /** Returns whether a commit has begun. */
+  #commitIfDue({ isFull, isAtEnd }: { isFull: boolean; isAtEnd: boolean }): boolean {
     const { running } = this.#host.tasks()
-    if (!(await this.#drain(running))) {
-      await this.#rollBack(
-        new Error(`Asynchronous handlers did not finish within ${HAND_OVER_MS_MAX} ms during a rebalance`),
-      )
-      return true
+    const nowMs = this.#nowMs
+    if (isFull || isAtEnd || nowMs - this.#checkpointedMs >= this.#context.settings.commitIntervalMs) {
+      this.#checkpointedMs = nowMs
+      for (const task of running) task.beginCheckpoint({ isFinal: false })
+    } else if (nowMs - this.#committedMs < DELAYED_COMMIT_MS_MAX) return false
+    return this.#beginCommit(running, { isUrgent: isAtEnd })
+  }
+
+  /** Commits or rolls back all work, before a rebalance or a shutdown. */
+  async #commitAll(): Promise<void> {
+    await this.#finishCommit()
+    if (this.#identity === null) return
+    const { aborting, stopping } = this.#host
+    const deadlineMs = this.#nowMs + HAND_OVER_MS_MAX
+    const begun = this.#host.tasks().running
+    for (const task of begun) task.beginCheckpoint({ isFinal: true })
+    for (;;) {
+      aborting.throwIfAborted()
+      const running = begun.filter(({ isRunning }) => isRunning)
+      if (running.every(({ checkpointCounts }) => checkpointCounts.begun === 0)) return
+      if (this.#beginCommit(running, { isUrgent: true })) await this.#finishCommit()
+      else if (running.every(({ checkpointCounts }) => checkpointCounts.begun === 0)) return
+      else if (stopping.aborted || this.#nowMs < deadlineMs) await this.#sleep(IDLE_WAIT_MS_MAX)
+      else
+        await this.#rollBack(
+          new Error(`Asynchronous handlers did not finish within ${HAND_OVER_MS_MAX} ms during a rebalance`),
+        )
     }
-    const commits = running.flatMap((task) => task.takeCommit() ?? [])
-    if (commits.length === 0) return false
-    boundedRun?.committing(commits)
-    const startedMs = this.#context.client.ports.clock.wallMs()
-    const finished = deferred<void>()
-    this.commitInFlight = finished.promise
-    try {
-      await committer.commit(commits, identity)
-    } catch (error) {
-      this.#host.tasks().closeActive()
-      if (aborting.aborted || !isRecoverable(error)) throw error
-      await this.#rollBack(asError(error))
-      return true
-    } finally {
-      this.commitInFlight = null
-      finished.resolve()
-    }
-    // Only a commit proves that no other instance has taken over these tasks and written to their changelogs.
-    for (const { stores } of running) for (const { copy } of stores.values()) copy.completeAtMs = startedMs
-    this.#context.counters.commits++
-    this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, this.#pendingBytesMax * PENDING_GROWTH)
-    this.#host.onCommitted(commits)
+  }
+
+  /** Starts to commit the complete checkpoints. Returns false if they have nothing to commit. */
+  #beginCommit(running: readonly ActiveTask[], { isUrgent }: { isUrgent: boolean }): boolean {
+    const nowMs = this.#context.client.ports.clock.wallMs()
+    const taken = running.flatMap((task) => task.takeCommit() ?? [])
+    const packs = this.#merger.merge(
+      taken.flatMap(({ channels }) => channels),
+      { nowMs, isUrgent },
+    )
+    const tasks = taken.filter(({ isEmpty, channels }) => !isEmpty || channels.some(({ topic }) => packs.has(topic)))
+    if (tasks.length === 0) return false
+    const commit = { tasks, outputs: concatenated([...tasks.map(({ outputs }) => outputs), packs]) }
+    this.#host.outputTimes.check(commit.outputs)
+    this.#host.boundedRun?.committing(commit)
+    this.#committedMs = this.#nowMs
+    this.commitInFlight = this.#commit(commit, { running, startedMs: nowMs })
     return true
   }
 
-  /** Returns false if a rebalance cannot wait for the handlers any longer. */
-  async #drain(tasks: readonly ActiveTask[]): Promise<boolean> {
-    this.#host.aborting.throwIfAborted()
-    const draining = deferred<boolean>()
-    this.#draining = draining
-    Promise.all(tasks.map((task) => task.drain())).then(() => draining.resolve(true), draining.reject)
-    if (this.#pausing !== null) this.#limitDrain()
+  /** Never rejects. */
+  async #commit(
+    commit: Commit,
+    { running, startedMs }: { running: readonly ActiveTask[]; startedMs: number },
+  ): Promise<void> {
     try {
-      return await draining.promise
-    } finally {
-      this.#handOverTimer?.cancel()
-      this.#handOverTimer = null
-      this.#draining = null
+      await this.#host.committer.commit(commit, this.#identity!)
+      // Only a commit proves that no other instance has taken over these tasks and written to their changelogs.
+      for (const { stores } of running) for (const { copy } of stores.values()) copy.completeAtMs = startedMs
+      this.#context.counters.commits++
+      this.#pendingBytesMax = Math.min(PENDING_BYTES_MAX, this.#pendingBytesMax * PENDING_GROWTH)
+      this.#host.onCommitted(commit.tasks)
+    } catch (error) {
+      this.#host.tasks().closeActive()
+      this.#failure = { error: blameLargest(error, commit) }
     }
+    this.commitInFlight = null
+    this.#host.wakeUps.notifyAll()
   }
 
-  #limitDrain(): void {
-    const { timers } = this.#context.client.ports
-    this.#handOverTimer ??= timers.after(HAND_OVER_MS_MAX, () => this.#draining?.resolve(false))
+  /** Waits for the commit in flight, and rolls back if it has failed. */
+  async #finishCommit(): Promise<void> {
+    await this.commitInFlight
+    if (this.#failure === null) return
+    const { error } = this.#failure
+    this.#failure = null
+    if (this.#host.aborting.aborted || !isRecoverable(error)) throw error
+    await this.#rollBack(asError(error))
   }
 
   /**
@@ -226,6 +271,7 @@ export class ProcessingLoop {
     const { committer, stopping } = this.#host
     const tasks = this.#host.tasks()
     tasks.closeActive()
+    this.#merger = new PackMerger()
     counters.rollbacks++
     this.#pendingBytesMax = Math.max(PENDING_BYTES_MIN, this.#pendingBytesMax / 2)
     const message = `Commit failed; resuming from the last committed offsets: ${error.message}`
@@ -236,13 +282,16 @@ export class ProcessingLoop {
     tasks.reopen()
   }
 
-  /** Called directly after a commit, when no cache has uncommitted writes. */
-  #maintainState(): void {
+  async #maintainState(): Promise<void> {
+    const { client, settings } = this.#context
     const tasks = this.#host.tasks()
-    const { cacheBytesMax } = this.#context.settings
-    if (tasks.cacheBytes > cacheBytesMax) tasks.evict(cacheBytesMax * EVICTED_SHARE)
-    if (this.#nowMs - this.#savedMs < SAVE_INTERVAL_MS) return tasks.host.state.saveIfFull()
-    tasks.maintainCopies()
-    this.#savedMs = this.#nowMs
+    const { state } = tasks.host
+    const [isDue, evicts] = [this.#nowMs - this.#savedMs >= SAVE_INTERVAL_MS, this.#isCacheFull]
+    state.purge()
+    if (!isDue && !evicts && !state.isFull) return
+    if (isDue) tasks.maintainCopies()
+    await state.flush(client.ports.timers)
+    if (evicts) tasks.evict(settings.cacheBytesMax * EVICTED_SHARE)
+    if (isDue) this.#savedMs = this.#nowMs
   }
 }

@@ -38,6 +38,7 @@ interface Response {
 
 export interface QueriesHost {
   commitInFlight(): Promise<void> | null
+  prepare(query: Query): Promise<void>
   /** Returns null unless this instance runs the partition's task and is certain to own it. */
   serve(query: Query): string | null
   fail(error: unknown): void
@@ -104,6 +105,7 @@ export class Queries {
       if (!(await isFinished.promise)) return null
       timer.cancel()
     }
+    if (!this.#isDisposed) await this.#host.prepare(query)
     return this.#isDisposed ? null : this.#host.serve(query)
   }
 

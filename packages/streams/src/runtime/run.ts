@@ -13,9 +13,9 @@ const BAR_WIDTH = 24
 export async function runInstance(topology: Topology, options: StreamsRunOptions): Promise<StreamsMetrics> {
   const instance = await Instance.start(topology, options)
   const { until, showsProgress = process.stderr.isTTY === true, signal } = options
-  const endProgress = until === 'end' && showsProgress ? showProgress(instance, topology) : null
+  const endProgress = until !== undefined && showsProgress ? showProgress(instance, topology) : null
   await instance.closed.finally(endProgress)
-  if (until !== 'end' || instance.isComplete) return instance.metrics()
+  if (until === undefined || instance.isComplete) return instance.metrics()
   throw signal?.reason ?? new Error(`The run of "${topology.applicationId}" was stopped before the end of its input`)
 }
 

@@ -3,12 +3,15 @@ import { pause } from '@ottla/base/time'
 import { isRetriable } from '@ottla/client'
 import { deleteRecords, describeTopics } from '@ottla/client/admin'
 import { type NewOffset, partitionKey } from '@ottla/client/consumer'
-import type { TaskCommit } from './active-task.ts'
 import { COMMITTED, writeCatalog } from './catalog.ts'
+import type { Commit } from './committer.ts'
 import type { InstanceContext } from './context.ts'
-import { hasChanged, type Layout, prepareLayout } from './layout.ts'
+import { hasChanged, hasSamePartitions, type Layout, prepareLayout } from './layout.ts'
+import type { OutputTimes } from './output-times.ts'
 
 const INTERVAL_MS = 10_000
+/** The interval at which partition counts are confirmed, if windows depend on them. */
+const CONFIRM_MS = 500
 
 export class TopicMaintenance {
   /** The newest layout. The instance adopts it in its next rebalance. */
@@ -16,18 +19,26 @@ export class TopicMaintenance {
   readonly #context: InstanceContext
   /** The committed offsets of repartition topics that are not purged yet. */
   readonly #consumed = new Map<string, NewOffset>()
+  readonly #outputTimes: OutputTimes
+  readonly #confirmedMs = new WeakMap<Layout, number>()
   #hasCommittedState = false
   #isMarked: boolean
   #isFailing = false
 
-  constructor(context: InstanceContext, layout: Layout) {
+  constructor(context: InstanceContext, { layout, outputTimes }: { layout: Layout; outputTimes: OutputTimes }) {
     this.#context = context
+    this.#outputTimes = outputTimes
     this.layout = layout
     this.#isMarked = layout.hasCommitted
   }
 
+  /** The wall-clock time up to which no input is known to have had more partitions than in this layout. */
+  confirmedMs(layout: Layout): number {
+    return this.#confirmedMs.get(layout) ?? -Infinity
+  }
+
   /** Called after a commit has succeeded. */
-  committed(commits: readonly TaskCommit[]): void {
+  committed(commits: Commit['tasks']): void {
     const { repartitionTopics } = this.#context.topology
     for (const { offsets, changes } of commits) {
       this.#hasCommittedState ||= changes.length > 0
@@ -38,15 +49,29 @@ export class TopicMaintenance {
   /** Resolves when the signal aborts. Rejects if the topics have changed so that the topology cannot run. */
   async run(signal: AbortSignal): Promise<void> {
     const context = this.#context
-    while (!signal.aborted) {
-      await pause(INTERVAL_MS, { timers: context.client.ports.timers, signal })
-      await this.flush(signal)
+    const { clock, timers } = context.client.ports
+    const confirms = context.topology.growingTopics.length > 0 && context.settings.until === undefined
+    for (let dueMs = clock.monotonicMs() + INTERVAL_MS; !signal.aborted; ) {
+      await pause(confirms ? CONFIRM_MS : INTERVAL_MS, { timers, signal })
       try {
+        if (confirms && (await this.#confirm(signal)) && clock.monotonicMs() < dueMs) continue
+        dueMs = clock.monotonicMs() + INTERVAL_MS
+        await this.flush(signal)
         if (await hasChanged(context, this.layout, signal)) this.layout = await prepareLayout(context, signal)
+        await this.#outputTimes.refresh(signal)
       } catch (error) {
         if (!signal.aborted && !isRetriable(error)) throw error
       }
     }
+  }
+
+  /** Returns false if an input has gained partitions. */
+  async #confirm(signal: AbortSignal): Promise<boolean> {
+    // A producer may learn of a new partition before the broker that answers this request does.
+    const asOfMs = this.#context.client.ports.clock.wallMs() - CONFIRM_MS
+    if (!(await hasSamePartitions(this.#context, this.layout, signal))) return false
+    this.#confirmedMs.set(this.layout, asOfMs)
+    return true
   }
 
   /** Never rejects, because processing does not depend on these requests. */

@@ -1,12 +1,13 @@
 /** The base of a task's inputs: the queue of fetched records, and the position. */
 import type { ConsumerRecord } from '@ottla/client/consumer'
-import type { Receiver, Scope } from '../operators/operator.ts'
+import type { Receiver } from '../operators/item.ts'
+import type { Scope } from '../operators/operator.ts'
 import type { InputPosition, InputProgress } from '../topology.ts'
 
 export interface InputOptions {
   readonly topic: string
-  /** Infinity if the input never becomes idle, as when no operator downstream uses time. */
-  readonly idleMs: number
+  /** Whether an operator downstream uses event time. Otherwise the input never becomes idle. */
+  readonly usesTime: boolean
   /** Whether a table is computed from the input. Such an input is processed first when timestamps are equal. */
   readonly feedsTable: boolean
   readonly next: Receiver
@@ -28,10 +29,10 @@ export abstract class Input {
   #index = 0
   #nextOffset: number | null
 
-  constructor(scope: Scope, { topic, idleMs, feedsTable, next }: InputOptions) {
+  constructor(scope: Scope, { topic, usesTime, feedsTable, next }: InputOptions) {
     this.scope = scope
     this.topic = topic
-    this.idleMs = idleMs
+    this.idleMs = usesTime ? scope.time.idleMs : Infinity
     this.feedsTable = feedsTable
     this.next = next
     this.#nextOffset = scope.context.positions.get(topic)?.offset ?? null

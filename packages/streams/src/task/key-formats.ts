@@ -9,7 +9,8 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey, type RecordBytes } from '@ottla/protocol/records'
 import { canonicalKey, canonicalText } from '../encoding/keys.ts'
 import { isPlainObject } from '../encoding/values.ts'
-import { isPromise, reasonOf } from '../operators/operator.ts'
+import { reasonOf } from '../operators/errors.ts'
+import { isPromise } from '../operators/operator.ts'
 
 /** An error message shows this many bytes of a key. */
 const SHOWN_BYTES_MAX = 100
@@ -88,7 +89,7 @@ function encodeKey(key: unknown, { topic, format }: TopicKeyFormat): RecordBytes
   return format.encode(canonicalKey(key), { topic, part: 'key', headers: [] })
 }
 
-function shown(bytes: RecordBytes): string {
+export function shown(bytes: RecordBytes): string {
   const text = Buffer.from(bytes as Uint8Array).toString('latin1', 0, SHOWN_BYTES_MAX)
   return text.replace(/[^ -~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`)
 }

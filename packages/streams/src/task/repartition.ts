@@ -1,50 +1,23 @@
 /**
  * The writer and the reader of a repartition topic. Each upstream task is a channel into each partition, with its own event time.
  *
- * A record has no key. Its value is a `Pack`, encoded by `encodeValue`: a batch of events, the channel's watermark before the events, and
- * its watermark and status after them. A pack without events reports only the watermark and status. The reader stores its `Channels` in the
- * store of the operator that it feeds, under "i" and the topic.
+ * packs.ts has the format of the records. The reader stores its `Channels` in the store of the operator that it feeds, under "i" and the
+ * topic.
  *
  * Invariant: an event carries its source partition's watermark, which determines whether it is late. Windows close at the minimum watermark
  * of the channels, which is never higher. Repartitioning therefore never makes a record late, regardless of how the channels interleave. An
  * idle channel keeps sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
  */
-import type { RecordHeader } from '@ottla/protocol/records'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
+import type { Epoch, Stage } from '../operators/barriers.ts'
 import { CombinedTime } from '../operators/combined-time.ts'
-import { type Item, NO_HEADERS, type Receiver, type Scope } from '../operators/operator.ts'
+import type { Item, Receiver } from '../operators/item.ts'
+import { NO_HEADERS, type Scope } from '../operators/operator.ts'
 import { calling, ENCODINGS_IN_FLIGHT_MAX } from '../operators/stateless.ts'
-import type { Store } from '../topology.ts'
+import type { ChannelStatus, UnsentEvents } from '../topology.ts'
 import { Input, type InputOptions } from './input.ts'
 import { type KeyFormat, partitionOfKey } from './key-formats.ts'
-
-const PACK_VERSION = 1
-/** The maximum length of a packed record, in characters. A larger event is sent in a record of its own. */
-const PACK_LENGTH_MAX = 16 * 1024
-/**
- * A finished reader discards the end markers of its channels, so that they cannot end a later run. The reader needs the markers again if it
- * or one of its writers restarts within the same run. So an ended channel resends its marker at this interval, at the same wall-clock times
- * in all tasks.
- */
-export const END_RESEND_MS = 5000
-
-/** A number is the wall-clock time up to which the channel is confirmed to be idle. */
-type Status = 'active' | 'ended' | number
-/**
- * The timestamp is relative to the pack's `baseMs`, and the watermark is relative to the timestamp, because small integers are cheap to
- * serialize.
- */
-type Event = [sinceBaseMs: number, watermarkAheadMs: number, key: unknown, value: unknown, headers?: RecordHeader[]]
-/** The value of a repartition record. A watermark is null until the channel has one. */
-type Pack = [
-  version: number,
-  channel: number,
-  afterMs: number | null,
-  status: Status,
-  beforeMs: number | null,
-  events: Event[],
-  baseMs: number,
-]
+import { baseOf, type ChannelReport, type Event, PACK_LENGTH_MAX, PACK_VERSION, type Pack, packOf } from './packs.ts'
 
 interface Channels {
   watermarkMs: number
@@ -52,7 +25,7 @@ interface Channels {
   sentMs: number
   /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
   isFinished: boolean
-  readonly channels: { watermarkMs: number; status: Status }[]
+  readonly channels: { watermarkMs: number; status: ChannelStatus }[]
 }
 
 export interface WriterOptions {
@@ -78,45 +51,40 @@ export function repartitionWriter(scope: Scope, options: WriterOptions): Receive
 
 class PackWriter {
   readonly #scope: Scope
+  readonly #stage: Stage
   readonly #options: WriterOptions
-  /** For each partition, the unsent events, their total length and times, and the header of the last pack. */
-  readonly #targets: { events: string[]; length: number; baseMs: number; beforeMs: number; sentHeader: string }[]
+  #unsent: (UnsentEvents | null)[]
   #watermarkMs = -Infinity
-  #status: Status = 'active'
-  #endRound = 0
+  #status: ChannelStatus = 'active'
 
   constructor(scope: Scope, options: WriterOptions) {
     this.#scope = scope
+    this.#stage = scope.stage
     this.#options = options
-    const length = scope.context.partitionCounts.get(options.topic)!
-    this.#targets = Array.from({ length }, () => ({
-      events: [],
-      length: 0,
-      baseMs: 0,
-      beforeMs: -Infinity,
-      sentHeader: '',
-    }))
-    scope.drains.push(() => this.#flushAll())
+    this.#unsent = Array.from({ length: scope.context.partitionCounts.get(options.topic)! }, () => null)
+    scope.stage.flushes.push(() => this.#endEpoch())
   }
 
   write(item: Item, partition: number): void {
     const { key, value, timestampMs, watermarkMs, headers } = item
-    const target = this.#targets[partition]!
-    if (target.length === 0) {
-      target.baseMs = timestampMs
-      target.beforeMs = this.#watermarkMs
-    }
-    const event: Event = [timestampMs - target.baseMs, watermarkMs - timestampMs, key, value]
+    const baseMs = this.#unsent[partition]?.baseMs ?? baseOf(timestampMs)
+    const event: Event = [timestampMs - baseMs, watermarkMs - timestampMs, key, value]
     if (headers.length > 0) event.push(headers.map((header) => ({ key: header.key, value: header.value })))
     const text = encodeValue(event)
-    if (target.length > 0 && target.length + text.length > PACK_LENGTH_MAX) {
-      this.#flush(partition)
-      this.write(item, partition)
-      return
+    const earlier = this.#unsent[partition]!
+    // The last event of an epoch always stays unsent, so that its record can carry the watermarks of all tasks of the instance.
+    if (earlier !== null && (!this.#options.packsEvents || earlier.length + text.length > PACK_LENGTH_MAX)) {
+      this.#flush(partition, {
+        ...this.#header,
+        watermarkMs: this.#options.packsEvents ? this.#watermarkMs : earlier.beforeMs,
+      })
+      return this.write(item, partition)
     }
-    target.events.push(text)
-    target.length += text.length + 1
-    if (!this.#options.packsEvents) this.#flush(partition)
+    const unsent = earlier ?? { texts: [], length: 0, baseMs, beforeMs: this.#watermarkMs }
+    this.#unsent[partition] = unsent
+    unsent.texts.push(text)
+    unsent.length += text.length + 1
+    if (unsent.length > PACK_LENGTH_MAX) this.#flush(partition, this.#header)
   }
 
   advance(watermarkMs: number, idleAsOfMs: number | null): void {
@@ -128,33 +96,27 @@ class PackWriter {
     }
   }
 
-  #flushAll(): void {
-    const round = Math.floor(this.#scope.nowMs / END_RESEND_MS)
-    for (const [partition, target] of this.#targets.entries()) {
-      if (this.#status === 'ended' && round !== this.#endRound) target.sentHeader = ''
-      this.#flush(partition)
-    }
-    this.#endRound = round
+  get #header() {
+    return { channel: this.#scope.context.partition, watermarkMs: this.#watermarkMs, status: this.#status }
   }
 
-  #flush(partition: number): void {
-    const { context } = this.#scope
-    const target = this.#targets[partition]!
-    const header = `${PACK_VERSION},${context.partition},${JSON.stringify(this.#watermarkMs)},${JSON.stringify(this.#status)}`
-    if (target.length === 0 && header === target.sentHeader) return
-    // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until the commit.
-    context.send(this.#options.topic, {
-      partition,
-      value: `[${header},${JSON.stringify(target.beforeMs)},[${target.events.join()}],${target.baseMs}]`,
-    })
-    target.events = []
-    target.length = 0
-    target.sentHeader = header
+  #flush(partition: number, header: Parameters<typeof packOf>[0]): void {
+    const value = packOf(header, this.#unsent[partition]!)
+    this.#stage.epoch.send(this.#options.topic, { partition, value }, this.#scope.current)
+    this.#unsent[partition] = null
+  }
+
+  #endEpoch(): void {
+    const { topic, packsEvents } = this.#options
+    this.#stage.epoch.channels.push({ ...this.#header, topic, packsEvents, unsent: this.#unsent })
+    this.#unsent = this.#unsent.map(() => null)
   }
 }
 
 export class RepartitionInput extends Input {
-  readonly #store: Store
+  readonly #store: string
+  /** Whether the writers read source topics that may gain partitions. */
+  readonly #mayGainChannels: boolean
   readonly #key: string
   readonly #state: Channels
   readonly #combinedTime = new CombinedTime()
@@ -162,19 +124,20 @@ export class RepartitionInput extends Input {
   #isChanged = false
   #nowMs = -Infinity
   /**
-   * Until this time, idle channels still hold back the watermark. After a start, or when one of several idle channels becomes active, the
-   * other channels may have records that their tasks have not committed yet.
+   * If the clock advances event time, idle channels still hold back the watermark until this time. After a start, or when one of several
+   * idle channels becomes active, the other channels may have records that their tasks have not committed yet.
    */
   #trustsIdleFromMs: number | null = null
 
-  constructor(scope: Scope, options: InputOptions & { store: string; channelCount: number }) {
+  constructor(scope: Scope, options: InputOptions & { store: string; channelCount: number; mayGainChannels: boolean }) {
     super(scope, options)
     scope.readsRepartition = true
-    this.#store = scope.store(options.store)
+    this.#store = options.store
+    this.#mayGainChannels = options.mayGainChannels
     this.#key = `i${options.topic}`
-    const stored = this.#store.get(this.#key) as Channels | undefined
+    const stored = scope.store(options.store).get(this.#key) as Channels | undefined
     const channels = Array.from({ length: options.channelCount }, (_, index) => {
-      return { watermarkMs: -Infinity, status: 'active' as Status, ...stored?.channels[index] }
+      return { watermarkMs: -Infinity, status: 'active' as ChannelStatus, ...stored?.channels[index] }
     })
     this.watermarkMs = stored?.watermarkMs ?? -Infinity
     this.#state = {
@@ -186,7 +149,8 @@ export class RepartitionInput extends Input {
   }
 
   get hasEnded(): boolean {
-    return this.queuedCount === 0 && (this.#state.isFinished || this.#haveAllEnded)
+    const stops = this.scope.context.stopsAtMs !== null
+    return this.queuedCount === 0 && (stops || this.#state.isFinished || this.#haveAllEnded)
   }
 
   protected get metadata(): string {
@@ -200,8 +164,11 @@ export class RepartitionInput extends Input {
   }
 
   step(): number {
-    const [, index, afterMs, status, beforeMs, events, baseMs] = this.#pack!
-    const { signal } = this.scope.context
+    const [, index, afterMs, status, beforeMs, events, baseMs, others = []] = this.#pack!
+    const { scope } = this
+    const { signal } = scope.context
+    const origin = this.head!
+    scope.current = { origin, key: null }
     this.#pack = null
     this.#state.sentMs = Math.max(this.#state.sentMs, this.head!.timestampMs)
     // A channel is unknown if its source topic has gained partitions since this task was created.
@@ -214,19 +181,28 @@ export class RepartitionInput extends Input {
       const timestampMs = baseMs + event[0]
       const watermarkMs = timestampMs + event[1]
       const headers = event[4] ?? NO_HEADERS
-      this.next.push({ key: event[2], value: event[3], timestampMs, watermarkMs, headers, signal })
+      const item = { key: event[2], value: event[3], timestampMs, watermarkMs, headers, signal, origin }
+      scope.current = item
+      this.next.push(item)
     }
     this.shift()
-    if (channel !== undefined) {
-      if (status === 'active' && this.#state.channels.every((one) => typeof one.status === 'number'))
-        this.#trustsIdleFromMs = this.#nowMs + this.idleMs
-      channel.watermarkMs = Math.max(channel.watermarkMs, afterMs ?? -Infinity)
-      channel.status = status
-    }
-    if (status !== 'ended' || events.length > 0) this.#state.isFinished = false
+    this.#update([index, afterMs, status])
+    for (const other of others) this.#update(other)
+    if (events.length > 0) this.#state.isFinished = false
     this.#isChanged = true
     this.#advance()
     return Math.max(events.length, 1)
+  }
+
+  #update([index, watermarkMs, status]: ChannelReport): void {
+    const { channels } = this.#state
+    const channel = channels[index]
+    if (status !== 'ended') this.#state.isFinished = false
+    if (channel === undefined) return
+    if (status === 'active' && channels.every((one) => typeof one.status === 'number'))
+      this.#trustsIdleFromMs = this.#nowMs + this.idleMs
+    channel.watermarkMs = Math.max(channel.watermarkMs, watermarkMs ?? -Infinity)
+    channel.status = status
   }
 
   tick(nowMs: number): void {
@@ -236,7 +212,7 @@ export class RepartitionInput extends Input {
   }
 
   /** `isFinished` refers to the whole task. Until the task has finished, the end markers of its channels must survive a restart. */
-  save(isFinished: boolean): void {
+  save(epoch: Epoch, isFinished: boolean): void {
     const state = this.#state
     const finishes = isFinished && !state.isFinished && this.#haveAllEnded
     if (!this.#isChanged && !finishes && state.watermarkMs === this.watermarkMs) return
@@ -247,7 +223,7 @@ export class RepartitionInput extends Input {
       watermarkMs,
       status: state.isFinished ? 'active' : status,
     }))
-    this.#store.put(this.#key, { ...state, channels })
+    epoch.inputStates.push({ store: this.#store, key: this.#key, value: { ...state, channels } })
   }
 
   get #haveAllEnded(): boolean {
@@ -255,7 +231,8 @@ export class RepartitionInput extends Input {
   }
 
   #advance(): void {
-    const trustsIdle = this.#nowMs >= this.#trustsIdleFromMs!
+    const { context, time, readMs } = this.scope
+    const trustsIdle = !time.usesClock || context.stopsAtMs !== null || this.#nowMs >= this.#trustsIdleFromMs!
     const { channels, sentMs } = this.#state
     const times = channels.map(({ watermarkMs, status }) => ({
       watermarkMs: status === 'ended' ? Infinity : watermarkMs,
@@ -263,7 +240,13 @@ export class RepartitionInput extends Input {
     }))
     // Use the writers' send time, so that the watermark also advances while a backlog is processed. Cap it at the local time, in case a
     // writer's clock is ahead.
-    const { watermarkMs, idleAsOfMs } = this.#combinedTime.of(times, Math.min(sentMs, this.scope.nowMs))
+    let { watermarkMs, idleAsOfMs } = this.#combinedTime.of(times, Math.min(sentMs, readMs))
+    if (this.#mayGainChannels && watermarkMs !== Infinity) {
+      // A partition that was just added is like an input that is idle until the partition count was last confirmed.
+      const confirmedMs = context.partitionsConfirmedMs()
+      watermarkMs = Math.min(watermarkMs, this.#combinedTime.reachedBy(confirmedMs))
+      if (idleAsOfMs !== null) idleAsOfMs = Math.min(idleAsOfMs, confirmedMs)
+    }
     if (watermarkMs !== Infinity) this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
     this.next.advance(Math.max(this.watermarkMs, watermarkMs), idleAsOfMs)
   }

@@ -2,18 +2,20 @@
  * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
  * highest event time so far, and is committed as the metadata of the offset: "ottla-time:" and the time in ms.
  */
-import { msOfDate } from '@ottla/base/time'
+import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { partitionForKey } from '@ottla/protocol/records'
 import { TIME_MS_MAX } from '../encoding/keys.ts'
-import { NOWHERE, type Receiver, reasonOf, type Scope } from '../operators/operator.ts'
+import { reasonOf } from '../operators/errors.ts'
+import type { Receiver } from '../operators/item.ts'
+import { NOWHERE, type Scope } from '../operators/operator.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 import { Input, type InputOptions } from './input.ts'
-import { checkKeyBytes, isAsyncKeyFormat, type TopicKeyFormat } from './key-formats.ts'
+import { checkKeyBytes, isAsyncKeyFormat, shown, type TopicKeyFormat } from './key-formats.ts'
 
-const METADATA = /^ottla-time:(\d+)$/
+const METADATA = /^ottla-time:(\d+)(?: |$)/
 /** The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
 const CLOCK_STEP_MS = 1000
 const DECODINGS_IN_FLIGHT_MAX = 256
@@ -38,6 +40,8 @@ export interface SourceOptions extends InputOptions {
   readonly isJoined: boolean
   /** The formats that must re-encode each key to its original bytes. */
   readonly keyFormats: readonly TopicKeyFormat[]
+  /** Whether the records that exist at the start are processed before those of the task's other inputs. */
+  readonly loadsFirst: boolean
   readonly undecodable: Receiver
 }
 
@@ -57,8 +61,12 @@ export class SourceInput extends Input {
    * must not keep the input from becoming idle.
    */
   #hadData = true
-  /** The wall-clock time up to which elapsed time has been added to the watermark. */
+  #hasEverHadData = false
+  /** The wall-clock time at which the input becomes idle, or up to which elapsed time has been added to the watermark. */
   #clockFromMs = Infinity
+  /** Whether the decoded record is far in the future. */
+  #isFuture = false
+  #isLoading: boolean
   #checksPartition: boolean
   #processedCount = 0
 
@@ -68,6 +76,7 @@ export class SourceInput extends Input {
     this.#formats = options.typed.formats
     this.#isAsync = this.#formats.isAsync || options.keyFormats.some(isAsyncKeyFormat)
     this.#checksPartition = options.isJoined
+    this.#isLoading = options.loadsFirst
     const [, timeMs] = METADATA.exec(scope.context.positions.get(this.topic)?.metadata ?? '') ?? []
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
   }
@@ -85,18 +94,36 @@ export class SourceInput extends Input {
   }
 
   peek(): number | null {
-    if (this.#decoded !== null) return this.#timeMs
+    if (this.#decoded === null && !this.#decodeHead()) return null
+    return this.#isLoading || this.#isFuture ? -Infinity : this.#timeMs
+  }
+
+  /** Returns false while the record is decoded asynchronously. */
+  #decodeHead(): boolean {
     const record = this.head!
     const decoded = this.#isAsync ? this.#decodeAhead() : this.#decode(record)
-    if (decoded === null) return null
+    if (decoded === null) return false
     this.#decoded = decoded
     this.#timeMs = -Infinity
+    this.#isFuture = false
     try {
-      if (decoded.error === null) this.#timeMs = this.#eventTime(record, decoded)
+      if (decoded.error === null) this.#timeMs = this.#checkedTime(this.#eventTime(record, decoded))
     } catch (cause) {
       this.#decoded = { error: undecodable(record, { part: 'event time', cause }) }
     }
-    return this.#timeMs
+    return true
+  }
+
+  /** A time far in the future would close all windows. Its record is diverted if possible, and otherwise leaves the watermark unchanged. */
+  #checkedTime(timeMs: number): number {
+    const { nowMs, time } = this.scope
+    if (timeMs <= Math.max(nowMs, this.watermarkMs) + time.futureMsMax || !this.#options.usesTime) return timeMs
+    if (this.#options.undecodable !== NOWHERE)
+      throw new RangeError(
+        `${formatIsoTime(timeMs)} is more than ${time.futureMsMax} ms in the future (futureTolerance)`,
+      )
+    this.#isFuture = true
+    return timeMs
   }
 
   step(): number {
@@ -104,41 +131,55 @@ export class SourceInput extends Input {
     this.#decoded = null
     if (decoded.error !== null) this.#divert(record, decoded.error)
     else if (decoded.value === null && !this.#options.keepsTombstones) this.scope.skip(this.topic)
-    else {
-      this.#hadData ||= decoded.value !== null || this.#options.timeOf === undefined
-      if (this.#checksPartition) this.#checkPartition(record)
-      this.scope.sourceMs = Math.max(this.scope.sourceMs, record.timestampMs)
-      if (timestampMs > this.watermarkMs || this.#idleAsOfMs !== null) {
-        this.watermarkMs = Math.max(this.watermarkMs, timestampMs)
-        this.#idleAsOfMs = null
-        this.#advance(this.watermarkMs)
-      }
-      const { watermarkMs } = this
-      const { signal } = this.scope.context
-      this.next.push({
-        key: decoded.key,
-        value: decoded.value,
-        timestampMs,
-        watermarkMs,
-        headers: record.headers,
-        signal,
-      })
-    }
+    else this.#emit(record, { decoded, timestampMs })
     this.shift()
     return 1
   }
 
+  #emit(
+    record: ConsumerRecord,
+    { decoded, timestampMs }: { decoded: { key: unknown; value: unknown }; timestampMs: number },
+  ): void {
+    const { scope } = this
+    const { key, value } = decoded
+    const watermarkMs = this.#isFuture ? Math.max(this.watermarkMs, 0) : Math.max(this.watermarkMs, timestampMs)
+    const { signal } = scope.context
+    const item = { key, value, timestampMs, watermarkMs, headers: record.headers, signal, origin: record }
+    scope.current = item
+    if (this.#checksPartition) this.#checkPartition(record)
+    if (this.#isFuture) scope.context.report({ type: 'future', source: this.topic })
+    else {
+      this.#hadData ||= value !== null || this.#options.timeOf === undefined
+      this.#hasEverHadData ||= this.#hadData
+      scope.sourceMs = Math.max(scope.sourceMs, record.timestampMs)
+      if (watermarkMs > this.watermarkMs || this.#idleAsOfMs !== null) {
+        this.watermarkMs = watermarkMs
+        this.#idleAsOfMs = null
+        this.#advance(watermarkMs)
+        scope.current = item
+      }
+    }
+    this.next.push(item)
+  }
+
   tick(nowMs: number): void {
+    if (this.queuedCount === 0 && this.state !== 'lagging') this.#isLoading = false
+    const { stopsAtMs } = this.scope.context
+    if (stopsAtMs !== null) {
+      // A run that stops at the end of its input cannot wait for a partition, so a partition is idle if the run has no record from it.
+      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && this.idleMs !== Infinity ? stopsAtMs : null
+      return this.#advance(this.watermarkMs)
+    }
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
     const staysIdle = this.isDecoding && this.state === 'caught-up'
-    this.#idleAsOfMs = this.#runClock(nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
+    this.#idleAsOfMs = this.#idleAsOf(nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
     // Records blocked by an open transaction may have any event time, so even a backlog with old timestamps must not overtake them.
     if (this.isBlocked && this.#idleAsOfMs !== null) this.scope.sourceMs = Math.max(this.scope.sourceMs, nowMs)
     this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
   }
 
-  /** Returns the time up to which the input is confirmed to be idle, or null. The clock advances the watermark of an idle input. */
-  #runClock(nowMs: number): number | null {
+  /** Returns the time up to which the input counts as idle, or null if it is active. */
+  #idleAsOf(nowMs: number): number | null {
     if (this.#hadData || this.state !== 'caught-up') this.#clockFromMs = nowMs + this.idleMs
     this.#hadData = false
     // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
@@ -147,6 +188,8 @@ export class SourceInput extends Input {
     const asOfMs = Math.min(nowMs, Math.floor(this.confirmedMs / stepMs) * stepMs)
     const elapsedMs = Math.floor(asOfMs - this.#clockFromMs)
     if (this.queuedCount > 0 || elapsedMs < 0) return null
+    // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by `idleMs`.
+    if (!this.scope.time.usesClock) return asOfMs - this.idleMs
     if (elapsedMs >= stepMs) {
       this.watermarkMs += elapsedMs
       this.#clockFromMs += elapsedMs
@@ -230,7 +273,10 @@ export class SourceInput extends Input {
     const value: Undecodable = { topic, partition, offset, bytes: detached(record.value), reason: error.message }
     const timestampMs = Math.min(Math.max(record.timestampMs, 0), TIME_MS_MAX)
     scope.context.report({ type: 'undecodable', source: topic })
-    receiver.push({ key: detached(record.key), value, timestampMs, watermarkMs, headers, signal: scope.context.signal })
+    const { signal } = scope.context
+    const item = { key: detached(record.key), value, timestampMs, watermarkMs, headers, signal, origin: record }
+    scope.current = item
+    receiver.push(item)
   }
 
   #checkPartition({ key, topic, partition, offset }: ConsumerRecord): void {
@@ -253,10 +299,11 @@ function detached<T>(content: T): T {
 }
 
 function undecodable(
-  { topic, partition, offset }: ConsumerRecord,
+  { topic, partition, offset, key }: ConsumerRecord,
   { part, cause }: { part: string; cause: unknown },
 ): Error {
   const reason = reasonOf(cause)
-  const message = `Cannot decode the ${part} of the record at offset ${offset} of "${topic}-${partition}": ${reason}`
+  const shownKey = key === null ? '' : ` (its key is ${shown(key)})`
+  const message = `Cannot decode the ${part} of the record at offset ${offset} of "${topic}-${partition}": ${reason}${shownKey}`
   return new DecodingError(message, { cause })
 }

@@ -4,7 +4,7 @@ import { deferred } from '@ottla/base'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
 import { type Stream, StreamsApp, session, sliding, tumbling, type Windows } from '../index.ts'
 import { LEFT, OUT, pair, RIGHT, windowText } from '../testing/app-fixture.ts'
-import { END_RESEND_MS } from './repartition.ts'
+import { END_RESEND_MS } from './packs.ts'
 
 function clusterOf(define: (app: StreamsApp) => Stream<string | null, string>): MemoryCluster {
   const app = new StreamsApp({ id: 'test', idle: 'never' })
@@ -47,11 +47,8 @@ test('a task that is closed does not wait for its handlers, and discards their r
   cluster.append('l', { value: 'x' })
   const [one] = cluster.tasks
   const stepping = cluster.step(one!)
-  const draining = one!.running!.task.drain()
   cluster.close(one!)
-  await assert.rejects(draining, { name: 'AbortError' })
   handlerResult.resolve('too late')
-  one!.woken.resolve()
   await assert.rejects(stepping, { name: 'AbortError' })
   assert.deepEqual(output(cluster), [])
 })
@@ -241,6 +238,8 @@ test('during a backlog, the watermark of a merge passes an idle input, but only 
     const records = cluster.records(topic)
     task.add(topic, records.slice(-timestamps.length), { nextOffset: records.length, state: 'caught-up', confirmedMs })
     task.process({ nowMs: 9000, recordsMax: 10 })
+    task.beginCheckpoint({ isFinal: true })
+    cluster.commit(cluster.tasks[0]!)
   }
   task.add('r', [], { nextOffset: 0, state: 'caught-up', confirmedMs: 5000 })
   deliver('l', [100, 200, 8000], 9000)

@@ -1,27 +1,43 @@
 /** A task merges its inputs by event time, and schedules the incremental and asynchronous work of its operators. */
-import { DecodingError } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { PAGE_ENTRIES } from '../encoding/keys.ts'
-import { reasonOf, type Scope } from '../operators/operator.ts'
-import type { InputPosition, InputProgress, Task } from '../topology.ts'
+import type { Scope } from '../operators/operator.ts'
+import type { Checkpoint, InputPosition, InputProgress, Task } from '../topology.ts'
+import { Checkpoints, type Stages } from './checkpoints.ts'
 import type { Input } from './input.ts'
 import { RepartitionInput } from './repartition.ts'
 
 /** How often a saturated task updates the idleness of its inputs. Each update occupies slots in the queues of asynchronous operators. */
 const SATURATED_TICK_MS = 100
 
+/** The metadata of the first input's offset ends with the number of the task's late records, which the console shows. */
+const LATE_COUNT = /(?:^| )late:(\d+)$/
+
 export class StreamTask implements Task {
   readonly #scope: Scope
   /** The inputs, in the order in which they are processed when their timestamps are equal. */
   readonly #inputs: readonly Input[]
+  readonly #checkpoints: Checkpoints
+  /** The late records that the task's earlier incarnations have committed. */
+  readonly #earlierLateCount: number
   #lastInput: Input | null = null
+  /** Whether the operators have received anything since the last barrier. */
+  #hasWorked = true
+  /** Whether the task had finished when its last barrier started. */
+  #wasFinished = false
   /** Whether the operators have received the end of all inputs. */
   #hasEnded = false
   /** The wall-clock time at which a tick was first skipped, or null if none was skipped since the last tick. */
   #tickSkippedMs: number | null = null
 
-  constructor(scope: Scope, inputs: readonly Input[]) {
+  constructor(scope: Scope, inputs: readonly Input[], stages: Stages) {
+    const { partition, positions } = scope.context
+    const { topic } = inputs[0]!
+    const offset = positions.get(topic)?.offset ?? 0
+    scope.current = { origin: { topic, partition, offset: Math.max(offset - 1, 0), isDerived: true }, key: null }
     this.#scope = scope
+    this.#checkpoints = new Checkpoints(scope, stages)
+    this.#earlierLateCount = inputs.reduce((count, input) => count + lateCountIn(positions.get(input.topic)), 0)
     this.#inputs = inputs.toSorted((left, right) => Number(right.feedsTable) - Number(left.feedsTable))
   }
 
@@ -34,9 +50,17 @@ export class StreamTask implements Task {
     return this.#input(topic).queuedCount
   }
 
-  process({ nowMs, recordsMax }: { nowMs: number; recordsMax: number }): number {
-    const { deferred } = this.#scope
+  process(options: { nowMs: number; recordsMax: number }): number {
     this.#scope.check()
+    try {
+      return this.#checkpoints.isFull ? 0 : this.#process(options)
+    } catch (cause) {
+      throw this.#scope.blame(cause)
+    }
+  }
+
+  #process({ nowMs, recordsMax }: { nowMs: number; recordsMax: number }): number {
+    const { deferred } = this.#scope
     this.#scope.nowMs = nowMs
     if (this.#lastInput === null) this.#tick(nowMs)
     let count = 0
@@ -62,23 +86,58 @@ export class StreamTask implements Task {
     return Math.max(count, deferred.size)
   }
 
-  async drain(): Promise<void> {
-    const scope = this.#scope
-    scope.check()
-    for (const drain of scope.drains.toReversed()) {
-      await drain()
-      scope.check()
+  beginCheckpoint({ isFinal }: { isFinal: boolean }): void {
+    this.#scope.check()
+    if (!isFinal && !this.#checkpoints.canBegin) return
+    try {
+      this.#beginCheckpoint()
+      // A barrier can release buffered records, so only the next one can prove that the task has finished.
+      if (!this.#wasFinished && this.#hasFinished) this.#beginCheckpoint()
+    } catch (cause) {
+      throw this.#scope.blame(cause)
     }
-    for (const input of this.#inputs) if (input instanceof RepartitionInput) input.save(this.isFinished)
-    if (scope.deferred.size > 0) scope.context.wake()
+    if (this.#scope.deferred.size > 0) this.#scope.context.wake()
   }
 
-  positions(): Map<string, InputPosition> {
-    return new Map(this.#inputs.flatMap(({ topic, position }) => (position === null ? [] : [[topic, position]])))
+  takeCheckpoint(): Checkpoint | null {
+    this.#scope.check()
+    return this.#checkpoints.take()
+  }
+
+  get checkpointCounts(): Task['checkpointCounts'] {
+    return this.#checkpoints.counts
+  }
+
+  get outputBytes(): number {
+    return this.#checkpoints.outputBytes
   }
 
   get isFinished(): boolean {
-    return this.#hasEnded && this.#scope.deferred.size === 0
+    return this.#wasFinished && this.#hasFinished && this.#checkpoints.counts.begun === 0
+  }
+
+  get #hasFinished(): boolean {
+    const { deferred, busy } = this.#scope
+    return this.#hasEnded && !this.#hasWorked && deferred.size === 0 && busy.size === 0
+  }
+
+  #beginCheckpoint(): void {
+    const { epoch, derivedOrigin, lateCount } = this.#scope
+    this.#wasFinished = this.#hasFinished
+    this.#hasWorked = false
+    epoch.origin = derivedOrigin
+    const positions = new Map<string, InputPosition>()
+    for (const input of this.#inputs) {
+      if (input instanceof RepartitionInput) input.save(epoch, this.#wasFinished)
+      const { topic, position } = input
+      const count = positions.size === 0 ? this.#earlierLateCount + lateCount : 0
+      if (position === null) continue
+      positions.set(
+        topic,
+        count === 0 ? position : { ...position, metadata: `${position.metadata} late:${count}`.trim() },
+      )
+    }
+    this.#checkpoints.begin(positions)
   }
 
   get isBusy(): boolean {
@@ -98,12 +157,15 @@ export class StreamTask implements Task {
   #tick(nowMs: number): void {
     this.#tickSkippedMs = null
     for (const input of this.#inputs) input.tick(nowMs)
-    this.#hasEnded = this.#inputs.every(({ hasEnded }) => hasEnded)
+    const hasEnded = this.#inputs.every((input) => input.hasEnded)
+    this.#hasWorked ||= hasEnded !== this.#hasEnded
+    this.#hasEnded = hasEnded
   }
 
   #resume(): void {
     const [operator] = this.#scope.deferred
     this.#scope.deferred.delete(operator!)
+    this.#hasWorked = true
     operator!.resume()
   }
 
@@ -126,14 +188,13 @@ export class StreamTask implements Task {
   }
 
   #step(input: Input): number {
-    const { topic, partition, offset } = input.head!
+    this.#scope.epoch.inputBytes += input.head!.value?.length ?? 0
     this.#lastInput = input
-    try {
-      return input.step()
-    } catch (cause) {
-      if (cause instanceof DecodingError) throw cause
-      const reason = reasonOf(cause)
-      throw new Error(`Cannot process the record at offset ${offset} of "${topic}-${partition}": ${reason}`, { cause })
-    }
+    this.#hasWorked = true
+    return input.step()
   }
+}
+
+function lateCountIn(position: InputPosition | undefined): number {
+  return Number(LATE_COUNT.exec(position?.metadata ?? '')?.[1] ?? 0)
 }

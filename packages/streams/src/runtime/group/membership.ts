@@ -100,7 +100,7 @@ export class Membership {
 
   #report(): MemberReport {
     const { until, standbys } = this.#context.settings
-    const own = { joinCount: ++this.#joinCount, startedMs: this.#startedMs, isBounded: until === 'end', standbys }
+    const own = { joinCount: ++this.#joinCount, startedMs: this.#startedMs, isBounded: until !== undefined, standbys }
     return { ...own, ...this.#host.report() }
   }
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { MemoryStateDirectory } from '../../testing/memory-state-file.ts'
-import type { StoreCodec, StoreRange } from '../../topology.ts'
+import type { Change, StoreCodec, StoreRange } from '../../topology.ts'
 import { CachedStore, savedView } from './cached-store.ts'
 import { LocalState } from './local-state.ts'
 import { SortedKeys } from './sorted-keys.ts'
@@ -13,8 +13,12 @@ const CODEC: StoreCodec = {
   encode: (value) => ((value as string).length % 2 === 0 ? Buffer.from(value as string) : (value as string)),
   decode: (bytes) => bytes.toString(),
 }
-const VALUES = ['', 'a\0b', 'é', '語語', 'value']
+const VALUES = ['', 'a\0b', 'é', '語語', 'value', 'large'.repeat(50)]
 const ALL = { from: '\0', to: '\xff\xff\xff\xff', limit: 1_000_000 }
+
+function save(state: LocalState): void {
+  for (const copy of state.copies) Array.from(copy.save())
+}
 
 function rangeOf(model: ReadonlyMap<string, string>, { from, to, limit, isReverse }: StoreRange): [string, string][] {
   const entries = [...model].filter(([key]) => key >= from && key < to).sort(([a], [b]) => (a < b ? -1 : 1))
@@ -31,17 +35,25 @@ test('a store behaves like a sorted map across commits, saves, evictions, rollba
     let state = new LocalState(directory.open())
     let store = new CachedStore(state.create(NAME, 0), CODEC)
     let [model, committed] = [new Map<string, string>(), new Map<string, string>()]
+    let checkpoints: { changes: Change[]; model: Map<string, string> }[] = []
     const commit = (): void => {
-      const changes = store.takeChanges()
-      for (const { storeKey, value } of changes) changelog.push([storeKey, value])
-      store.committed(changes, changelog.length)
-      committed = new Map(model)
+      const checkpoint = checkpoints.shift()
+      if (checkpoint === undefined) return
+      for (const { storeKey, value } of checkpoint.changes) changelog.push([storeKey, value])
+      store.committed(checkpoint.changes, changelog.length)
+      committed = checkpoint.model
     }
     const restore = (): void => {
       const copy = state.find(NAME)!
-      for (const [key, value] of changelog.slice(copy.nextOffset)) copy.apply(key, value)
-      copy.nextOffset = changelog.length
-      state.save()
+      checkpoints = []
+      copy.isLoading = random.below(2) === 0
+      for (const [key, value] of changelog.slice(copy.nextOffset)) {
+        copy.apply(key, value)
+        copy.nextOffset++
+        if (random.below(8) === 0) save(state)
+      }
+      copy.isLoading = false
+      save(state)
       assert.deepEqual(savedView(copy, CODEC).range(ALL), rangeOf(committed, ALL), `seed ${seed}`)
       store = new CachedStore(copy, CODEC)
       model = new Map(committed)
@@ -58,10 +70,10 @@ test('a store behaves like a sorted map across commits, saves, evictions, rollba
       else if (choice < 180) {
         const range = { from: key, to: keyOf(), limit: 1 + random.below(6), isReverse: random.below(3) === 0 }
         assert.deepEqual(store.range(range), rangeOf(model, range), `seed ${seed}`)
-      } else if (choice < 195) commit()
+      } else if (choice < 186) checkpoints.push({ changes: store.takeChanges(), model: new Map(model) })
+      else if (choice < 194) commit()
       else if (choice < 198) {
-        commit()
-        state.save()
+        if (random.below(2) === 0) save(state)
         store.evict(random.below(store.bytes + 1))
       } else if (choice < 199) restore()
       else {
@@ -87,7 +99,7 @@ test('eviction shrinks the cache to the target size, and keeps recently used ent
   const store = new CachedStore(state.create(NAME, 0), { ...CODEC, decode: (bytes) => ++decodedCount && String(bytes) })
   for (let key = 0; key < 100; key++) store.put(`key ${key}`, 'value')
   store.committed(store.takeChanges(), 100)
-  state.save()
+  save(state)
   store.get('key 0')
   const bytesMax = store.bytes / 10
   store.evict(bytesMax)
@@ -99,7 +111,7 @@ test('eviction shrinks the cache to the target size, and keeps recently used ent
 test('ignores local state that belongs to a different changelog, and replaces it with empty state', () => {
   const state = new LocalState(new MemoryStateDirectory().open())
   state.create(NAME, 0).apply('key', 'value')
-  state.save()
+  save(state)
   const recreated = { ...NAME, changelogId: 'b' }
   assert.equal(state.find(recreated), undefined)
   assert.equal(state.create(recreated, 0).isEmpty, true)

@@ -2,14 +2,15 @@
  * The store of an active task: a write-back cache of decoded values in front of the local state store. Uncommitted writes exist only here,
  * so dropping this object rolls them back.
  *
- * Invariant: every key whose current value differs from the value on disk has a cache entry. So entries are evicted only after a commit
- * and a save.
+ * Invariant: every key whose current value differs from the value on disk has a cache entry. So an entry is evicted only when its last
+ * change has been committed and saved.
  */
 import { assert } from '@ottla/base'
 import type { RecordBytes } from '@ottla/protocol/records'
-import type { ReadonlyStore, Store, StoreCodec, StoreKey, StoreRange } from '../../topology.ts'
-import type { StoreCopy } from './local-state.ts'
+import { UnstorableError } from '../../operators/barriers.ts'
+import type { Change, ReadonlyStore, Store, StoreCodec, StoreKey, StoreRange } from '../../topology.ts'
 import { SortedKeys } from './sorted-keys.ts'
+import type { StoreCopy } from './store-copy.ts'
 
 /** The estimated memory of an entry beyond its key and value, in bytes. */
 const ENTRY_OVERHEAD_BYTES = 150
@@ -33,19 +34,13 @@ interface Entry {
   isUsed: boolean
 }
 
-/** A changelog record, in the form that the producer accepts. */
-export interface Change {
-  readonly partition: number
-  readonly key: RecordBytes
-  readonly value: RecordBytes | null
-  readonly storeKey: StoreKey
-}
-
 export class CachedStore implements Store {
   readonly copy: StoreCopy
   readonly #codec: StoreCodec
   readonly #entries = new Map<StoreKey, Entry>()
   #dirty: Entry[] = []
+  /** The changes that checkpoints have taken and that are not committed yet, oldest first. */
+  #uncommitted: readonly Change[] = []
   /**
    * Whether the cache has all entries, so that no read needs the local state store. This is true for an initially empty store until the
    * first eviction.
@@ -60,7 +55,7 @@ export class CachedStore implements Store {
 
   /** The local state store must have no unsaved changes. */
   constructor(copy: StoreCopy, codec: StoreCodec) {
-    assert(copy.isSaved, 'The local copy must have no unsaved changes when its cache is created')
+    assert(!copy.hasUnsavedChanges, 'The local copy must have no unsaved changes when its cache is created')
     this.copy = copy
     this.#codec = codec
     this.#isComplete = copy.isEmpty
@@ -114,13 +109,13 @@ export class CachedStore implements Store {
     return found
   }
 
-  /** Encodes the uncommitted writes. The caller must then either call `committed` or discard the store. */
+  /** The caller must later pass the changes to `committed`, in order, or discard the store. */
   takeChanges(): Change[] {
     const { partition } = this.copy.name
     const changes: Change[] = []
     for (const entry of this.#dirty) {
       const { key } = entry
-      const value = entry.value === undefined ? null : this.#codec.encode(entry.value)
+      const value = entry.value === undefined ? null : this.#encode(entry)
       if (value !== null || entry.isLogged)
         changes.push({ partition, key: Buffer.from(key, 'latin1'), value, storeKey: key })
       if (value !== null && this.#codec.detach !== undefined) entry.value = this.#codec.detach(entry.value, value)
@@ -131,7 +126,16 @@ export class CachedStore implements Store {
       else if (this.#isComplete) this.#remove(entry)
     }
     this.#dirty = []
+    if (changes.length > 0) this.#uncommitted = this.#uncommitted.concat(changes)
     return changes
+  }
+
+  #encode({ key, value }: Entry): RecordBytes {
+    try {
+      return this.#codec.encode(value)
+    } catch (cause) {
+      throw new UnstorableError(key, cause)
+    }
   }
 
   /**
@@ -139,19 +143,24 @@ export class CachedStore implements Store {
    */
   committed(changes: readonly Change[], nextOffset: number): void {
     for (const { storeKey, value } of changes) this.copy.apply(storeKey, value)
+    this.#uncommitted = this.#uncommitted.slice(changes.length)
     this.copy.nextOffset = Math.max(this.copy.nextOffset, nextOffset)
   }
 
   /** Evicts entries down to this size: first absent keys, then those that were not used since the last eviction, oldest first. */
   evict(bytesMax: number): void {
-    assert(this.copy.isSaved, 'The local copy must be saved before cache entries are evicted')
-    if (this.#bytes <= bytesMax || this.#dirty.length > 0) return
+    if (this.#bytes <= bytesMax) return
+    const pinned = new Set(this.copy.unsavedKeys())
+    for (const { storeKey } of this.#uncommitted) pinned.add(storeKey)
+    // A complete cache forgets deleted keys, whose values may still be on disk.
+    if (this.#isComplete) for (const key of pinned) if (!this.#entries.has(key)) this.#add(key, 0).isLogged = false
     this.#isComplete = false
     this.#index = null
-    for (const entry of this.#entries.values()) if (entry.value === undefined) this.#remove(entry)
+    const evict = (entry: Entry): void => void (entry.isDirty || pinned.has(entry.key) || this.#remove(entry))
+    for (const entry of this.#entries.values()) if (entry.value === undefined) evict(entry)
     for (let pass = 0; pass < 2 && this.#bytes > bytesMax; pass++) {
       for (const entry of this.#entries.values()) {
-        if (!entry.isUsed && this.#bytes > bytesMax) this.#remove(entry)
+        if (!entry.isUsed && this.#bytes > bytesMax) evict(entry)
         entry.isUsed = false
       }
     }
@@ -234,7 +243,10 @@ export function savedView(copy: StoreCopy, codec: StoreCodec): ReadonlyStore {
       const bytes = copy.get(key)
       return bytes === undefined ? undefined : codec.decode(bytes)
     },
-    range: (range) => copy.range(range).map(([key, bytes]) => [key, codec.decode(bytes)]),
+    range: (range) => {
+      if (copy.hasUnsavedChanges) Array.from(copy.save())
+      return copy.range(range).map(([key, bytes]) => [key, codec.decode(bytes)])
+    },
   }
 }
 

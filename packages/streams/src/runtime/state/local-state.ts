@@ -1,23 +1,25 @@
 /**
- * The local state stores, in one SQLite file. Each store partition (a `StoreCopy`) is a cache of its changelog partition.
+ * The local state stores, in one SQLite file.
  *
  * | table | columns |
  * | --- | --- |
  * | `instance` | `name`, `value`: the transactional id and the last member id of the instance |
- * | `copies` | `id`, `store`, `partition`, `changelog_id`, `next_offset`, `complete_at_ms` |
- * | `copy_<id>` | `key` (text, whose UTF-8 order is the order of the keys), `value` (text or blob) |
- *
- * Validity rule: a store partition contains the committed changelog records below `next_offset`, and no uncommitted ones.
- * Crash rule: changes are buffered in memory and are saved together with their offset, so a crash only moves `next_offset` back.
+ * | `copies` | `id`, `store`, `partition`, `changelog_id`, `next_offset`, `complete_at_ms`: a row for each `StoreCopy` |
+ * | `copy_<id>`, `large_<id>`, `load_<id>` | the entries of a copy (copy-tables.ts) |
+ * | `trash_<n>` | a table of a deleted copy, which is emptied in steps |
  */
-import type { RecordBytes } from '@ottla/protocol/records'
-import type { StoreKey, StoreRange } from '../../topology.ts'
-import type { StateFile } from './state-file.ts'
+import { nextTurn, type Timers } from '@ottla/base/time'
+import { createTables } from './copy-tables.ts'
+import { type StateFile, transaction } from './state-file.ts'
+import { type CopyName, type CopyRow, StoreCopy } from './store-copy.ts'
 
-/** Changes are saved when they reach this size. A save of this size blocks the event loop for about half a second. */
+/** Changes are saved when they reach this size. */
 const UNSAVED_BYTES_MAX = 16 * 1024 * 1024
-/** The estimated memory of an unsaved change beyond its key and value, in bytes. */
-const CHANGE_OVERHEAD_BYTES = 100
+/** One step of a purge deletes this many rows, or returns this many pages to the file system. */
+const PURGED_ROWS = 2000
+const PURGED_PAGES = 500
+/** The suffix of `changelog_id`. A release that reads only `copy_<id>` takes such a copy for another changelog's, and restores it. */
+const LAYOUT_SUFFIX = ' layout 2'
 
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS instance (name TEXT PRIMARY KEY, value TEXT NOT NULL);
@@ -25,24 +27,14 @@ const SCHEMA = `
     id INTEGER PRIMARY KEY AUTOINCREMENT, store TEXT NOT NULL, partition INTEGER NOT NULL, changelog_id TEXT NOT NULL,
     next_offset INTEGER NOT NULL, complete_at_ms INTEGER NOT NULL, UNIQUE (store, partition))`
 
-export interface CopyName {
-  readonly store: string
-  readonly partition: number
-  /** Identifies the changelog topic. It differs after the topic was recreated. */
-  readonly changelogId: string
-}
-
-interface CopyRow extends CopyName {
-  readonly id: number
-  readonly nextOffset: number
-  readonly completeAtMs: number
-}
-
 type InstanceField = 'transactional-id' | 'member-id'
 
 export class LocalState {
   readonly #file: StateFile
   readonly #copies = new Map<string, StoreCopy>()
+  /** The numbers of the trash tables, in ascending order. */
+  #trash: number[] = []
+  #hasFreePages = true
 
   /** Takes ownership of the file. */
   constructor(file: StateFile) {
@@ -51,7 +43,7 @@ export class LocalState {
       file.exec(SCHEMA)
       const columns = 'changelog_id AS changelogId, next_offset AS nextOffset, complete_at_ms AS completeAtMs'
       const rows = file.prepare(`SELECT id, store, partition, ${columns} FROM copies`).all() as unknown as CopyRow[]
-      for (const row of rows) this.#copies.set(keyOf(row), new StoreCopy(file, row))
+      transaction(file, () => this.#open(rows))
     } catch (error) {
       file.close()
       throw error
@@ -73,10 +65,10 @@ export class LocalState {
     const replaced = this.#copies.get(keyOf(name))
     if (replaced !== undefined) this.delete(replaced)
     const { store, partition, changelogId } = name
-    const id = this.#transaction(() => {
+    const id = transaction(this.#file, () => {
       const insert = this.#file.prepare('INSERT INTO copies VALUES (NULL, ?, ?, ?, 0, ?)')
-      const { lastInsertRowid } = insert.run(store, partition, changelogId, nowMs)
-      this.#file.exec(`CREATE TABLE copy_${lastInsertRowid} (key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID`)
+      const { lastInsertRowid } = insert.run(store, partition, changelogId + LAYOUT_SUFFIX, nowMs)
+      createTables(this.#file, Number(lastInsertRowid))
       return Number(lastInsertRowid)
     })
     const copy = new StoreCopy(this.#file, { ...name, id, nextOffset: 0, completeAtMs: nowMs })
@@ -84,26 +76,49 @@ export class LocalState {
     return copy
   }
 
-  delete({ id, name }: StoreCopy): void {
-    this.#transaction(() => this.#file.exec(`DROP TABLE copy_${id}; DELETE FROM copies WHERE id = ${id}`))
-    this.#copies.delete(keyOf(name))
-    this.#file.exec('PRAGMA incremental_vacuum')
-  }
-
-  /** Writes the unsaved changes of all local stores. */
-  save(): void {
-    const changed = this.copies.filter(({ isSaved }) => !isSaved)
-    if (changed.length === 0) return
-    this.#transaction(() => {
-      for (const copy of changed) copy.write()
+  delete(copy: StoreCopy): void {
+    copy.discard()
+    this.#copies.delete(keyOf(copy.name))
+    transaction(this.#file, () => {
+      this.#file.exec(`DELETE FROM copies WHERE id = ${copy.id}`)
+      this.#moveToTrash(({ id }) => id === copy.id)
     })
-    for (const copy of changed) copy.markSaved()
   }
 
-  saveIfFull(): void {
+  get isFull(): boolean {
     let bytes = 0
     for (const copy of this.#copies.values()) bytes += copy.unsavedBytes
-    if (bytes >= UNSAVED_BYTES_MAX) this.save()
+    return bytes >= UNSAVED_BYTES_MAX
+  }
+
+  /** Saves these copies, and yields to the event loop between the steps. By default, it omits the copies that a restore is merging. */
+  async flush(timers: Pick<Timers, 'endOfTurn'>, copies?: readonly StoreCopy[]): Promise<void> {
+    for (const copy of copies ?? this.copies) {
+      if (copies === undefined && copy.isStaged && !copy.isLoading) continue
+      for (const _ of copy.save()) await nextTurn(timers)
+    }
+  }
+
+  /** Does one short step towards freeing the disk space of deleted copies. */
+  purge(): void {
+    const file = this.#file
+    if (this.#trash.length > 0) {
+      const table = `trash_${this.#trash[0]}`
+      const hasRuns = file.prepare(`SELECT 1 FROM pragma_table_info('${table}') WHERE name = 'run'`).get() !== undefined
+      const key = hasRuns ? 'run, key' : 'key'
+      const remove = file.prepare(
+        `DELETE FROM ${table} WHERE (${key}) IN (SELECT ${key} FROM ${table} LIMIT ${PURGED_ROWS})`,
+      )
+      if (remove.run().changes === PURGED_ROWS) return
+      file.exec(`DROP TABLE ${table}`)
+      this.#trash.shift()
+      this.#hasFreePages = true
+    } else if (this.#hasFreePages) {
+      const count = (): unknown => file.prepare('PRAGMA freelist_count').get()!['freelist_count']
+      const before = count()
+      file.exec(`PRAGMA incremental_vacuum(${PURGED_PAGES})`)
+      this.#hasFreePages = count() !== before
+    }
   }
 
   getField(name: InstanceField): string | undefined {
@@ -116,117 +131,42 @@ export class LocalState {
 
   /** Releases the directory without saving. */
   close(): void {
+    for (const copy of this.#copies.values()) copy.discard()
     this.#file.close()
   }
 
-  #transaction<T>(act: () => T): T {
-    this.#file.exec('BEGIN')
-    try {
-      const result = act()
-      this.#file.exec('COMMIT')
-      return result
-    } catch (error) {
-      try {
-        this.#file.exec('ROLLBACK')
-      } catch {
-        // After some errors, such as a full disk, SQLite has already rolled back.
+  #open(rows: readonly CopyRow[]): void {
+    for (const row of rows) {
+      const changelogId = row.changelogId.replace(LAYOUT_SUFFIX, '')
+      if (changelogId === row.changelogId) {
+        createTables(this.#file, row.id)
+        this.#file.prepare('UPDATE copies SET changelog_id = ? WHERE id = ?').run(changelogId + LAYOUT_SUFFIX, row.id)
       }
-      throw error
+      this.#copies.set(keyOf(row), new StoreCopy(this.#file, { ...row, changelogId }))
+    }
+    this.#trash = this.#tables()
+      .flatMap(({ kind, id }) => (kind === 'trash' ? id : []))
+      .sort((left, right) => left - right)
+    this.#moveToTrash(({ kind, id }) => kind === 'load' || !rows.some((row) => row.id === id))
+  }
+
+  #tables(): { kind: string; id: number }[] {
+    return this.#file
+      .prepare("SELECT name FROM sqlite_schema WHERE type = 'table'")
+      .all()
+      .flatMap(({ name }) => {
+        const [, kind, id] = /^(copy|large|load|trash)_(\d+)$/.exec(String(name)) ?? []
+        return kind === undefined ? [] : { kind, id: Number(id) }
+      })
+  }
+
+  #moveToTrash(isUnused: (table: { kind: string; id: number }) => boolean): void {
+    for (const table of this.#tables()) {
+      if (table.kind === 'trash' || !isUnused(table)) continue
+      this.#trash.push((this.#trash.at(-1) ?? 0) + 1)
+      this.#file.exec(`ALTER TABLE ${table.kind}_${table.id} RENAME TO trash_${this.#trash.at(-1)}`)
     }
   }
-}
-
-/** One partition of a store, with encoded values. Reads return only saved entries. */
-export class StoreCopy {
-  readonly id: number
-  readonly name: CopyName
-  /** The offset at which to continue reading the changelog. */
-  nextOffset: number
-  /** The last time at which the store was known to contain all committed records, or its creation time, in ms since the Unix epoch. */
-  completeAtMs: number
-  unsavedBytes = 0
-  readonly #file: StateFile
-  /** The changes that are not saved yet. A null value is a tombstone. */
-  readonly #unsaved = new Map<StoreKey, RecordBytes | null>()
-  #saved: { readonly nextOffset: number; readonly completeAtMs: number }
-  #prepared: ReturnType<typeof prepareStatements> | null = null
-
-  constructor(file: StateFile, { id, nextOffset, completeAtMs, ...name }: CopyRow) {
-    this.#file = file
-    this.id = id
-    this.name = name
-    this.nextOffset = nextOffset
-    this.completeAtMs = completeAtMs
-    this.#saved = { nextOffset, completeAtMs }
-  }
-
-  get isSaved(): boolean {
-    const { nextOffset, completeAtMs } = this.#saved
-    return this.#unsaved.size === 0 && nextOffset === this.nextOffset && completeAtMs === this.completeAtMs
-  }
-
-  get isEmpty(): boolean {
-    return this.#statements.any.get() === undefined
-  }
-
-  /** Applies a committed changelog record. The store keeps a reference to the value. */
-  apply(key: StoreKey, value: RecordBytes | null): void {
-    this.#unsaved.set(key, value)
-    this.unsavedBytes += CHANGE_OVERHEAD_BYTES + key.length + (value?.length ?? 0)
-  }
-
-  get(key: StoreKey): Buffer | undefined {
-    const row = this.#statements.get.get(key)
-    return row === undefined ? undefined : bufferOf(row['value'])
-  }
-
-  range({ from, to, limit, isReverse = false }: StoreRange): [StoreKey, Buffer][] {
-    const { forward, reverse } = this.#statements
-    const rows = (isReverse ? reverse : forward).all(from, to, Math.min(limit, Number.MAX_SAFE_INTEGER))
-    return rows.map((row) => [bufferOf(row['bytes']).toString(), bufferOf(row['value'])])
-  }
-
-  /** Writes the changes into the open transaction. They are written in key order, so that each database page is modified only once. */
-  write(): void {
-    const { put, remove, advance } = this.#statements
-    for (const key of [...this.#unsaved.keys()].sort()) {
-      const value = this.#unsaved.get(key)!
-      if (value === null) remove.run(key)
-      else put.run(key, value)
-    }
-    advance.run(this.nextOffset, this.completeAtMs)
-  }
-
-  markSaved(): void {
-    this.#unsaved.clear()
-    this.unsavedBytes = 0
-    this.#saved = { nextOffset: this.nextOffset, completeAtMs: this.completeAtMs }
-  }
-
-  get #statements() {
-    this.#prepared ??= prepareStatements(this.#file, this.id)
-    return this.#prepared
-  }
-}
-
-/** Text is read as a blob, because `node:sqlite` ends a string at its first NUL. That module also binds an empty buffer as NULL. */
-function prepareStatements(file: StateFile, id: number) {
-  const table = `copy_${id}`
-  const range = `SELECT CAST(key AS BLOB) AS bytes, CAST(value AS BLOB) AS value FROM ${table} WHERE key >= ? AND key < ?`
-  return {
-    any: file.prepare(`SELECT 1 FROM ${table} LIMIT 1`),
-    get: file.prepare(`SELECT CAST(value AS BLOB) AS value FROM ${table} WHERE key = ?`),
-    forward: file.prepare(`${range} ORDER BY key LIMIT ?`),
-    reverse: file.prepare(`${range} ORDER BY key DESC LIMIT ?`),
-    put: file.prepare(`INSERT OR REPLACE INTO ${table} VALUES (?, coalesce(?, x''))`),
-    remove: file.prepare(`DELETE FROM ${table} WHERE key = ?`),
-    advance: file.prepare(`UPDATE copies SET next_offset = ?, complete_at_ms = ? WHERE id = ${id}`),
-  }
-}
-
-function bufferOf(blob: unknown): Buffer {
-  const { buffer, byteOffset, byteLength } = blob as Uint8Array
-  return Buffer.from(buffer, byteOffset, byteLength)
 }
 
 function keyOf({ store, partition }: CopyName): string {

@@ -3,10 +3,13 @@
  *
  * The exclusive locking mode holds a file lock until the process closes the file or exits. With `synchronous = NORMAL`, a power failure
  * may undo the last transactions but does not corrupt the file. The lost changes are restored from the changelogs.
+ * Temporary data stays in memory, because the state directory may be the only writable one.
  */
-import { mkdirSync } from 'node:fs'
+import { closeSync, fstatSync, mkdirSync, openSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import { DatabaseSync, type StatementSync } from 'node:sqlite'
+import { deferred } from '@ottla/base'
 import { asError, StreamsError } from '../errors.ts'
 
 /** The part of `node:sqlite` that the runtime uses. */
@@ -24,30 +27,77 @@ const SQLITE_CORRUPT = 11
 const SQLITE_NOTADB = 26
 
 /** Creates `<stateDirectory>/<applicationId>/state.sqlite` if necessary. This function and the file's methods throw StreamsError. */
-export function openStateFile(stateDirectory: string, applicationId: string): StateFile {
+export async function openStateFile(stateDirectory: string, applicationId: string): Promise<StateFile> {
   const directory = resolve(stateDirectory, applicationId)
   let database: DatabaseSync | undefined
+  let release = (): void => {}
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 })
+    if (process.platform === 'linux') release = await reserve(directory)
     database = new DatabaseSync(join(directory, 'state.sqlite'), { timeout: 0 })
     database.exec(`
       PRAGMA locking_mode = EXCLUSIVE;
       PRAGMA auto_vacuum = INCREMENTAL;
       PRAGMA journal_mode = WAL;
       PRAGMA synchronous = NORMAL;
+      PRAGMA temp_store = MEMORY;
       PRAGMA cache_size = -${PAGE_CACHE_KIB};
       PRAGMA journal_size_limit = ${WAL_BYTES_MAX};
       BEGIN EXCLUSIVE;
       COMMIT`)
-    return withStreamsErrors(database, directory)
+    return withStreamsErrors(database, { directory, release })
   } catch (cause) {
     database?.close()
+    release()
     throw stateDirectoryError(directory, cause)
   }
 }
 
+export function transaction<T>(file: StateFile, act: () => T): T {
+  file.exec('BEGIN')
+  try {
+    const result = act()
+    file.exec('COMMIT')
+    return result
+  } catch (error) {
+    try {
+      file.exec('ROLLBACK')
+    } catch {
+      // After some errors, such as a full disk, SQLite has already rolled back.
+    }
+    throw error
+  }
+}
+
+/**
+ * A process loses its POSIX lock when it closes any descriptor of the file, for example after copying it for a backup. So the instance also
+ * binds an abstract socket that is named after the directory, which the kernel releases at exit. The open descriptor keeps the inode
+ * number from being reused. Returns the function that releases both.
+ */
+async function reserve(directory: string): Promise<() => void> {
+  const descriptor = openSync(directory, 'r')
+  const { dev, ino } = fstatSync(descriptor, { bigint: true })
+  const bound = deferred<NodeJS.ErrnoException | null>()
+  const server = createServer((socket) => socket.destroy()).unref()
+  server
+    .on('error', bound.resolve)
+    .listen({ path: `\0ottla-streams-${dev}-${ino}`, exclusive: true }, () => bound.resolve(null))
+  const release = (): void => {
+    server.close()
+    closeSync(descriptor)
+  }
+  const error = await bound.promise
+  // Where a sandbox forbids such sockets, the file lock remains.
+  if (error?.code !== 'EADDRINUSE') return release
+  release()
+  throw Object.assign(error, { errcode: SQLITE_BUSY })
+}
+
 /** Errors are converted where they occur, because a handler may use SQLite too, and its errors are not about the state directory. */
-function withStreamsErrors(database: DatabaseSync, directory: string): StateFile {
+function withStreamsErrors(
+  database: DatabaseSync,
+  { directory, release }: { directory: string; release: () => void },
+): StateFile {
   const guarded = <Call extends (...rest: never[]) => unknown>(call: Call): Call =>
     ((...rest) => {
       try {
@@ -63,7 +113,13 @@ function withStreamsErrors(database: DatabaseSync, directory: string): StateFile
       const { run, get, all } = statement
       return { run: guarded(run.bind(statement)), get: guarded(get.bind(statement)), all: guarded(all.bind(statement)) }
     }),
-    close: guarded(() => database.close()),
+    close: guarded(() => {
+      try {
+        database.close()
+      } finally {
+        release()
+      }
+    }),
   }
 }
 

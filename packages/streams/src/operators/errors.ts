@@ -1,0 +1,43 @@
+/** Describes the failures of operators, and names the record that caused them. */
+import { inspect } from 'node:util'
+
+const SHOWN_KEY_LENGTH_MAX = 200
+
+/** The position of an input record. */
+export interface Origin {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: number
+  /** Set for a result, a timer or state, which has no record of its own. The position is then that of the task's last record. */
+  readonly isDerived?: true
+}
+
+/** A handler, an aggregator or a format has failed, or a result is too large. `cause` is the original error. */
+export class ProcessingError extends Error {
+  /** The input topic of the task, which is a repartition topic after a change of the key. */
+  readonly topic: string
+  readonly partition: number
+  /** The offset of the record. For a timer, a window's result or state, it is the offset of the last record that the task had read. */
+  readonly offset: number
+  /** The key at the operator that failed. */
+  readonly key: unknown
+
+  /** @internal */
+  constructor({ origin, key }: { origin: Origin; key: unknown }, cause: unknown) {
+    const { topic, partition, offset, isDerived } = origin
+    const shown = inspect(key, { breakLength: Infinity }).slice(0, SHOWN_KEY_LENGTH_MAX)
+    const subject = isDerived ? `a result, timer or state with key ${shown} after` : `the record with key ${shown} at`
+    super(`Cannot process ${subject} offset ${offset} of "${topic}-${partition}": ${reasonOf(cause)}`, { cause })
+    this.name = 'ProcessingError'
+    this.topic = topic
+    this.partition = partition
+    this.offset = offset
+    this.key = key
+  }
+}
+
+/** Describes what the application's code has thrown, which may be any value. */
+export function reasonOf(thrown: unknown): string {
+  if (thrown instanceof Error) return thrown.message
+  return typeof thrown === 'string' ? thrown : `${inspect(thrown)} was thrown`
+}

@@ -1,0 +1,78 @@
+/** Checks the timestamps of output records against what the broker does with them: it rejects future ones, and deletes old ones. */
+import { describeConfigs } from '@ottla/client/admin'
+import type { ProducerRecord } from '@ottla/client/producer'
+import type { InstanceContext } from './context.ts'
+
+/** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
+const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
+/** Kafka's default, which is assumed if the application may not describe a topic. */
+const DEFAULT_RETENTION_MS = 7 * 86_400_000
+
+export class OutputTimes {
+  readonly #context: InstanceContext
+  /** The sinks that delete records by their timestamps. */
+  #retentions = new Map<string, { readonly retentionMs: number; readonly advice: string }>()
+
+  constructor(context: InstanceContext) {
+    this.#context = context
+  }
+
+  /** Reads the retention of the sinks. */
+  async refresh(signal: AbortSignal): Promise<void> {
+    const { client, topology } = this.#context
+    if (topology.sinkTopics.length === 0) return
+    const resources = topology.sinkTopics.map((name) => ({ type: 'topic' as const, name }))
+    const described = await describeConfigs(client, resources, { signal })
+    this.#retentions = new Map(
+      described.flatMap(({ resource, error, entries }) => {
+        const retention =
+          error === null ? retentionOf(new Map(entries.map(({ name, value }) => [name, value]))) : assumedRetention()
+        return retention === null ? [] : [[resource.name, retention]]
+      }),
+    )
+  }
+
+  /**
+   * Replaces a timestamp that is too far in the future by the current time, and reports the records that are already past their topic's
+   * retention. A run with `until: 'end'` closes future windows, so it writes no future timestamp at all.
+   */
+  check(outputs: ReadonlyMap<string, ProducerRecord[]>): void {
+    const { client, settings, topology } = this.#context
+    const nowMs = client.ports.clock.wallMs()
+    const latestMs = nowMs + (settings.until === 'end' ? 0 : TIMESTAMP_AHEAD_MS_MAX)
+    for (const topic of topology.sinkTopics) {
+      const records = outputs.get(topic) ?? []
+      const { retentionMs = Infinity, advice } = this.#retentions.get(topic) ?? {}
+      let count = 0
+      for (let index = 0; index < records.length; index++) {
+        const { timestampMs = nowMs } = records[index]!
+        if (timestampMs > latestMs) records[index] = { ...records[index]!, timestampMs: nowMs }
+        else if (timestampMs < nowMs - retentionMs) count++
+      }
+      if (count === 0) continue
+      const text = `A result for "${topic}" has an event time that is older than the topic's retention, so the broker may delete it at once`
+      this.#context.count({ type: 'past-retention', source: topic }, { count, text: `${text}. ${advice}` })
+    }
+  }
+}
+
+function retentionOf(configs: ReadonlyMap<string, string | null>): { retentionMs: number; advice: string } | null {
+  const retentionMs = Number(configs.get('retention.ms') ?? -1)
+  const agesByTimestamp =
+    configs.get('cleanup.policy')?.includes('delete') === true &&
+    configs.get('message.timestamp.type') !== 'LogAppendTime' &&
+    configs.get('retention.time.basis') !== 'append'
+  if (!agesByTimestamp || retentionMs < 0) return null
+  const setting = configs.has('retention.time.basis')
+    ? 'retention.time.basis=append'
+    : 'message.timestamp.type=LogAppendTime'
+  return { retentionMs, advice: `Set ${setting} on the topic, or raise retention.ms (now ${retentionMs})` }
+}
+
+function assumedRetention(): { retentionMs: number; advice: string } {
+  const remedy = 'Set retention.time.basis=append on the topic (Ottla only), or raise retention.ms'
+  return {
+    retentionMs: DEFAULT_RETENTION_MS,
+    advice: `${remedy}. Seven days are assumed, because DescribeConfigs on the topic has failed`,
+  }
+}
