@@ -3,6 +3,7 @@ import type { TypedTopic } from '@ottla/client'
 import { TestDriver, type TestOptions } from './driver/test-driver.ts'
 import { compile } from './dsl/compile.ts'
 import { diagram } from './dsl/diagram.ts'
+import { GlobalTable, type GlobalTableOptions } from './dsl/global-table.ts'
 import { type Flow, Graph } from './dsl/graph.ts'
 import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
@@ -85,9 +86,21 @@ export class StreamsApp {
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
     options: InputOptions<Awaited<KOut>, Awaited<VOut>> & TableOptions = {},
   ): SourceTable<Awaited<KOut>, Awaited<VOut>> {
-    checkOptions('table()', options, ['time', 'history'])
+    checkOptions('table()', options, ['time', 'history', 'ttl'])
     if (typeof name !== 'string') throw new TypeError('table() requires a name and a topic as arguments')
     return new SourceTable(this.#source(topic, { time: options.time, keepsTombstones: true }), name, options)
+  }
+
+  /**
+   * Reads all partitions of a topic as a table on each instance. The table is loaded before the instance processes any record, and is then
+   * updated as records arrive, regardless of event time.
+   */
+  globalTable<VIn, VOut, KIn, KOut>(
+    name: string,
+    topic: TypedTopic<VIn, VOut, KIn, KOut>,
+    options: GlobalTableOptions = {},
+  ): GlobalTable<Awaited<KOut>, Awaited<VOut>> {
+    return new GlobalTable(this.#graph, { name, typed: checkedTopic(topic, 'globalTable()'), options })
   }
 
   /**

@@ -23,6 +23,8 @@ export interface Topology {
    */
   readonly effects: readonly string[]
   readonly stores: readonly StoreDefinition[]
+  /** The tables that each instance loads completely. Their topics are not among `sourceTopics`. */
+  readonly globalTables: readonly GlobalTableDefinition[]
   /** The source topics that may gain partitions, and whose event time closes windows after a repartition. */
   readonly growingTopics: readonly string[]
   /**
@@ -53,6 +55,8 @@ export interface Subtopology {
   /** Sink and repartition topics. */
   readonly outputs: readonly string[]
   readonly stores: readonly StoreDefinition[]
+  /** The labels of the operators, for the console. */
+  readonly operators: readonly string[]
   createTask(context: TaskContext): Task
 }
 
@@ -63,10 +67,18 @@ export interface StoreDefinition {
   readonly changelogTopic: string
   readonly descriptor: StateDescriptor
   readonly codec: StoreCodec
+  /** The format that maps the keys to partitions, unless it is the default one. */
+  readonly keyFormat?: { readonly topic: string; encode(key: unknown): RecordBytes | Promise<RecordBytes> }
   /** Returns the record key that an entry belongs to, for error messages. */
   recordKeyOf(key: StoreKey): unknown
   /** Serves a request that came through `StateAccess.read`. Does not modify the store. Throws if the state cannot be queried. */
   serve(store: ReadonlyStore, request: string): string
+}
+
+export interface GlobalTableDefinition extends Pick<StoreDefinition, 'name' | 'codec' | 'serve'> {
+  readonly topic: string
+  /** Decodes the records of one partition, and then applies them in one step. Rejects if one cannot be decoded and may not be skipped. */
+  apply(records: readonly ConsumerRecord[], target: { store: Store; report(event: TaskEvent): void }): Promise<void>
 }
 
 /** Stored state can be used only by an operator whose descriptor is equal in all fields. The fields are short texts for error messages. */
@@ -134,6 +146,8 @@ export interface TaskContext {
   readonly partitionCounts: ReadonlyMap<string, number>
   /** The restored stores of the sub-topology, by name. */
   readonly stores: ReadonlyMap<string, Store>
+  /** The loaded global tables, by name. */
+  readonly globalStores: ReadonlyMap<string, ReadonlyStore>
   /** The committed positions, by input topic. */
   readonly positions: ReadonlyMap<string, InputPosition>
   /** Aborts when the task is closed or its transaction is aborted. The task then stops using this context, and is discarded. */

@@ -39,10 +39,14 @@ export class MemoryCluster implements StateAccess {
   /** The records of each topic in append order, both for the whole topic and per partition. */
   readonly #logs = new Map<string, { all: ConsumerRecord[]; partitions: ConsumerRecord[][] }>()
   #appendCount = 0
+  readonly #globalStores: ReadonlyMap<string, MemoryStore>
+  /** The number of records that each global table has applied. */
+  readonly #appliedCounts = new Map<string, number>()
 
   constructor(topology: Topology, countOf: (topic: string) => number) {
     this.#topology = topology
     this.#countOf = countOf
+    this.#globalStores = new Map(topology.globalTables.map(({ name, codec }) => [name, new MemoryStore(codec)]))
     this.#counts = topology.partitionCounts(new Map(topology.sourceTopics.map((topic) => [topic, countOf(topic)])))
     this.tasks = topology.subtopologies.flatMap((subtopology) => {
       const length = Math.max(...subtopology.inputs.map((topic) => this.#counts.get(topic)!))
@@ -91,6 +95,7 @@ export class MemoryCluster implements StateAccess {
   /** Runs all tasks until none makes progress. */
   async settle(): Promise<void> {
     for (let isActive = true; isActive; ) {
+      await this.#loadGlobalTables()
       isActive = false
       for (const task of this.tasks) isActive = (await this.step(task)) || isActive
     }
@@ -156,13 +161,26 @@ export class MemoryCluster implements StateAccess {
   }
 
   partitionCount(store: string): number {
+    if (this.#globalStores.has(store)) return 1
     return this.tasks.filter(({ stores }) => stores.has(store)).length
   }
 
   async read(store: string, { partition, request }: { partition: number; request: string }): Promise<string> {
+    const table = this.#topology.globalTables.find(({ name }) => name === store)
+    if (table !== undefined) return table.serve(this.#globalStores.get(store)!, request)
     const owner = this.tasks.find((one) => one.partition === partition && one.stores.has(store))
     if (owner === undefined) throw new Error(`The application has no state store "${store}"`)
     return this.#topology.stores.find(({ name }) => name === store)!.serve(owner.stores.get(store)!, request)
+  }
+
+  async #loadGlobalTables(): Promise<void> {
+    for (const { name, topic, apply } of this.#topology.globalTables) {
+      const store = this.#globalStores.get(name)!
+      const records = this.records(topic).slice(this.#appliedCounts.get(name) ?? 0)
+      this.#appliedCounts.set(name, this.records(topic).length)
+      await apply(records, { store, report: (event) => void this.events.push(event) })
+      store.takeChanges()
+    }
   }
 
   #open(one: MemoryTask): NonNullable<MemoryTask['running']> {
@@ -174,6 +192,7 @@ export class MemoryCluster implements StateAccess {
       stores,
       positions,
       signal: closing.signal,
+      globalStores: this.#globalStores,
       timers: systemTimers,
       skipsBackoff: true,
       hasArbitraryClock: this.hasArbitraryClock,

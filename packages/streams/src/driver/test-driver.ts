@@ -68,7 +68,8 @@ export class TestDriver {
     records: TypedRecord<NoInfer<KIn>, NoInfer<VIn>> | readonly TypedRecord<NoInfer<KIn>, NoInfer<VIn>>[],
   ): Promise<void> {
     const typed = checkedTopic(topic, 'send()')
-    if (!this.#topology.sourceTopics.includes(typed.name))
+    const { sourceTopics, globalTables } = this.#topology
+    if (!sourceTopics.includes(typed.name) && !globalTables.some((table) => table.topic === typed.name))
       throw new Error(`The application does not read from topic "${typed.name}"`)
     await this.#run(async () => {
       for (const record of [records].flat())

@@ -11,7 +11,8 @@ import { checkedFunction } from './options.ts'
  */
 export interface Aggregator<V, A, R = A> {
   start(): A
-  add(accumulator: A, value: V): A
+  /** `timestampMs` is the value's event time. An application always passes it. */
+  add(accumulator: A, value: V, timestampMs?: number): A
   /** Merges the accumulators of two sessions. Required only for session windows. */
   merge?(earlier: A, later: A): A
   /** Removes a value that was added. Required only for aggregating a grouped table. */
@@ -113,7 +114,7 @@ export function foldOf(
   }
   const fold: Fold = {
     start: () => aggregator.start(),
-    add: (accumulator, value) => checked(aggregator.add(accumulator, value), 'add'),
+    add: (accumulator, value, timestampMs) => checked(aggregator.add(accumulator, value, timestampMs), 'add'),
     merge: (earlier, later) => checked(aggregator.merge!(earlier, later), 'merge'),
     subtract: (accumulator, value) => checked(aggregator.subtract!(accumulator, value), 'subtract'),
     result: (accumulator) =>
@@ -132,8 +133,8 @@ function combined(fields: [string, unknown][], use: Parameters<typeof foldOf>[1]
   const template = Object.fromEntries(declared.map(({ name }) => [name, null as unknown]))
   const fold: Fold = {
     start: () => parts.map((part) => part.fold.start()),
-    add(accumulator: unknown[], value) {
-      for (const part of parts) accumulator[part.index] = part.fold.add(accumulator[part.index], value)
+    add(accumulator: unknown[], value, timestampMs) {
+      for (const part of parts) accumulator[part.index] = part.fold.add(accumulator[part.index], value, timestampMs)
       return accumulator
     },
     merge: (earlier: unknown[], later: unknown[]) => parts.map((part, at) => part.fold.merge(earlier[at], later[at])),
@@ -168,7 +169,7 @@ function numeric<V>(of: (value: V) => number | bigint, what: string): (value: V)
     const number = of(value)
     if (Number.isFinite(number) || typeof number === 'bigint') return number
     throw new TypeError(
-      `The callback of ${what} must return a finite number or a bigint, not the ${typeof number} ${String(number)}`,
+      `The callback of ${what} must return a finite number or a bigint, not ${number === undefined ? 'undefined' : `the ${typeof number} ${String(number)}`}`,
     )
   }
 }

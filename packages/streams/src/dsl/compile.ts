@@ -30,6 +30,7 @@ export function compile(graph: Graph): Topology {
       ),
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
+    globalTables: [...graph.globalTables],
     growingTopics: repartitionTopics
       .filter((topic) => analysis.usesTime(topic) && analysis.mayGainChannels(topic))
       .flatMap(analysis.inputsBefore),
@@ -130,6 +131,7 @@ function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
     inputs,
     outputs: Array.from(new Set(operators.flatMap(({ writes }) => writes ?? []))),
     stores: operators.flatMap(({ store }) => store ?? []),
+    operators: operators.map(({ label }) => label),
     createTask: (context) => createTask(nodes, { context, ...plan }),
   }
 }

@@ -2,7 +2,7 @@
 import { connectedGroups } from './compile.ts'
 import type { Graph, Node } from './graph.ts'
 
-export function diagram({ nodes }: Graph): string {
+export function diagram({ nodes, globalTables }: Graph): string {
   const topics = Array.from(new Set(nodes.flatMap((node) => ('reads' in node ? node.reads : (node.writes ?? [])))))
   const [topicId, nodeId] = [(name: string) => `t${topics.indexOf(name)}`, (node: Node) => `n${nodes.indexOf(node)}`]
   const lines = ['flowchart TD', ...topics.map((name) => `  ${topicId(name)}[/${quoted(name)}/]`)]
@@ -25,6 +25,8 @@ export function diagram({ nodes }: Graph): string {
     }
     if (node.writes !== undefined) lines.push(`  ${nodeId(node)} --> ${topicId(node.writes)}`)
   }
+  for (const [index, { name, topic }] of globalTables.entries())
+    lines.push(`  g${index}[/${quoted(topic)}/] --> gt${index}[(${quoted(`global table ${name}`)})]`)
   return `${lines.join('\n')}\n`
 }
 

@@ -5,7 +5,7 @@ import type { Receiver } from '../operators/item.ts'
 import type { Scope, TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import type { KeyFormat, TopicKeyFormat } from '../task/key-formats.ts'
-import type { StateDescriptor, StoreDefinition } from '../topology.ts'
+import type { GlobalTableDefinition, StateDescriptor, StoreDefinition } from '../topology.ts'
 
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9._-]{0,99}$/
 
@@ -87,6 +87,7 @@ export class Graph {
   readonly time: TimeOptions
   /** The nodes in topological order: each node comes after its parents. */
   readonly nodes: Node[] = []
+  readonly globalTables: GlobalTableDefinition[] = []
   readonly joinedTopics = new Set<string>()
   readonly loadedTopics = new Set<string>()
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()

@@ -1,7 +1,7 @@
 /** Checks the arguments of the DSL, which a JavaScript application can get wrong without a compiler error. */
 import { nearest } from '@ottla/base'
 import { TypedTopic } from '@ottla/client'
-import { durationMs, positiveMs } from '../duration.ts'
+import { type Duration, durationMs, positiveMs } from '../duration.ts'
 import type { FailureOptions, FailurePolicy } from '../operators/attempts.ts'
 import type { AnyTopic } from '../operators/stateless.ts'
 
@@ -44,4 +44,9 @@ export function checkedPolicy({ timeout, retries = 0, backoff = BACKOFF_MS }: Fa
     throw new RangeError(`retries must be a whole number or Infinity, not ${retries}`)
   const timeoutMs = timeout === undefined ? null : Math.min(positiveMs(timeout, 'timeout'), DELAY_MS_MAX)
   return { timeoutMs, retries, backoffMs: Math.min(durationMs(backoff, 'backoff'), DELAY_MS_MAX) }
+}
+
+/** Returns Infinity if state does not expire. */
+export function ttlMsOf({ ttl }: { readonly ttl?: Duration }): number {
+  return ttl === undefined ? Infinity : positiveMs(ttl, 'ttl')
 }

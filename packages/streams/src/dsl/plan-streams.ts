@@ -1,20 +1,28 @@
 /** Adds the nodes of streams to the graph: sources, stateless operators, repartitioning, `process`, and sinks. It is untyped. */
 import { getOrInsert } from '@ottla/base'
 import { type Format, formats } from '@ottla/client'
+import type { RecordHeader } from '@ottla/protocol/records'
 import { canonicalKey } from '../encoding/keys.ts'
-import { decodeValue, encodeValue } from '../encoding/values.ts'
+import { decodeValue, encodeValue, isPlainObject } from '../encoding/values.ts'
 import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts'
 import type { Item, Receiver } from '../operators/item.ts'
 import { changed, fanOut, mergeInputs, NOWHERE, relay, type Scope } from '../operators/operator.ts'
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
 import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
 import type { InputOptions } from '../task/input.ts'
-import { isSameKeyFormat, type KeyFormat } from '../task/key-formats.ts'
+import { encodeKey, isSameKeyFormat, type KeyFormat } from '../task/key-formats.ts'
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
 import type { StoreDefinition } from '../topology.ts'
 import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
-import { checkedConcurrency, checkedFunction, checkedPolicy, checkOptions, HANDLER_OPTIONS } from './options.ts'
+import {
+  checkedConcurrency,
+  checkedFunction,
+  checkedPolicy,
+  checkOptions,
+  HANDLER_OPTIONS,
+  ttlMsOf,
+} from './options.ts'
 import { type QueriedState, serveRows } from './queries.ts'
 
 export type Partitioned = Flow & { readonly partitioning: Partitioning }
@@ -136,6 +144,29 @@ export function rekeyed(flow: Flow, keyOf: unknown, of: string): Flow {
   return { ...append(flow, { label: 'keyBy', create }), partitioning: null }
 }
 
+export function withHeaders(flow: Flow, headers: unknown): Flow {
+  const headersOf = typeof headers === 'function' ? headers : () => headers
+  const create = (_scope: Scope, next: Receiver): Receiver =>
+    relay(next, (item) => {
+      const changes = synchronous(headersOf(item.value, item), 'setHeaders()')
+      next.push({ ...item, headers: changedHeaders(item.headers, changes) })
+    })
+  if (typeof headers !== 'function') changedHeaders([], headers)
+  return append(flow, { label: 'setHeaders', create })
+}
+
+function changedHeaders(headers: readonly RecordHeader[], changes: unknown): RecordHeader[] {
+  if (!isPlainObject(changes))
+    throw new TypeError('setHeaders() needs an object whose properties are the names of headers')
+  const added = Object.entries(changes).flatMap(([key, value]) => {
+    if (value === null || value === undefined) return []
+    if (typeof value === 'string' || value instanceof Uint8Array)
+      return { key, value: Buffer.from(value as Uint8Array) }
+    throw new TypeError(`The header "${key}" must be a string, bytes or null, not a value of type ${typeof value}`)
+  })
+  return [...headers.filter(({ key }) => !Object.hasOwn(changes, key) || changes[key] === undefined), ...added]
+}
+
 /** Returns a flow for each predicate, and a last flow for the records that match no predicate. */
 export function branched(flow: Flow, predicates: Readonly<Record<string, unknown>>): [string, Flow][] {
   if (Object.hasOwn(predicates, 'rest')) throw new TypeError('The branch name "rest" is reserved: choose another name')
@@ -255,8 +286,12 @@ export function byKey(flow: Flow, name: string): Partitioned {
 /** Adds to the descriptor of a store how its inputs are partitioned, so that a later version cannot move keys away from their state. */
 export function placed(store: StoreDefinition, ...inputs: [Flow, ...Flow[]]): StoreDefinition {
   const writer = inputs.some(hasPassedRepartition) ? 'a repartition' : 'the producers of its input'
-  const format = inputs[0].partitioning!.keyFormat === null ? 'the default key format' : 'the key format of a topic'
-  return { ...store, descriptor: { ...store.descriptor, partitioning: `${writer}, with ${format}` } }
+  const { keyFormat } = inputs[0].partitioning!
+  const format = keyFormat === null ? 'the default key format' : 'the key format of a topic'
+  const described = { ...store, descriptor: { ...store.descriptor, partitioning: `${writer}, with ${format}` } }
+  return keyFormat === null
+    ? described
+    : { ...described, keyFormat: { topic: keyFormat.topic, encode: (key) => encodeKey(key, keyFormat) } }
 }
 
 export function explicitlyRepartitioned(flow: Flow, name: string): Flow {
@@ -270,7 +305,7 @@ export function processed(
   name: string,
   handlers: ProcessOptions<unknown, unknown, unknown, unknown>,
 ): [Flow, QueriedState] {
-  checkOptions('process()', handlers, ['state', 'version', 'onRecord', 'onTimer', ...HANDLER_OPTIONS])
+  checkOptions('process()', handlers, ['state', 'version', 'ttl', 'onRecord', 'onTimer', ...HANDLER_OPTIONS])
   const store = flow.graph.store(name, { kind: 'process', format: describeState(handlers) }, serveRows)
   checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
   const format: Format<unknown> = handlers.state ?? {
@@ -278,7 +313,7 @@ export function processed(
     decode: (bytes) => decodeValue(bytes.toString()),
   }
   const concurrency = checkedConcurrency(handlers.concurrency)
-  const policy = checkedPolicy(handlers)
+  const [policy, ttlMs] = [checkedPolicy(handlers), ttlMsOf(handlers)]
   const keyed = byKey(flow, name)
   const port = flow.graph.add({
     label: `process ${name}`,
@@ -289,7 +324,7 @@ export function processed(
     needsSingleEvents: true,
     drainsAtBarrier: true,
     create: (scope, [next, failed]) => [
-      new Process(scope, { name, handlers, format, concurrency, policy, next: next!, failed: failed! }),
+      new Process(scope, { name, handlers, format, concurrency, policy, ttlMs, next: next!, failed: failed! }),
     ],
   })
   const result = { ...keyed, port }

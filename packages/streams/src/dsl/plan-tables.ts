@@ -1,7 +1,8 @@
 /** Adds the nodes of tables and aggregations to the graph. A table is a flow of changes, and a view of one store. */
 import { END, keyId } from '../encoding/keys.ts'
+import { deduplicating, expiring } from '../operators/expiring-rows.ts'
 import { FixedWindows } from '../operators/fixed-windows.ts'
-import type { Item } from '../operators/item.ts'
+import type { Item, Receiver } from '../operators/item.ts'
 import { changed, relay } from '../operators/operator.ts'
 import { SessionWindows } from '../operators/session-windows.ts'
 import { SlidingWindows } from '../operators/sliding-windows.ts'
@@ -20,6 +21,8 @@ export interface TableFlow extends Partitioned {
   readonly store: string
   readonly view: View
   readonly isVersioned: boolean
+  /** Infinity if rows do not expire. */
+  readonly ttlMs: number
 }
 
 export interface WindowFlows {
@@ -29,10 +32,14 @@ export interface WindowFlows {
   readonly state: QueriedState
 }
 
-export function tabled(flow: Flow, name: string, historyMs: number | null): TableFlow {
+export function tabled(
+  flow: Flow,
+  name: string,
+  { historyMs, ttlMs }: { historyMs: number | null; ttlMs: number },
+): TableFlow {
   const store = flow.graph.store(name, { kind: historyMs === null ? 'table' : 'versioned table' }, serveRows)
   const keyed = byKey(flow, name)
-  if (historyMs === null) return materialized(keyed, store)
+  if (historyMs === null) return materialized(keyed, store, ttlMs)
   const changes = append(keyed, {
     label: `versioned table ${name}`,
     store: placed(store, keyed),
@@ -40,18 +47,44 @@ export function tabled(flow: Flow, name: string, historyMs: number | null): Tabl
     usesTime: true,
     create: (scope, next) => new VersionedTable(scope, { name, historyMs, next }),
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: true }
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: true, ttlMs }
 }
 
-export function materialized(flow: Partitioned, store: StoreDefinition): TableFlow {
+export function materialized(flow: Partitioned, store: StoreDefinition, ttlMs = Infinity): TableFlow {
   const { name } = store
   const changes = append(flow, {
     label: `table ${name}`,
     store: placed(store, flow),
     isTable: true,
-    create: (scope, next) => materializing(scope, { name, next }),
+    usesTime: ttlMs !== Infinity,
+    create: (scope, next) =>
+      expiring(scope, { name, ttlMs, writer: materializing(scope, { name, next }), tombstones: next }),
   })
-  return { ...changes, store: name, view: (stored) => stored, isVersioned: false }
+  return { ...changes, store: name, view: (stored) => stored, isVersioned: false, ttlMs }
+}
+
+/** With `by`, the record's own key travels in the value, and is restored afterwards. */
+export function deduplicated(flow: Flow, { name, by, ttlMs }: { name: string; by: unknown; ttlMs: number }): Flow {
+  const store = flow.graph.store(name, { kind: by === undefined ? 'distinct by key' : 'distinct' })
+  const wrapping = (change: (item: Item) => Item) => (_scope: unknown, next: Receiver) =>
+    relay(next, (item) => next.push(change(item)))
+  const idOf = by === undefined ? null : checkedFunction(by, `"by" of "${name}"`)
+  const wrap = wrapping((item) =>
+    changed(item, synchronous(idOf!(item.value, item), 'distinct()') ?? null, [item.key, item.value]),
+  )
+  const keyed = byKey(
+    idOf === null ? flow : { ...append(flow, { label: 'keyBy', create: wrap }), partitioning: null },
+    name,
+  )
+  const firsts = append(keyed, {
+    label: `distinct ${name}`,
+    store: placed(store, keyed),
+    usesTime: ttlMs !== Infinity,
+    create: (scope, next) => deduplicating(scope, { name, ttlMs, next }),
+  })
+  if (idOf === null) return firsts
+  const unwrap = wrapping((item) => changed(item, ...(item.value as [unknown, unknown])))
+  return { ...append(firsts, { label: 'keyBy', create: unwrap }), partitioning: null }
 }
 
 /** A mapped or filtered table stores nothing: its function runs for each change, and again for each lookup. */
@@ -73,7 +106,12 @@ export function viewed(table: TableFlow, label: 'map' | 'filter', handler: unkno
 /** Adds an aggregation. If `groupOf` is given, the input flow is the changelog of a table. */
 export function aggregated(
   flow: Flow,
-  { name, aggregator, groupOf }: { name: string; aggregator: unknown; groupOf: View | null },
+  {
+    name,
+    aggregator,
+    groupOf,
+    ttlMs = Infinity,
+  }: { name: string; aggregator: unknown; groupOf: View | null; ttlMs?: number },
 ): TableFlow {
   const isOfTable = groupOf !== null
   const { fold, format } = foldOf(aggregator, { name, needs: isOfTable ? 'subtract' : null })
@@ -87,13 +125,16 @@ export function aggregated(
     label: `aggregate ${name}`,
     store: placed(store, keyed),
     isTable: true,
-    create: (scope, next) => aggregating(scope, { name, fold, isOfTable, next }),
+    usesTime: ttlMs !== Infinity,
+    create: (scope, next) =>
+      expiring(scope, { name, ttlMs, writer: aggregating(scope, { name, fold, isOfTable, next }), tombstones: next }),
   })
   return {
     ...changes,
     store: name,
     view: (stored) => (stored === null ? null : fold.result(stored)),
     isVersioned: false,
+    ttlMs,
   }
 }
 
@@ -115,9 +156,13 @@ export function windowed(
   const window = describeWindows(shape)
   const serve: StoreDefinition['serve'] = (from, request) => serveWindows(from, request, shape)
   const store = flow.graph.store(name, { kind: 'windowed aggregation', window, format }, serve)
-  const Operator = { tumbling: FixedWindows, hopping: FixedWindows, sliding: SlidingWindows, session: SessionWindows }[
-    shape.kind
-  ]
+  const Operator = {
+    tumbling: FixedWindows,
+    hopping: FixedWindows,
+    calendar: FixedWindows,
+    sliding: SlidingWindows,
+    session: SessionWindows,
+  }[shape.kind]
   const keyed = byKey(flow, name)
   const { graph, port: parent, partitioning } = keyed
   const port = graph.add({

@@ -99,6 +99,7 @@ export function serveWindows(store: ReadonlyStore, text: string, shape: WindowSh
   const read = {
     tumbling: readFixedWindows,
     hopping: readFixedWindows,
+    calendar: readFixedWindows,
     sliding: readSlidingWindows,
     session: readSessions,
   }

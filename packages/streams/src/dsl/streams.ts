@@ -13,11 +13,31 @@ import type { Windowed, WindowShape } from '../operators/windowed.ts'
 import type { Undecodable } from '../task/source-input.ts'
 import type { Queryable, StateAccess } from '../topology.ts'
 import { type Aggregated, type Aggregator, type Aggregators, count, reducer } from './aggregators.ts'
+import { GlobalTable, joinGlobalTable } from './global-table.ts'
 import type { Flow } from './graph.ts'
-import { checkedFunction, checkedTopic, checkOptions } from './options.ts'
+import { checkedFunction, checkedTopic, checkOptions, ttlMsOf } from './options.ts'
 import { type JoinPlan, joinStreams, joinStreamWithTable, joinTables } from './plan-joins.ts'
-import { branched, explicitlyRepartitioned, handled, merged, output, processed, rekeyed, sunk } from './plan-streams.ts'
-import { aggregated, type TableFlow, tabled, updatesOf, viewed, type WindowFlows, windowed } from './plan-tables.ts'
+import {
+  branched,
+  explicitlyRepartitioned,
+  handled,
+  merged,
+  output,
+  processed,
+  rekeyed,
+  sunk,
+  withHeaders,
+} from './plan-streams.ts'
+import {
+  aggregated,
+  deduplicated,
+  type TableFlow,
+  tabled,
+  updatesOf,
+  viewed,
+  type WindowFlows,
+  windowed,
+} from './plan-tables.ts'
 import { type QueriedState, type TableReader, tableReader, type WindowReader, windowReader } from './queries.ts'
 import type { Windows } from './windows.ts'
 
@@ -29,7 +49,22 @@ export interface HandlerOptions extends FailureOptions {
   readonly concurrency?: number
 }
 
-export interface TableOptions {
+export interface ExpiryOptions {
+  /** Deletes a row when its key has had no record for this long in event time, and emits a tombstone. Default: never. */
+  readonly ttl?: Duration
+}
+
+export interface DistinctOptions<K, V> {
+  /** Returns the identity of a record, by which the stream is then repartitioned. The record keeps its key. Default: the key. */
+  readonly by?: (value: V, record: StreamRecord<K>) => unknown
+  /** How long an identity is remembered after its first record, in event time. Default: forever. */
+  readonly ttl?: Duration
+}
+
+/** The headers to set, by name. Null removes a header, and undefined leaves it unchanged. */
+export type HeaderChanges = Readonly<Record<string, string | Uint8Array | null | undefined>>
+
+export interface TableOptions extends ExpiryOptions {
   /**
    * Makes the table versioned: a stream joins the value that was valid at the record's event time, within this history. An update that is
    * older than the history is dropped as late. Default: the table has only the value with the highest offset.
@@ -115,6 +150,17 @@ export class Stream<K, V> {
     return new Stream(rekeyed(this.#flow, keyOf, 'keyBy()'))
   }
 
+  /** Sets or removes headers, and keeps the others. The function must be synchronous. */
+  setHeaders(headers: HeaderChanges | ((value: V, record: StreamRecord<K>) => HeaderChanges)): Stream<K, V> {
+    return new Stream(withHeaders(this.#flow, headers))
+  }
+
+  /** Keeps the first record of each identity, and drops its duplicates. Records whose identity is null or undefined are all kept. */
+  distinct(name: string, options: DistinctOptions<K, V> = {}): Stream<K, V> {
+    checkOptions('distinct()', options, ['by', 'ttl'])
+    return new Stream(deduplicated(this.#flow, { name, by: options.by, ttlMs: ttlMsOf(options) }))
+  }
+
   /** Splits the stream. Each record goes to the first branch that accepts it, or else to `rest`. */
   branch<Name extends string>(
     predicates: Readonly<Record<Name, (value: V, record: StreamRecord<K>) => boolean>>,
@@ -148,20 +194,25 @@ export class Stream<K, V> {
 
   /** The latest value of each key. A null value deletes the key. */
   toTable(name: string, options: TableOptions = {}): Table<NonNullable<K>, NonNullable<V>> {
-    checkOptions('toTable()', options, ['history'])
-    return new Table(tabled(this.#flow, name, historyMsOf(options)))
+    checkOptions('toTable()', options, ['history', 'ttl'])
+    return new Table(tabled(this.#flow, name, retentionOf(options)))
   }
 
   /**
    * Joins each record with the table row that has the same key. If `on` is given, its result is looked up instead and becomes the record's
    * key. With a stream, joins each record with the other stream's records that have the same key and lie within the join window. Unmatched
-   * records are dropped.
+   * records are dropped. A join with a global table keeps the record's key.
    */
   join<Key, Right, R>(
     name: string,
     table: Table<Key, Right>,
     options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key, V, Right, R>,
   ): Stream<Key, R>
+  join<Key, Right, R>(
+    name: string,
+    table: GlobalTable<Key, Right>,
+    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & JoinOptions<K, V, Right, R>,
+  ): Stream<K, R>
   join<Right, R>(
     name: string,
     table: Table<NonNullable<K>, Right>,
@@ -185,6 +236,11 @@ export class Stream<K, V> {
     table: Table<Key, Right>,
     options: JoinKey<V, StreamRecord<K>, NoInfer<Key>> & JoinOptions<Key | null, V, Right | null, R>,
   ): Stream<Key | null, R>
+  leftJoin<Key, Right, R>(
+    name: string,
+    table: GlobalTable<Key, Right>,
+    options: Partial<JoinKey<V, StreamRecord<K>, NoInfer<Key>>> & JoinOptions<K, V, Right | null, R>,
+  ): Stream<K, R>
   leftJoin<Right, R>(
     name: string,
     table: Table<NonNullable<K>, Right>,
@@ -229,6 +285,7 @@ export class Stream<K, V> {
 
   #join(other: object, plan: JoinPlan): unknown {
     if (other instanceof Stream) return new JoinedStream(joinStreams(this.#flow, other.#flow, plan))
+    if (other instanceof GlobalTable) return new Stream(joinGlobalTable(this.#flow, other.definition, plan))
     if (other instanceof Table) return new Stream(joinStreamWithTable(this.#flow, other.flow, plan))
     throw new TypeError('A join requires a name, a stream or table, and options as arguments')
   }
@@ -399,7 +456,7 @@ export class SourceTable<K, V> extends Table<K, V> {
 
   /** @internal */
   constructor(source: Flow, name: string, options: TableOptions) {
-    super(tabled(source, name, historyMsOf(options)))
+    super(tabled(source, name, retentionOf(options)))
     this.#undecodable = undecodableOf(source)
   }
 
@@ -434,7 +491,7 @@ export class GroupedStream<K, V> {
     windows: Windows<Kind>,
   ): WindowedStream<K, V, Kind extends 'session' ? null : never> {
     if (typeof windows?.sizeMs !== 'number')
-      throw new TypeError('window() requires tumbling(), hopping(), sliding() or session()')
+      throw new TypeError('window() requires tumbling(), hopping(), sliding(), session() or calendar()')
     return new WindowedStream(this.#flow, windows)
   }
 
@@ -444,18 +501,29 @@ export class GroupedStream<K, V> {
     name: string,
     fields: Fields & Aggregators<V>,
   ): AggregateTable<K, Aggregated<Fields>>
-  aggregate(name: string, aggregator: unknown): unknown {
-    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: null }))
+  aggregate<A, R = A>(name: string, aggregator: SingleAggregator<V, A, R>, options: ExpiryOptions): Table<K, R>
+  aggregate<Fields extends Aggregators<V>>(
+    name: string,
+    fields: Fields & Aggregators<V>,
+    options: ExpiryOptions,
+  ): Table<K, Aggregated<Fields>>
+  aggregate(name: string, aggregator: unknown, options: ExpiryOptions = {}): unknown {
+    checkOptions(`The aggregation "${name}"`, options, ['ttl'])
+    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: null, ttlMs: ttlMsOf(options) }))
   }
 
   /** The number of records of each key. */
-  count(name: string): AggregateTable<K, number> {
-    return this.aggregate(name, count())
+  count(name: string, options: ExpiryOptions): Table<K, number>
+  count(name: string): AggregateTable<K, number>
+  count(name: string, options: ExpiryOptions = {}): Table<K, number> {
+    return this.aggregate(name, count(), options)
   }
 
   /** Combines the values of each key into a single value of the same type. */
-  reduce(name: string, reduce: (earlier: V, later: V) => V): AggregateTable<K, V> {
-    return this.aggregate(name, reducerOf(name, reduce))
+  reduce(name: string, reduce: (earlier: V, later: V) => V, options: ExpiryOptions): Table<K, V>
+  reduce(name: string, reduce: (earlier: V, later: V) => V): AggregateTable<K, V>
+  reduce(name: string, reduce: (earlier: V, later: V) => V, options: ExpiryOptions = {}): Table<K, V> {
+    return this.aggregate(name, reducerOf(name, reduce), options)
   }
 }
 
@@ -548,8 +616,11 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
   }
 }
 
-function historyMsOf({ history }: TableOptions): number | null {
-  return history === undefined ? null : positiveMs(history, 'The "history" option of a table')
+function retentionOf(options: TableOptions): { historyMs: number | null; ttlMs: number } {
+  const { history, ttl } = options
+  if (history !== undefined && ttl !== undefined) throw new TypeError('A table cannot have both "history" and "ttl"')
+  const historyMs = history === undefined ? null : positiveMs(history, 'The "history" option of a table')
+  return { historyMs, ttlMs: ttlMsOf(options) }
 }
 
 function undecodableOf(source: Flow): Flow {

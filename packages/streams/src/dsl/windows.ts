@@ -1,6 +1,7 @@
 /** The definitions of windows. */
 import { type Duration, durationMs, positiveMs } from '../duration.ts'
-import type { WindowShape } from '../operators/windowed.ts'
+import { PERIODS } from '../operators/window-grids.ts'
+import type { CalendarUnit, WindowShape } from '../operators/windowed.ts'
 import { checkOptions } from './options.ts'
 
 /** The limit on overlapping windows, because each record updates every window that contains it. */
@@ -13,7 +14,7 @@ export interface WindowTiming {
   readonly retention?: Duration
 }
 
-/** A window definition, from `tumbling`, `hopping`, `sliding` or `session`. All times are in ms. */
+/** A window definition, from `tumbling`, `hopping`, `sliding`, `session` or `calendar`. All times are in ms. */
 export interface Windows<Kind extends WindowShape['kind'] = WindowShape['kind']> extends WindowShape {
   readonly kind: Kind
 }
@@ -53,8 +54,32 @@ export function session(gap: Duration, options: WindowTiming): Windows<'session'
   return windowsOf('session', gap, options)
 }
 
+/**
+ * The days, weeks, months, quarters or years of an IANA time zone, such as `'Europe/Berlin'`: [start, end). A day can have 23 or 25 hours.
+ */
+export function calendar(
+  unit: CalendarUnit,
+  options: WindowTiming & { readonly timeZone: string },
+): Windows<'calendar'> {
+  checkOptions('calendar()', options, ['timeZone', 'grace', 'retention'])
+  const { timeZone } = options
+  if (!Object.hasOwn(PERIODS, unit))
+    throw new RangeError(
+      `The unit of calendar() must be one of ${Object.keys(PERIODS).join(', ')}, not ${String(unit)}`,
+    )
+  try {
+    new Intl.DateTimeFormat('en-US', { timeZone: timeZone ?? '' })
+  } catch (cause) {
+    throw new RangeError(`The timeZone of calendar() must be a name such as 'Europe/Berlin', not ${String(timeZone)}`, {
+      cause,
+    })
+  }
+  return { ...windowsOf('calendar', `${PERIODS[unit].daysMax}d`, options), calendar: { unit, timeZone } }
+}
+
 /** Describes the window parameters that stored state depends on. Grace and retention may change between deployments. */
-export function describeWindows({ kind, sizeMs, advanceMs }: WindowShape): string {
+export function describeWindows({ kind, sizeMs, advanceMs, calendar: period }: WindowShape): string {
+  if (period !== undefined) return `calendar ${period.unit} in ${period.timeZone}`
   return `${kind} ${sizeMs} ms${kind === 'hopping' ? ` every ${advanceMs} ms` : ''}`
 }
 

@@ -1,5 +1,5 @@
 /**
- * Aggregates over tumbling and hopping windows, which are [start, end) and aligned to the Unix epoch. A window closes when event time
+ * Aggregates over tumbling, hopping and calendar windows, which are [start, end) and the same for all keys. A window closes when event time
  * reaches its end plus the grace period.
  *
  *     key                       value
@@ -18,6 +18,7 @@ import {
 } from '../encoding/keys.ts'
 import type { ReadonlyStore, StoreKey } from '../topology.ts'
 import type { Item } from './item.ts'
+import { gridOf } from './window-grids.ts'
 import { type WindowEntry, type Windowed, WindowOperator, type WindowQuery, type WindowShape } from './windowed.ts'
 
 const WINDOWS = 'v'
@@ -40,16 +41,17 @@ export class FixedWindows extends WindowOperator {
     (id) => ({ id, firstStartMs: -1, keys: [] }),
     RECENT_KEYS_MAX / Math.ceil(this.shape.sizeMs / this.shape.advanceMs),
   )
+  readonly #grid = gridOf(this.shape)
   #cursor = (this.store.get(CURSOR_KEY) as StoreKey | undefined) ?? WINDOWS
   /** No window closes before this time, so the store need not be read. */
   #nextCloseMs = -Infinity
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
-    const { sizeMs, advanceMs, graceMs } = this.shape
+    const grid = this.#grid
     const { timestampMs } = item
-    const closedStartMs = this.timeFor(item) - graceMs - sizeMs
-    const firstStartMs = Math.max(0, (Math.floor((timestampMs - sizeMs) / advanceMs) + 1) * advanceMs)
+    const closedStartMs = grid.endedStartMs(this.timeFor(item) - this.shape.graceMs)
+    const firstStartMs = grid.firstStartMs(timestampMs)
     if (firstStartMs <= closedStartMs) this.emitLate(item)
     const known = this.#recent.of(item.key)
     if (known.firstStartMs !== firstStartMs) {
@@ -57,7 +59,7 @@ export class FixedWindows extends WindowOperator {
       known.keys = []
     }
     const { id, keys } = known
-    for (let start = firstStartMs, index = 0; start <= timestampMs; start += advanceMs, index++) {
+    for (let start = firstStartMs, index = 0; start <= timestampMs; start = grid.nextStartMs(start), index++) {
       keys[index] ??= WINDOWS + timeKey(start) + id
       if (start > closedStartMs) this.#add(item, keys[index]!, start)
     }
@@ -65,24 +67,23 @@ export class FixedWindows extends WindowOperator {
 
   #add(item: Item, key: StoreKey, start: number): void {
     const entry = (this.store.get(key) as WindowEntry | undefined) ?? [this.fold.start(), item.timestampMs]
-    entry[0] = this.fold.add(entry[0], item.value)
+    entry[0] = this.fold.add(entry[0], item.value, item.timestampMs)
     if (item.timestampMs > entry[1]) entry[1] = item.timestampMs
     this.store.put(key, entry)
     if (!this.wantsUpdates) return
-    this.emitUpdate(item.key, { start, end: start + this.shape.sizeMs, value: this.fold.result(entry[0]) }, entry[1])
+    this.emitUpdate(item.key, { start, end: this.#grid.endMs(start), value: this.fold.result(entry[0]) }, entry[1])
   }
 
   protected expire(timeMs: number): boolean {
     if (timeMs < this.#nextCloseMs || timeMs === -Infinity) return true
-    const { sizeMs, advanceMs, graceMs } = this.shape
-    if (!this.#close(timeMs - graceMs - sizeMs) || !this.#purge()) return false
-    const closedStartMs = Math.floor((this.watermarkMs - graceMs - sizeMs) / advanceMs) * advanceMs
-    this.#nextCloseMs = closedStartMs + advanceMs + sizeMs + graceMs
+    const { graceMs } = this.shape
+    if (!this.#close(this.#grid.endedStartMs(timeMs - graceMs)) || !this.#purge()) return false
+    this.#nextCloseMs = this.#grid.nextEndMs(this.watermarkMs - graceMs) + graceMs
     return true
   }
 
   #close(lastStartMs: number): boolean {
-    const { sizeMs, graceMs, retentionMs } = this.shape
+    const { graceMs, retentionMs } = this.shape
     if (this.scope.isSaturated) return false
     const limit = this.scope.busy.size > 0 ? BUSY_PAGE_ENTRIES : PAGE_ENTRIES
     const page = this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(lastStartMs + 1), limit })
@@ -90,7 +91,7 @@ export class FixedWindows extends WindowOperator {
     let isDone = page.length < limit
     for (const [key, entry] of page) {
       const start = timeAt(key, 1)
-      const window = { start, end: start + sizeMs, value: (entry as WindowEntry)[0] }
+      const window = { start, end: this.#grid.endMs(start), value: (entry as WindowEntry)[0] }
       const isFuture = this.isFuture(start)
       if (!isFuture) {
         this.reach(window.end + graceMs)
@@ -111,8 +112,8 @@ export class FixedWindows extends WindowOperator {
    * one.
    */
   #purge(): boolean {
-    const { sizeMs, graceMs, retentionMs } = this.shape
-    const to = WINDOWS + timeKey(this.watermarkMs - graceMs - sizeMs - retentionMs + 1)
+    const { graceMs, retentionMs } = this.shape
+    const to = WINDOWS + timeKey(this.#grid.endedStartMs(this.watermarkMs - graceMs - retentionMs) + 1)
     const page = this.store.range({ from: WINDOWS, to, limit: PAGE_ENTRIES })
     for (const [key] of page) this.store.delete(key)
     return page.length < PAGE_ENTRIES
@@ -128,12 +129,13 @@ export function* readFixedWindows(
   store: ReadonlyStore,
   { id, fromMs, toMs, shape }: WindowQuery & { shape: WindowShape },
 ): Generator<Windowed<unknown>> {
+  const grid = gridOf(shape)
   const to = WINDOWS + timeKey(toMs + 1)
   for (let start = fromMs; ; start++) {
     const [first] = store.range({ from: WINDOWS + timeKey(start), to, limit: 1 })
     if (first === undefined) return
     start = timeAt(first[0], 1)
     const entry = store.get(WINDOWS + timeKey(start) + id) as WindowEntry | undefined
-    if (entry !== undefined) yield { start, end: start + shape.sizeMs, value: entry[0] }
+    if (entry !== undefined) yield { start, end: grid.endMs(start), value: entry[0] }
   }
 }

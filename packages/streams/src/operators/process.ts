@@ -4,6 +4,8 @@
  *     key                 value
  *     "v" key id          Entry
  *     "s" time key id     the schedule of timers
+ *     "x" time key id     the schedule of keys that may expire, by the time of a record
+ *     "c"…                lists and maps (key-collections.ts)
  *     "e"                 the time of the last timer that fires at the end of a bounded run
  *
  * The entry is authoritative; the schedule only indexes its timers. Each job for a key first fires that key's due timers, so the order of a
@@ -13,8 +15,10 @@ import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
 import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
+import type { Store } from '../topology.ts'
 import { Attempts, Failure, type FailureOptions, type FailurePolicy } from './attempts.ts'
 import type { Item, Receiver, StreamRecord } from './item.ts'
+import { deleteCollections, KeyCollections, type KeyList, type KeyMap } from './key-collections.ts'
 import { changed, fanOut, isPromise, type Scope } from './operator.ts'
 import { OrderedCalls } from './ordered-calls.ts'
 import { Schedule } from './schedule.ts'
@@ -49,6 +53,10 @@ export interface KeyTimers {
 /** The context passed to the handlers of `process`. It is valid until the handler returns, or its promise settles. */
 export interface ProcessContext<K, S, Out> extends StreamRecord<K> {
   readonly state: KeyState<S>
+  /** The key's list with this name. Unlike `state`, it can be large, because a change writes only one element. */
+  readonly list: <T = unknown>(name: string) => KeyList<T>
+  /** The key's map with this name. A change writes only one entry. */
+  readonly map: <Key = unknown, Value = unknown>(name: string) => KeyMap<Key, Value>
   readonly timers: KeyTimers
   /** Emits a copy of the value, with the current key and timestamp. Instances of classes that cannot be stored are not copied. */
   readonly emit: (value: Out) => void
@@ -64,19 +72,23 @@ export interface ProcessOptions<K, V, S, Out> extends FailureOptions {
   readonly version?: string
   /** The number of asynchronous handlers in flight for each partition. Calls for the same key never overlap. Default: 1. */
   readonly concurrency?: number
+  /** Deletes a key's state, lists and maps when it has had no record for this long in event time. Its timers remain. Default: never. */
+  readonly ttl?: Duration
   onRecord(value: V, context: ProcessContext<K, S, Out>): void | PromiseLike<void>
   /** Called when event time reaches a timer. `context.timestampMs` is the timer's time. */
   onTimer?(context: ProcessContext<K, S, Out>): void | PromiseLike<void>
 }
 
 type Handlers = ProcessOptions<unknown, unknown, unknown, unknown>
-type Entry = [state: string | Uint8Array | null, timers: number[]]
+type Entry = [state: string | Uint8Array | null, timers: number[], lastRecordMs?: number]
 
 interface Job {
   readonly id: string
   /** Timers up to this time fire before and after the record. */
   readonly timeMs: number
   record: Item | null
+  /** Whether the key was taken from the schedule of expiry. */
+  readonly checksExpiry?: boolean
   /** The record or timer of the current call. */
   subject: Pick<Item, 'origin' | 'key'>
   readonly emitted: (Item | Failure)[]
@@ -87,6 +99,8 @@ export interface ProcessPlan {
   readonly handlers: Handlers
   readonly format: Format<unknown>
   readonly concurrency: number
+  /** Infinity if state does not expire. */
+  readonly ttlMs: number
   readonly policy: FailurePolicy
   readonly next: Receiver
   readonly failed: Receiver
@@ -102,6 +116,8 @@ export class Process extends TimedOperator implements Receiver {
   readonly #outputs: Pick<Receiver, 'advance'>
   readonly #attempts: Attempts
   readonly #timers = new Schedule(this.store, 's')
+  readonly #ttlMs: number
+  readonly #expiries = new Schedule(this.store, 'x')
   readonly #calls: OrderedCalls<Job, void>
   /**
    * The time of the last timer that fires at the end of a bounded run, valid until the next record. Without this limit, a periodic timer
@@ -118,6 +134,7 @@ export class Process extends TimedOperator implements Receiver {
     const { next, failed } = options
     this.#handlers = options.handlers
     this.#format = options.format
+    this.#ttlMs = options.ttlMs
     this.#outputs = fanOut([next, failed])
     this.#attempts = new Attempts(scope, options)
     this.#calls = new OrderedCalls<Job, void>(scope, {
@@ -169,10 +186,18 @@ export class Process extends TimedOperator implements Receiver {
     const dueMs = timeMs === Infinity ? (this.#endMs ?? -Infinity) : timeMs
     // Timers that fire at the end of a bounded run do not move the watermark. Otherwise the next run's earlier timers would fire as soon as
     // they are set.
-    return this.takeDue(this.#timers, dueMs + 1, (timer) => {
-      const subject = { origin: this.scope.derivedOrigin, key: keyOf(timer.subject) }
-      this.#calls.submit({ id: timer.subject, timeMs: timer.timeMs, record: null, subject, emitted: [] })
+    const haveFired = this.takeDue(this.#timers, dueMs + 1, ({ subject, timeMs: timerMs }) => {
+      this.#submit(subject, { timeMs: timerMs, checksExpiry: false })
     })
+    if (!haveFired || this.#ttlMs === Infinity) return haveFired
+    return this.takeDue(this.#expiries, this.watermarkMs - this.#ttlMs + 1, ({ subject, timeMs: recordMs }) => {
+      this.#submit(subject, { timeMs: recordMs + this.#ttlMs, checksExpiry: true })
+    })
+  }
+
+  #submit(id: string, due: Pick<Job, 'timeMs' | 'checksExpiry'>): void {
+    const subject = { origin: this.scope.derivedOrigin, key: keyOf(id) }
+    this.#calls.submit({ id, ...due, record: null, subject, emitted: [] })
   }
 
   protected forward(timeMs: number, idleAsOfMs: number | null): void {
@@ -202,7 +227,12 @@ export class Process extends TimedOperator implements Receiver {
       const stored = this.store.get(ROWS + job.id) as Entry | undefined
       const timerMs = stored?.[1][0] ?? Infinity
       const isTimer = timerMs <= job.timeMs
-      if (!isTimer && job.record === null) return
+      if (this.#expireState(job.id, { stored, timeMs: isTimer ? timerMs : (job.record?.timestampMs ?? job.timeMs) }))
+        continue
+      if (!isTimer && job.record === null) {
+        if (job.checksExpiry === true && stored?.[2] !== undefined) this.#expiries.add(stored[2], job.id)
+        return
+      }
       const item = isTimer ? this.scope.result(keyOf(job.id), null, timerMs) : job.record!
       if (!isTimer) job.record = null
       job.subject = item
@@ -212,21 +242,43 @@ export class Process extends TimedOperator implements Receiver {
     }
   }
 
+  /** Returns whether the key's state had expired at this time. */
+  #expireState(id: string, { stored, timeMs }: { stored: Entry | undefined; timeMs: number }): boolean {
+    if (stored?.[2] === undefined || timeMs < stored[2] + this.#ttlMs) return false
+    deleteCollections(this.store, id)
+    this.#save(id, { stored, entry: [null, stored[1]] })
+    return true
+  }
+
   /** Each attempt starts from the stored entry, so a failed attempt has no effect. A timer is removed even if its handler fails. */
   #call(job: Job, { stored, item, isTimer }: { stored: Entry | undefined; item: Item; isTimer: boolean }) {
     const entryOf = (): Entry => [stored?.[0] ?? null, stored?.[1].slice(Number(isTimer)) ?? []]
     let call: Call | undefined
     const result = this.#attempts.run(item, (attempted) => {
       call?.finish()
-      call = new Call({ name: this.name, format: this.#format, entry: entryOf(), item: attempted, isTimer })
+      call = new Call({
+        name: this.name,
+        id: job.id,
+        store: this.store,
+        format: this.#format,
+        entry: entryOf(),
+        item: attempted,
+        isTimer,
+      })
       return isTimer ? this.#handlers.onTimer?.(call.context) : this.#handlers.onRecord(item.value, call.context)
     })
     const save = (outcome: unknown): void => {
       this.scope.check()
-      const entry = call!.finish()
+      const entry = outcome instanceof Failure ? entryOf() : call!.entry
+      call!.finish()
       if (outcome instanceof Failure) job.emitted.push(outcome)
-      else for (const value of call!.emitted) job.emitted.push(changed(item, item.key, value))
-      this.#save(job.id, { stored, entry: outcome instanceof Failure ? entryOf() : entry })
+      else {
+        for (const value of call!.emitted) job.emitted.push(changed(item, item.key, value))
+        call!.collections?.save()
+      }
+      if (this.#ttlMs !== Infinity)
+        entry[2] = isTimer ? (stored?.[2] ?? item.timestampMs) : Math.max(stored?.[2] ?? 0, item.timestampMs)
+      this.#save(job.id, { stored, entry })
     }
     return isPromise(result) ? result.then(save) : void save(result)
   }
@@ -236,14 +288,17 @@ export class Process extends TimedOperator implements Receiver {
     const [removed, added] = [before.difference(after), after.difference(before)]
     for (const timeMs of removed) this.#timers.remove(timeMs, id)
     for (const timeMs of added) this.#timers.add(timeMs, id)
-    if (removed.size + added.size === 0 && entry[0] === (stored?.[0] ?? null)) return
-    if (entry[0] === null && after.size === 0) this.store.delete(ROWS + id)
+    if (entry[2] !== undefined && stored?.[2] === undefined) this.#expiries.add(entry[2], id)
+    if (removed.size + added.size === 0 && entry[0] === (stored?.[0] ?? null) && entry[2] === stored?.[2]) return
+    if (entry[0] === null && after.size === 0 && entry[2] === undefined) this.store.delete(ROWS + id)
     else this.store.put(ROWS + id, entry)
   }
 }
 
 interface CallOptions {
   readonly name: string
+  readonly id: string
+  readonly store: Store
   readonly format: Format<unknown>
   readonly entry: Entry
   readonly item: Item
@@ -254,6 +309,7 @@ interface CallOptions {
 class Call {
   readonly context: ProcessContext<unknown, unknown, unknown>
   readonly emitted: unknown[] = []
+  collections: KeyCollections | null = null
   readonly #options: CallOptions
   #isFinished = false
 
@@ -284,12 +340,23 @@ class Call {
       // The record is forwarded after the handler has ended, and the handler may modify the value until then.
       this.emitted.push(copyValue(value))
     }
-    this.context = { key, timestampMs, headers, signal, state, timers, emit }
+    const list = <T>(name: string) => this.#collections().list(name) as KeyList<T>
+    const map = <Key, Value>(name: string) => this.#collections().map(name) as KeyMap<Key, Value>
+    this.context = { key, timestampMs, headers, signal, state, list, map, timers, emit }
   }
 
-  finish(): Entry {
-    this.#isFinished = true
+  get entry(): Entry {
     return this.#options.entry
+  }
+
+  finish(): void {
+    this.#isFinished = true
+  }
+
+  #collections(): KeyCollections {
+    const { store, id } = this.#options
+    this.collections ??= new KeyCollections(store, { id, checkUsable: () => void this.#entry() })
+    return this.collections
   }
 
   #entry(): Entry {

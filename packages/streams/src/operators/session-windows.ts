@@ -59,7 +59,7 @@ export class SessionWindows extends WindowOperator {
     const session = sessions[0]!
     if (session[1] < endMsMin || session[1] > timestampMs) return false
     session[1] = timestampMs
-    session[2] = this.fold.add(session[2], value)
+    session[2] = this.fold.add(session[2], value, timestampMs)
     return true
   }
 
@@ -70,7 +70,7 @@ export class SessionWindows extends WindowOperator {
       merged[1] = Math.max(merged[1], session[1])
       if (session !== touched[0]) merged[2] = this.fold.merge(merged[2], session[2])
     }
-    merged[2] = this.fold.add(merged[2], value)
+    merged[2] = this.fold.add(merged[2], value, timestampMs)
     return merged
   }
 

@@ -61,11 +61,12 @@ export class SlidingWindows extends WindowOperator {
       const inside = records.filter(([timeMs]) => timeMs >= start && timeMs <= end)
       if (inside.length === 0) return
       entry = [this.fold.start(), inside.at(-1)![0]]
-      for (const [, values] of inside) for (const value of values) entry[0] = this.fold.add(entry[0], value)
+      for (const [timeMs, values] of inside)
+        for (const value of values) entry[0] = this.fold.add(entry[0], value, timeMs)
       this.#closing.add(end, id)
     } else {
       if (start > item.timestampMs) return
-      entry = [this.fold.add(entry[0], item.value), Math.max(entry[1], item.timestampMs)]
+      entry = [this.fold.add(entry[0], item.value, item.timestampMs), Math.max(entry[1], item.timestampMs)]
     }
     this.store.put(key, entry)
     if (this.wantsUpdates) this.emitUpdate(item.key, { start, end, value: this.fold.result(entry[0]) }, entry[1])

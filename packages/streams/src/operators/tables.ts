@@ -18,8 +18,11 @@ import type { Fold } from './windowed.ts'
 export const ROWS = 'v'
 const HISTORY = 'h'
 
-/** In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a tombstone. */
-export type Row = [value: unknown, timestampMs: number]
+/**
+ * In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a tombstone. The
+ * aggregation of a table also counts the rows of a group, unless it has stored the group without a count.
+ */
+export type Row = [value: unknown, timestampMs: number, memberCount?: number]
 
 /** Turns the stored value of a row into the table's value, or into null if the table does not contain the row. */
 export type View = (stored: unknown, key: unknown) => unknown
@@ -29,10 +32,12 @@ export class TableLookup {
   readonly #store: ReadonlyStore
   readonly #view: View
   readonly #isVersioned: boolean
+  readonly #ttlMs: number
 
-  constructor(scope: Scope, table: { store: string; view: View; isVersioned: boolean }) {
+  constructor(scope: Scope, table: { store: string; view: View; isVersioned: boolean; ttlMs?: number }) {
     this.#store = scope.store(table.store)
     this.#view = table.view
+    this.#ttlMs = table.ttlMs ?? Infinity
     this.#isVersioned = table.isVersioned
   }
 
@@ -46,6 +51,8 @@ export class TableLookup {
   valueAt(key: unknown, timeMs: number): unknown {
     const id = keyId(key)
     let row = this.#store.get(ROWS + id) as readonly unknown[] | undefined
+    // The table's own event time may be behind that of the stream.
+    if (row !== undefined && timeMs >= (row as Row)[1] + this.#ttlMs) return null
     if (row !== undefined && this.#isVersioned && (row as Row)[1] > timeMs) {
       const from = HISTORY + id + END
       const [version] = this.#store.range({ from, to: from + timeKey(timeMs + 1), limit: 1, isReverse: true })
@@ -141,17 +148,23 @@ export function aggregating(
   return relay(next, (item) => {
     if (item.key === null) return scope.skip(name)
     const key = ROWS + keyId(item.key)
-    const row = (store.get(key) as Row | undefined) ?? [fold.start(), item.timestampMs]
-    row[0] = isOfTable ? applyChange(fold, row[0], item.value as Regrouped) : fold.add(row[0], item.value)
+    const row: Row =
+      (store.get(key) as Row | undefined) ??
+      (isOfTable ? [fold.start(), item.timestampMs, 0] : [fold.start(), item.timestampMs])
+    if (isOfTable) applyChange(fold, row, item)
+    else row[0] = fold.add(row[0], item.value, item.timestampMs)
     if (item.timestampMs > row[1]) row[1] = item.timestampMs
     store.put(key, row)
     if (next !== NOWHERE) next.push(derived(item, fold.result(row[0]), row[1]))
   })
 }
 
-function applyChange(fold: Fold, accumulator: unknown, [removed, added]: Regrouped): unknown {
-  const reduced = removed === null ? accumulator : fold.subtract(accumulator, removed)
-  return added === null ? reduced : fold.add(reduced, added)
+/** An emptied group starts again, so that it keeps no rounding error. */
+function applyChange(fold: Fold, row: Row, { value, timestampMs }: Item): void {
+  const [removed, added] = value as Regrouped
+  if (removed !== null) row[0] = row[2] === 1 ? fold.start() : fold.subtract(row[0], removed)
+  if (added !== null) row[0] = fold.add(row[0], added, timestampMs)
+  if (row[2] !== undefined) row[2] += Number(added !== null) - Number(removed !== null)
 }
 
 /** Converts row changes into group changes. The store records the group and value that each row last contributed. */

@@ -1,4 +1,4 @@
-/** The base of the aggregations over all four window types: their outputs, and the watermark that they forward to each output. */
+/** The base of the aggregations over all window types: their outputs, and the watermark that they forward to each output. */
 import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
 import { NOWHERE } from './operator.ts'
@@ -7,7 +7,7 @@ import { TimedOperator } from './timed.ts'
 /** The internal aggregator interface that operators call. `result` returns a snapshot that later `add` calls do not modify. */
 export interface Fold {
   start(): unknown
-  add(accumulator: unknown, value: unknown): unknown
+  add(accumulator: unknown, value: unknown, timestampMs: number): unknown
   merge(earlier: unknown, later: unknown): unknown
   subtract(accumulator: unknown, value: unknown): unknown
   result(accumulator: unknown): unknown
@@ -16,19 +16,24 @@ export interface Fold {
 /** The result of one window. Times are in ms since the Unix epoch. */
 export interface Windowed<V> {
   readonly start: number
-  /** Exclusive for tumbling and hopping windows; inclusive for sliding windows and sessions. */
+  /** Exclusive for tumbling, hopping and calendar windows; inclusive for sliding windows and sessions. */
   readonly end: number
   readonly value: V
 }
 
+/** A week starts on Monday. */
+export type CalendarUnit = 'day' | 'week' | 'month' | 'quarter' | 'year'
+
 export interface WindowShape {
-  readonly kind: 'tumbling' | 'hopping' | 'sliding' | 'session'
-  /** The window size, or the inactivity gap for session windows. */
+  readonly kind: 'tumbling' | 'hopping' | 'sliding' | 'session' | 'calendar'
+  /** The window size, the inactivity gap for session windows, or an upper bound on the size of calendar windows. */
   readonly sizeMs: number
   readonly advanceMs: number
   readonly graceMs: number
   /** How long a closed window can still be queried. */
   readonly retentionMs: number
+  /** Only for calendar windows. */
+  readonly calendar?: { readonly unit: CalendarUnit; readonly timeZone: string }
 }
 
 export interface WindowOptions {

@@ -8,6 +8,8 @@ import { ProtocolError } from '@ottla/protocol'
 import type { Change, Checkpoint, InputPosition, InputProgress, Subtopology, Task } from '../topology.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
+import type { GlobalTables } from './global-tables.ts'
+import type { Layout } from './layout.ts'
 import type { TaskMetrics } from './options.ts'
 import type { PartitionReader } from './partition-readers.ts'
 import { CachedStore } from './state/cached-store.ts'
@@ -23,9 +25,17 @@ export interface TaskPlace {
   readonly partition: number
 }
 
+/** A task that is about to open. Its signal aborts when the instance loses it. */
+export interface OpeningTask {
+  readonly layout: Layout
+  readonly offsets: readonly NewOffset[]
+  readonly signal: AbortSignal
+}
+
 export interface ActiveTaskOptions extends TaskPlace {
+  readonly globals: GlobalTables
   /** Resolves when the catalog allows the topology to process records. */
-  readonly activated: () => Promise<void>
+  readonly activated: (task: OpeningTask) => Promise<void>
   /** Fetches the committed offsets as the current member. */
   readonly fetchOffsets: (call: Omit<Parameters<typeof fetchOnce>[1], 'identity'>) => ReturnType<typeof fetchOnce>
   /** Returns the offset at which a bounded run stops reading a source partition. */
@@ -139,11 +149,15 @@ export class ActiveTask {
   async open(): Promise<void> {
     const { signal } = this
     const { context, layout } = this.#host
-    const { subtopology, partition, wake, activated, stopsAtMs, partitionsConfirmedMs } = this.#options
-    await activated()
-    signal.throwIfAborted()
+    const { subtopology, partition, wake, activated, globals, stopsAtMs, partitionsConfirmedMs } = this.#options
     const positions = await this.#committedPositions()
+    const offsets = Array.from(positions, ([topic, position]) => {
+      return { topic, partition, ...position, topicId: layout.topics.get(topic)!.topicId }
+    })
+    await activated({ layout, offsets, signal })
+    signal.throwIfAborted()
     const copies = await Promise.all(this.#replays.map((replay) => replay.restore(signal)))
+    await globals.loaded
     signal.throwIfAborted()
     for (const [index, { name, codec }] of subtopology.stores.entries()) {
       this.stores.set(name, new CachedStore(copies[index]!, codec))
@@ -151,7 +165,7 @@ export class ActiveTask {
     this.#inputs = Array.from(positions, ([topic, position]) => this.#openInput(topic, position))
     this.#task = subtopology.createTask({
       ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
-      ...{ timers: context.client.ports.timers, stopsAtMs, partitionsConfirmedMs },
+      ...{ timers: context.client.ports.timers, stopsAtMs, partitionsConfirmedMs, globalStores: globals.stores },
       report: (event) => context.report(event),
     })
     wake()

@@ -3,6 +3,7 @@ import { ProtocolError } from '@ottla/protocol'
 import { ActiveTask, type ActiveTaskOptions, type TaskPlace } from './active-task.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
+import { GlobalTables } from './global-tables.ts'
 import type { TaskAssignment } from './group/assignor.ts'
 import { type MemberReport, type Structure, taskCount, taskId } from './group/group-protocol.ts'
 import type { TaskMetrics } from './options.ts'
@@ -16,7 +17,7 @@ import type { StoreCopy } from './state/store-copy.ts'
 const UNUSED_COPY_MS_MAX = 10 * 60_000
 const QUERIED_UNSAVED_BYTES_MAX = 512 * 1024
 
-export type AssignedTasksOptions = Omit<ActiveTaskOptions, keyof TaskPlace>
+export type AssignedTasksOptions = Omit<ActiveTaskOptions, keyof TaskPlace | 'globals'>
 
 interface Standby {
   readonly replays: readonly ChangelogReplay[]
@@ -25,6 +26,7 @@ interface Standby {
 
 export class AssignedTasks {
   readonly host: TaskHost
+  readonly globals: GlobalTables
   readonly #options: AssignedTasksOptions
   readonly #structure: Structure
   /** All tasks of the topology, by id. */
@@ -37,6 +39,7 @@ export class AssignedTasks {
   constructor(host: TaskHost, options: AssignedTasksOptions) {
     this.host = host
     this.#options = options
+    this.globals = new GlobalTables(host, options.fail)
     const { subtopologies } = host.context.topology
     this.#structure = subtopologies.map(({ id, inputs, outputs, stores }) => ({
       id,
@@ -111,6 +114,7 @@ export class AssignedTasks {
   }
 
   close(): void {
+    this.globals.close()
     this.assign({ active: [], standby: [], warmUp: [] })
   }
 
@@ -145,6 +149,7 @@ export class AssignedTasks {
     const { clock } = context.client.ports
     const ids = [...this.#assignment.active, ...this.#assignment.standby]
     const used = new Set(ids.flatMap((id) => this.#copiesOf(this.#places.get(id)!)))
+    for (const { copy } of this.globals.stores.values()) used.add(copy)
     for (const copy of state.copies) {
       const sinceMs = ids.length === 0 || used.has(copy) ? undefined : this.#unusedSinceMs.get(copy)
       if (sinceMs === undefined) this.#unusedSinceMs.set(copy, clock.monotonicMs())
@@ -168,7 +173,7 @@ export class AssignedTasks {
   }
 
   #openActive(place: TaskPlace): void {
-    const task = new ActiveTask(this.host, { ...this.#options, ...place })
+    const task = new ActiveTask(this.host, { ...this.#options, ...place, globals: this.globals })
     this.#active.set(place.id, task)
     this.#watch(task.open(), { id: place.id, signal: task.signal })
   }

@@ -6,7 +6,7 @@
  */
 import { type Client, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
-import { Producer } from '@ottla/client/producer'
+import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import type { RepartitionReader, StateDescriptor } from '../topology.ts'
 import { StreamsError } from './errors.ts'
 
@@ -24,6 +24,8 @@ export interface StateEntry {
   readonly topicId: string
   /** Absent until a topology that uses this state has run. Becomes `stale` if a topology without this state runs later. */
   readonly status?: 'active' | 'stale'
+  /** How often the state has become stale. */
+  readonly gapCount?: number
 }
 
 interface RepartitionEntry {
@@ -32,7 +34,16 @@ interface RepartitionEntry {
   readonly reader?: RepartitionReader
 }
 
-export type CatalogEntry = StateEntry | RepartitionEntry | { readonly type: 'queries' | 'committed' }
+/** The key id of one stored key, and a digest of the bytes that its key format has produced for it. */
+export type KeySample = readonly [id: string, digest: string]
+
+interface CommittedEntry {
+  readonly type: 'committed'
+  /** By the topic id and name of the changelog. */
+  readonly keySamples?: Readonly<Record<string, KeySample>>
+}
+
+export type CatalogEntry = StateEntry | RepartitionEntry | CommittedEntry | { readonly type: 'queries' }
 
 export type Catalog = ReadonlyMap<string, CatalogEntry>
 
@@ -42,11 +53,12 @@ export function catalogTopic(applicationId: string): string {
   return `${applicationId}-catalog`
 }
 
+/** Reads up to the high watermark, so it waits for the outcome of an open transaction. */
 export async function readCatalog(client: Client, { applicationId, signal }: Call): Promise<Catalog> {
   const topic = catalogTopic(applicationId)
   const [end] = await listOffsets(client, [{ topic, partition: 0, at: 'end' }], { signal })
   const assignments = [{ topic, partition: 0, from: 'beginning' as const, until: end!.offset }]
-  const reader = await AssignedConsumer.open(client, { assignments }, { signal })
+  const reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' }, { signal })
   const catalog = new Map<string, CatalogEntry>()
   try {
     for await (const { key, value } of reader.records({ signal })) {
@@ -66,13 +78,16 @@ export async function writeCatalog(
   { applicationId, signal }: Call,
 ): Promise<void> {
   const producer = new Producer(client, { autoCreateTopics: false })
-  const records = Array.from(entries, ([key, entry]) => ({ partition: 0, key, value: entry && JSON.stringify(entry) }))
   try {
-    const sent = producer.sendBatch(catalogTopic(applicationId), records)
+    const sent = producer.sendBatch(catalogTopic(applicationId), catalogRecords(entries))
     await Promise.all([sent, producer.flush({ signal })])
   } finally {
     await producer.discard()
   }
+}
+
+export function catalogRecords(entries: ReadonlyMap<string, CatalogEntry | null>): ProducerRecord[] {
+  return Array.from(entries, ([key, entry]) => ({ partition: 0, key, value: entry && JSON.stringify(entry) }))
 }
 
 function parseEntry(value: Buffer, topic: string): CatalogEntry {

@@ -32,6 +32,7 @@ export class Committer {
   readonly #context: InstanceContext
   readonly #state: LocalState
   #producer: Producer
+  #isDisposed = false
 
   /** The transactional id is stored in the state directory, so that a restart aborts the transaction that a crash has left open. */
   constructor(context: InstanceContext, state: LocalState) {
@@ -56,6 +57,7 @@ export class Committer {
   /** Replaces the producer after a failed commit. Initializing the new producer ends the old transaction. */
   async recover(error: unknown): Promise<void> {
     await this.#producer.discard()
+    if (this.#isDisposed) return
     // Two instances with a copied state directory would otherwise fence each other forever.
     const transactionalId =
       error instanceof ProducerFencedError ? this.#newId() : this.#state.getField('transactional-id')!
@@ -64,6 +66,7 @@ export class Committer {
 
   /** Closes the producer, which fails a commit in progress. */
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isDisposed = true
     await this.#producer.discard()
   }
 

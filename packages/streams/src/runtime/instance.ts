@@ -3,6 +3,7 @@ import { aborted, deferred, Notifier } from '@ottla/base'
 import { fetchOnce, type MemberIdentity } from '@ottla/client/consumer'
 import { DisposedError } from '@ottla/client/errors'
 import type { Queryable, Topology } from '../topology.ts'
+import { Activation } from './activation.ts'
 import { AssignedTasks } from './assigned-tasks.ts'
 import { BoundedRun } from './bounded-run.ts'
 import { Committer } from './committer.ts'
@@ -10,11 +11,12 @@ import { InstanceContext } from './context.ts'
 import { asError, StreamsError } from './errors.ts'
 import type { MemberAssignment } from './group/group-protocol.ts'
 import { Membership } from './group/membership.ts'
-import { activateStates, type Layout, prepareLayout } from './layout.ts'
+import { type Layout, prepareLayout } from './layout.ts'
 import { type RunningStreams, type StreamsMetrics, type StreamsRunOptions, settingsOf } from './options.ts'
 import { OutputTimes } from './output-times.ts'
 import { PartitionReaders } from './partition-readers.ts'
 import { ProcessingLoop } from './processing-loop.ts'
+import { prometheusText } from './prometheus.ts'
 import { Queries, type Query } from './queries.ts'
 import { LocalState } from './state/local-state.ts'
 import { openStateFile } from './state/state-file.ts'
@@ -51,11 +53,7 @@ export class Instance implements RunningStreams {
   #tasks: AssignedTasks
   #queries: Queries | null = null
   #identity: MemberIdentity | null = null
-  /**
-   * The activation of this topology's states in the catalog. Null unless this topology has run in every generation since the activation
-   * began.
-   */
-  #activation: { readonly done: Promise<void>; readonly ending: AbortController } | null = null
+  readonly #activation: Activation
   #failure: Error | null = null
   #lastMetrics: StreamsMetrics | null = null
 
@@ -92,6 +90,7 @@ export class Instance implements RunningStreams {
     this.#state = state
     this.#boundedRun = boundedRun
     this.#committer = new Committer(context, state)
+    this.#activation = new Activation(context, { committer: this.#committer, identity: () => this.#identity! })
     this.#inputs = new PartitionReaders(client, {
       onOutOfRange: settings.onOutOfRange ?? 'error',
       changes: this.#wakeUps,
@@ -130,9 +129,18 @@ export class Instance implements RunningStreams {
       if (store !== undefined) return store.changelogTopic
       throw new RangeError(`Cannot query the state store "${name}": it is not part of this application`)
     }
+    const globalOf = (name: string) => this.#context.topology.globalTables.find((table) => table.name === name)
     return state.readerOn({
-      partitionCount: (store) => this.#tasks.host.layout.partitionCounts.get(changelogOf(store))!,
-      read: (store, options) => this.#queries!.read({ store, ...options }),
+      partitionCount: (store) =>
+        globalOf(store) === undefined ? this.#tasks.host.layout.partitionCounts.get(changelogOf(store))! : 1,
+      read: async (store, options) => {
+        const table = globalOf(store)
+        if (table === undefined) return await this.#queries!.read({ store, ...options })
+        const { globals } = this.#tasks
+        await globals.loaded
+        this.#stopping.signal.throwIfAborted()
+        return table.serve(globals.stores.get(store)!, options.request)
+      },
     })
   }
 
@@ -141,6 +149,10 @@ export class Instance implements RunningStreams {
     const { counters, dropped } = this.#context
     const { cacheBytes, metrics: tasks } = this.#tasks
     return { ...counters, cacheBytes, dropped: Array.from(dropped.values(), (row) => ({ ...row })), tasks }
+  }
+
+  prometheus(): string {
+    return prometheusText(this.#context.topology.applicationId, this.metrics())
   }
 
   async close(): Promise<void> {
@@ -197,7 +209,6 @@ export class Instance implements RunningStreams {
       this.#fail(error)
     }
     this.#tasks.close()
-    this.#deactivate()
     const parts = [this.#committer, this.#queries, this.#inputs, this.#changelogs]
     await Promise.all(parts.map((part) => part?.[Symbol.asyncDispose]()))
     this.#state.close()
@@ -217,7 +228,7 @@ export class Instance implements RunningStreams {
       changelogs: this.#changelogs,
     }
     return new AssignedTasks(host, {
-      activated: () => this.#activation!.done,
+      activated: (task) => this.#activation.ensure(task),
       fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
       endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
       stopsAtMs: this.#boundedRun?.stopsAtMs ?? null,
@@ -246,8 +257,7 @@ export class Instance implements RunningStreams {
     if (identity.memberId !== this.#identity?.memberId) this.#state.setField('member-id', identity.memberId)
     this.#identity = identity
     if (!isContinuous) this.#tasks.closeActive()
-    if (!isContinuous || status === 'waiting') this.#deactivate()
-    if (status === 'accepted') this.#activate()
+    if (!isContinuous || status === 'waiting') this.#activation.invalidate()
     this.#tasks.assign(assignment)
     this.#loop.resume(identity)
     this.#context.counters.rebalances++
@@ -260,20 +270,6 @@ export class Instance implements RunningStreams {
       const message = `This instance has ${active.length} active and ${standby.length} standby tasks`
       this.#context.emit({ type: 'assigned', active, standby, level: 'info', message })
     }
-  }
-
-  #activate(): void {
-    if (this.#activation !== null) return
-    const ending = new AbortController()
-    const { signal } = ending
-    const done = this.#context.retry('update the catalog', () => activateStates(this.#context, signal), { signal })
-    done.catch((error: unknown) => signal.aborted || this.#fail(error))
-    this.#activation = { done, ending }
-  }
-
-  #deactivate(): void {
-    this.#activation?.ending.abort()
-    this.#activation = null
   }
 
   readonly #stop = (): void => this.#stopping.abort(new DisposedError('application'))

@@ -56,7 +56,7 @@ test('fails to start if stored state belongs to a different kind of operator', (
 
 test('renamed state is rejected until the old name is retired, and is then reported as unused', () =>
   afterFirstRun(async (fixture) => {
-    await assert.rejects(run(fixture, counting('sums').app), { message: /retiredState: \['totals'\]/ })
+    await assert.rejects(run(fixture, counting('sums').app), { message: /confirmChange: '\w{8}'/ })
     await run(fixture, counting('sums').app, { retiredState: ['totals'] })
     assert.deepEqual(
       fixture.events.flatMap((event) => (event.type === 'unused-topic' ? event.topic : [])),
@@ -216,7 +216,7 @@ test('state that was removed and is added again is rejected, until it is accepte
       await fixture.send(['a'])
       await assert.rejects(counting().app.start(fixture.options()), {
         code: 'stale-state',
-        message: /acceptStaleState: \['totals'\]/,
+        message: /"totals" is stale.* confirmChange: '\w{8}'/,
       })
     }
     await skip()
@@ -291,19 +291,19 @@ test('moving a sink across a repartition is rejected until it is confirmed once,
       passing((words) => words.repartition('moved')),
     )
     for (const name of [COUNTS.name, 'renamed'])
-      await assert.rejects(run(fixture, moved(name)), { message: /before and after .* retiredState: \['moved'\]/ })
+      await assert.rejects(run(fixture, moved(name)), { message: /before and after .* confirmChange: '/ })
     await run(fixture, moved('renamed'), { retiredState: ['moved'] })
     await run(fixture, moved('renamed'))
   }))
 
-test('a rejection describes every risk that its retiredState confirms, and lists all names', () =>
+test('a rejection describes every risk that its hash confirms', () =>
   RuntimeFixture.run(async (fixture) => {
     const moved = (first: string, second: string) => passing((words) => words.repartition(first).repartition(second))
     await run(fixture, moved('a', 'b'))
     for (const retiredState of [[], ['b']]) {
       await assert.rejects(run(fixture, moved('c', 'd'), { retiredState }), {
         message:
-          /store "a".* rename.* no longer reads the topic "app-a-repartition".* pause the producers.*: \['a', 'b'\]$/,
+          /store "a".* rename.* no longer reads the topic "app-a-repartition".* pause the producers.*: '\w{8}(-\w{8}){3}'$/,
       })
     }
     await run(fixture, moved('c', 'd'), { retiredState: ['a', 'b'] })

@@ -3,7 +3,7 @@
  * catalog. It rejects a topology that would lose or misread state (state-checks.ts) before it creates any topic.
  */
 import { randomUuid } from '@ottla/base'
-import { Coordinator, isRetriable, listOffsets } from '@ottla/client'
+import { type Client, Coordinator, isRetriable, listOffsets } from '@ottla/client'
 import { createTopics, describeConfigs, describeTopics, type NewTopic } from '@ottla/client/admin'
 import { fetchOnce } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
@@ -19,7 +19,8 @@ import {
 } from './catalog.ts'
 import type { InstanceContext } from './context.ts'
 import { StreamsError } from './errors.ts'
-import { checkPartitionCounts, checkStates, checkTakeover, resetAdvice, statusChanges } from './state-checks.ts'
+import { checkSamples } from './key-samples.ts'
+import { checkPartitionCounts, checkStates, checkTakeover, resetAdvice } from './state-checks.ts'
 
 /** A topic is treated as missing after this time, in ms. The metadata of a new topic takes time to propagate to all brokers. */
 const TOPIC_TIMEOUT_MS = 5_000
@@ -58,6 +59,8 @@ export interface Layout {
   readonly changelogs: ReadonlyMap<string, Changelog>
   /** Whether the catalog has the key `COMMITTED`. */
   readonly hasCommitted: boolean
+  /** The names of the stores that need a sample of their keys (key-samples.ts). */
+  readonly unsampled: ReadonlySet<string>
 }
 
 export function queriesTopic(applicationId: string): string {
@@ -70,19 +73,32 @@ export function prepareLayout(context: InstanceContext, signal: AbortSignal): Pr
 }
 
 /**
- * Records in the catalog which states and repartition topics the topology uses from now on. It must finish before the topology processes
- * records, whenever another topology may have run since the last call. Rejects with StreamsError if this topology cannot continue the other
- * topology's work.
+ * Rejects with StreamsError if the catalog or a changelog is no longer the topic that the layout has. A reset cannot know of an instance
+ * that the group has expelled, so such an instance must not continue when it returns.
  */
-export async function activateStates(
-  { client, topology, settings }: InstanceContext,
+export async function checkNotReset(
+  { client, topology }: InstanceContext,
+  layout: Layout,
   signal: AbortSignal,
 ): Promise<void> {
-  const call = { applicationId: topology.applicationId, signal }
-  const catalog = await readCatalog(client, call)
-  checkTakeover(topology, { catalog }, settings)
-  const changes = statusChanges(topology, catalog)
-  if (changes.size > 0) await writeCatalog(client, changes, call)
+  const names = [catalogTopic(topology.applicationId), ...topology.stores.map((store) => store.changelogTopic)]
+  for (const { name, error, topicId } of await describeTopics(client, names, { signal })) {
+    const currentId = error === null ? topicId : await findId(client, name, signal)
+    if (currentId === layout.topics.get(name)!.topicId) continue
+    const text = `The internal topic "${name}" was deleted while this instance was running, for example by a reset. Restart the instance`
+    throw new StreamsError('lost-state', text)
+  }
+}
+
+/** Returns null if the topic does not exist. */
+async function findId(client: Client, name: string, signal: AbortSignal): Promise<string | null> {
+  try {
+    await client.metadata.refresh({ signal })
+    return (await client.metadata.find(name, { timeoutMs: TOPIC_TIMEOUT_MS, autoCreate: false, signal })).topicId
+  } catch (error) {
+    if (error instanceof ProtocolError && error.error === 'UNKNOWN_TOPIC_OR_PARTITION') return null
+    throw error
+  }
 }
 
 /** Whether the topology's `growingTopics` still have the partition counts of the layout. */
@@ -128,7 +144,8 @@ class Preparation {
     await this.#findInternalTopics(catalog)
     const stored = { catalog, topics: this.#topics, clusterId: client.metadata.clusterId }
     checkStates(topology, stored)
-    checkTakeover(topology, stored, settings)
+    const { rekeyed, unsampled } = await checkSamples(topology.stores, stored)
+    checkTakeover(topology, { ...stored, rekeyed }, settings)
     const partitionCounts = topology.partitionCounts(this.#counts)
     checkPartitionCounts(topology, { needed: partitionCounts, existing: this.#counts })
     if (catalog.has(COMMITTED) && topology.stores.length > 0) await this.#checkOffsets(partitionCounts)
@@ -149,6 +166,7 @@ class Preparation {
       partitionCounts,
       changelogs: new Map(changelogs),
       hasCommitted: catalog.has(COMMITTED),
+      unsampled,
     }
   }
 
@@ -158,8 +176,8 @@ class Preparation {
 
   /** The broker creates a missing sink if its settings allow that, as it does for any producer. */
   async #findOwnTopics(): Promise<void> {
-    const { sourceTopics, sinkTopics } = this.#context.topology
-    for (const topic of new Set([...sourceTopics, ...sinkTopics])) {
+    const { sourceTopics, sinkTopics, globalTables } = this.#context.topology
+    for (const topic of new Set([...sourceTopics, ...sinkTopics, ...globalTables.map((table) => table.topic)])) {
       if (await this.#find(topic, { timeoutMs: TOPIC_TIMEOUT_MS, autoCreate: sinkTopics.includes(topic) })) continue
       throw new StreamsError(
         'missing-topic',

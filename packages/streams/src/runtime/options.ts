@@ -30,15 +30,13 @@ export interface StreamsStartOptions {
   /** What to do if input records were deleted before they were processed: fail (the default), or continue at the oldest record. */
   readonly onOutOfRange?: 'error' | 'beginning'
   /**
-   * The names of operators whose state or repartition topic the topology no longer uses. The instance fails to start if it might lose the
-   * data of an operator that is not listed here. Listing an operator that is still in use keeps its state, and confirms that its keys stay
-   * in their partitions and that its repartition topic has no unprocessed records.
+   * Confirms a change of the topology that could lose data. The error that rejects the change describes its risks, and prints this hash.
+   * The hash confirms no other change, so it can stay in the configuration.
    */
+  readonly confirmChange?: string
+  /** @deprecated Use `confirmChange`. Confirms all changes of the operators with these names, except that their state is stale. */
   readonly retiredState?: readonly string[]
-  /**
-   * The names of states to reuse even though a topology without them has run in the meantime, for example after a rollback. Such a state
-   * lacks the records that were processed in that period. The instance fails to start if it uses stale state that is not listed here.
-   */
+  /** @deprecated Use `confirmChange`. Confirms that the states with these names are reused even if they are stale. */
   readonly acceptStaleState?: readonly string[]
   /** The replication factor of new internal topics. Default: the broker's. */
   readonly replicationFactor?: number
@@ -75,6 +73,8 @@ export interface RunningStreams extends AsyncDisposable {
   query<Reader>(state: Queryable<Reader>): Reader
   /** Returns the current metrics, or the final ones after the instance has stopped. Cheap to call. */
   metrics(): StreamsMetrics
+  /** Returns the current metrics in Prometheus's text format, for an HTTP endpoint of the application. */
+  prometheus(): string
   /** Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent. Never rejects. */
   close(): Promise<void>
 }
@@ -154,7 +154,7 @@ const DEFAULTS = {
 
 const OTHER_NAMES: readonly Exclude<keyof StreamsRunOptions, keyof typeof DEFAULTS>[] = [
   ...(['kafka', 'stateDirectory', 'onOutOfRange', 'replicationFactor', 'topicConfigs'] as const),
-  ...(['retiredState', 'acceptStaleState'] as const),
+  ...(['confirmChange', 'retiredState', 'acceptStaleState'] as const),
   ...(['producer', 'onEvent', 'signal', 'openStateFile', 'until', 'showsProgress'] as const),
 ]
 
@@ -181,6 +181,8 @@ export function settingsOf(options: StreamsRunOptions): Settings {
   }
   for (const name of ['retiredState', 'acceptStaleState'] as const)
     if (!Array.isArray(settings[name] ?? [])) throw new TypeError(`The option ${name} must be an array of names`)
+  if (typeof (settings.confirmChange ?? '') !== 'string')
+    throw new TypeError('The option confirmChange must be a string')
   if (until !== 'end' && until !== 'caught-up')
     throw new RangeError(`until must be "end" or "caught-up", not ${String(until)}`)
   if (onOutOfRange !== 'error' && onOutOfRange !== 'beginning') {

@@ -1,7 +1,9 @@
 /** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
+import { createHash } from 'node:crypto'
 import type { RepartitionReader, StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
 import type { Catalog, CatalogEntry, StateEntry } from './catalog.ts'
 import { StreamsError } from './errors.ts'
+import type { ChangedKey } from './key-samples.ts'
 
 /** The stores of these operators hold only the watermarks of a repartition topic, so they cannot become stale. */
 const WATERMARK_KINDS = ['repartition', 'stream-table join']
@@ -13,14 +15,21 @@ interface Stored {
   readonly clusterId: string | null
 }
 
-/** A change that can lose data unless the user has taken a precaution. Listing its name in `retiredState` confirms it. */
+/** A change that can lose data unless the user has taken a precaution. Its hash in `confirmChange` confirms it. */
 interface Risk {
   readonly name: string
   readonly change: string
   readonly advice: string
+  /** Distinguishes this change from an earlier one with the same description. */
+  readonly detail?: unknown
+  readonly isStale?: true
 }
 
+/** The hash of a change has this many hexadecimal digits for each of its risks. */
+const HASH_DIGITS = 8
+
 interface Confirmations {
+  readonly confirmChange?: string | undefined
   readonly retiredState?: readonly string[] | undefined
   readonly acceptStaleState?: readonly string[] | undefined
 }
@@ -39,28 +48,50 @@ export function checkStates({ applicationId, stores }: Topology, stored: Stored)
 }
 
 /**
- * Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. A name confirms all
- * of its risks at once, so one error must describe them all. Renames are detected only among the given existing `topics`.
+ * Throws if the topology cannot continue the work of the topology that ran last, unless the settings confirm the change. Renames are
+ * detected only among the given existing `topics`. The hash has a part for each risk, because a later check may find only some of them.
  */
 export function checkTakeover(
   topology: Topology,
-  { catalog, topics = new Map() }: { catalog: Catalog; topics?: Stored['topics'] },
+  {
+    catalog,
+    topics = new Map(),
+    rekeyed = [],
+  }: { catalog: Catalog; topics?: Stored['topics']; rekeyed?: readonly ChangedKey[] },
   settings: Confirmations,
 ): void {
   const risks = [
     ...possibleRenames(topology, { catalog, topics }),
     ...changedRepartitions(topology, catalog),
     ...changedPartitionings(topology, catalog),
+    ...changedKeyBytes(topology, rekeyed),
+    ...staleStates(topology, catalog),
   ]
-  const unconfirmed = risks.filter(({ name }) => !settings.retiredState?.includes(name))
-  if (unconfirmed.length > 0) {
-    const groups = Map.groupBy(unconfirmed, ({ advice }) => advice)
-    const texts = Array.from(groups, ([advice, group]) => [...group.map(({ change }) => change), advice].join('. '))
-    const names = Array.from(new Set(risks.map(({ name }) => `'${name}'`))).join(', ')
-    const text = `${texts.join('. ')}. Undo the change, or confirm it by starting once with retiredState: [${names}]`
-    throw new StreamsError('incompatible-state', text)
-  }
-  checkStaleStates(topology, catalog, settings)
+  const hashOf = ({ change, detail }: Risk): string =>
+    createHash('sha256')
+      .update(JSON.stringify([topology.applicationId, change, detail]))
+      .digest('hex')
+      .slice(0, HASH_DIGITS)
+  const confirmed = settings.confirmChange?.split('-') ?? []
+  const unconfirmed = risks.filter((risk) => !confirmed.includes(hashOf(risk)) && !isListed(risk, settings))
+  if (unconfirmed.length === 0) return
+  const groups = Map.groupBy(unconfirmed, ({ advice }) => advice)
+  const texts = Array.from(groups, ([advice, group]) => [...group.map(({ change }) => change), advice].join('. '))
+  const text = `${texts.join('. ')}. To continue anyway, start with confirmChange: '${risks.map(hashOf).join('-')}'`
+  throw new StreamsError(unconfirmed.every(({ isStale }) => isStale) ? 'stale-state' : 'incompatible-state', text)
+}
+
+/** The deprecated options confirm a risk by the name of its operator. */
+function isListed({ name, isStale }: Risk, { retiredState, acceptStaleState }: Confirmations): boolean {
+  return (isStale ? acceptStaleState : retiredState)?.includes(name) === true
+}
+
+function changedKeyBytes({ applicationId }: Topology, rekeyed: readonly ChangedKey[]): Risk[] {
+  const advice = `Keys could reach tasks that do not have their state. Restore the key format or its schema, or ${resetAdvice(applicationId)}`
+  return rekeyed.map(({ name, topic, digest }) => {
+    const change = `The key format of "${topic}" encodes the keys of the state store "${name}" differently than before`
+    return { name, change, advice, detail: digest }
+  })
 }
 
 function possibleRenames({ stores }: Topology, { catalog, topics }: Pick<Stored, 'catalog' | 'topics'>): Risk[] {
@@ -90,7 +121,12 @@ function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
     const after = topology.repartitionReaders.get(topic)
     if (after === undefined ? canDiscard(entry.reader, topology) : !mayMove(entry.reader, after)) return []
     const change = after === undefined ? 'no longer reads' : 'has different operators before and after'
-    return { name: entry.reader.name, change: `The topology ${change} the topic "${topic}"`, advice }
+    return {
+      name: entry.reader.name,
+      change: `The topology ${change} the topic "${topic}"`,
+      advice,
+      detail: [entry.reader, after],
+    }
   })
 }
 
@@ -127,24 +163,15 @@ function changedPartitionings({ applicationId, stores }: Topology, catalog: Cata
   })
 }
 
-/**
- * Throws if the topology uses stale state, which has missed records that another topology processed, unless `acceptStaleState` lists it.
- */
-function checkStaleStates(
-  { applicationId, stores }: Topology,
-  catalog: Catalog,
-  { acceptStaleState = [] }: Confirmations,
-): void {
-  const stale = stores.flatMap(({ name, changelogTopic }) => {
+/** Stale state has missed records that another topology processed. */
+function staleStates({ applicationId, stores }: Topology, catalog: Catalog): Risk[] {
+  return stores.flatMap(({ name, changelogTopic }) => {
     const entry = catalog.get(changelogTopic)
-    return entry?.type === 'state' && entry.status === 'stale' && !acceptStaleState.includes(name) ? [name] : []
+    if (entry?.type !== 'state' || entry.status !== 'stale') return []
+    const change = `The state store "${name}" is stale, because records were processed while it was not part of the topology`
+    const advice = `Either ${resetAdvice(applicationId)}, or ${resetAdvice(applicationId, name)}`
+    return { name, change, advice, detail: [entry.id, entry.gapCount], isStale: true as const }
   })
-  if (stale.length === 0) return
-  const names = stale.map((name) => `'${name}'`).join(', ')
-  const text =
-    `The state store "${stale[0]}" is stale, because records were processed while it was not part of the topology. Either ` +
-    `${resetAdvice(applicationId)}, or ${resetAdvice(applicationId, stale[0])}, or resume it with acceptStaleState: [${names}]`
-  throw new StreamsError('stale-state', text)
 }
 
 /** Returns the catalog entries whose status, partitioning or reader changes when this topology begins to process records. */
@@ -157,7 +184,8 @@ export function statusChanges({ stores, repartitionReaders }: Topology, catalog:
     if (entry.type !== 'state' || WATERMARK_KINDS.includes(entry.descriptor.kind)) continue
     const descriptor = stores.find(({ changelogTopic }) => changelogTopic === topic)?.descriptor
     if (descriptor === undefined) {
-      if (entry.status === 'active') changes.set(topic, { ...entry, status: 'stale' })
+      if (entry.status === 'active')
+        changes.set(topic, { ...entry, status: 'stale', gapCount: (entry.gapCount ?? 0) + 1 })
     } else if (entry.status !== 'active' || entry.descriptor.partitioning !== descriptor.partitioning) {
       changes.set(topic, { ...entry, descriptor, status: 'active' })
     }

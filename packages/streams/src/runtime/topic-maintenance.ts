@@ -3,10 +3,12 @@ import { pause } from '@ottla/base/time'
 import { isRetriable } from '@ottla/client'
 import { deleteRecords, describeTopics } from '@ottla/client/admin'
 import { type NewOffset, partitionKey } from '@ottla/client/consumer'
-import { COMMITTED, writeCatalog } from './catalog.ts'
+import type { StoreDefinition } from '../topology.ts'
+import { COMMITTED, readCatalog, writeCatalog } from './catalog.ts'
 import type { Commit } from './committer.ts'
 import type { InstanceContext } from './context.ts'
-import { hasChanged, hasSamePartitions, type Layout, prepareLayout } from './layout.ts'
+import { sampleName, sampleOf, samplesIn } from './key-samples.ts'
+import { checkNotReset, hasChanged, hasSamePartitions, type Layout, prepareLayout } from './layout.ts'
 import type { OutputTimes } from './output-times.ts'
 
 const INTERVAL_MS = 10_000
@@ -21,6 +23,8 @@ export class TopicMaintenance {
   readonly #consumed = new Map<string, NewOffset>()
   readonly #outputTimes: OutputTimes
   readonly #confirmedMs = new WeakMap<Layout, number>()
+  /** The stores that need a sample of their keys, with a key once one has been committed. */
+  readonly #unsampled: Map<StoreDefinition, { readonly key: unknown } | null>
   #hasCommittedState = false
   #isMarked: boolean
   #isFailing = false
@@ -30,6 +34,9 @@ export class TopicMaintenance {
     this.#outputTimes = outputTimes
     this.layout = layout
     this.#isMarked = layout.hasCommitted
+    this.#unsampled = new Map(
+      context.topology.stores.filter(({ name }) => layout.unsampled.has(name)).map((store) => [store, null]),
+    )
   }
 
   /** The wall-clock time up to which no input is known to have had more partitions than in this layout. */
@@ -42,6 +49,12 @@ export class TopicMaintenance {
     const { repartitionTopics } = this.#context.topology
     for (const { offsets, changes } of commits) {
       this.#hasCommittedState ||= changes.length > 0
+      for (const [store, sampled] of this.#unsampled) {
+        const records =
+          sampled === null ? changes.find(({ topic }) => topic === store.changelogTopic)?.records : undefined
+        const row = records?.find(({ storeKey }) => storeKey.startsWith('v'))
+        if (row !== undefined) this.#unsampled.set(store, { key: store.recordKeyOf(row.storeKey) })
+      }
       for (const one of offsets) if (repartitionTopics.includes(one.topic)) this.#consumed.set(partitionKey(one), one)
     }
   }
@@ -57,7 +70,10 @@ export class TopicMaintenance {
         if (confirms && (await this.#confirm(signal)) && clock.monotonicMs() < dueMs) continue
         dueMs = clock.monotonicMs() + INTERVAL_MS
         await this.flush(signal)
-        if (await hasChanged(context, this.layout, signal)) this.layout = await prepareLayout(context, signal)
+        if (await hasChanged(context, this.layout, signal)) {
+          await checkNotReset(context, this.layout, signal)
+          this.layout = await prepareLayout(context, signal)
+        }
         await this.#outputTimes.refresh(signal)
       } catch (error) {
         if (!signal.aborted && !isRetriable(error)) throw error
@@ -89,9 +105,16 @@ export class TopicMaintenance {
   }
 
   async #mark(signal: AbortSignal): Promise<void> {
-    if (this.#isMarked || !this.#hasCommittedState) return
+    const sampled = [...this.#unsampled].filter(([, one]) => one !== null)
+    if (!this.#hasCommittedState || (this.#isMarked && sampled.length === 0)) return
     const { client, topology } = this.#context
-    await writeCatalog(client, new Map([[COMMITTED, { type: 'committed' }]]), { ...topology, signal })
+    const call = { applicationId: topology.applicationId, signal }
+    await checkNotReset(this.#context, this.layout, signal)
+    const keySamples = { ...samplesIn(await readCatalog(client, call)) }
+    for (const [store, one] of sampled)
+      keySamples[sampleName(store, this.layout.topics)] = await sampleOf(store, one!.key)
+    await writeCatalog(client, new Map([[COMMITTED, { type: 'committed', keySamples }]]), call)
+    for (const [store] of sampled) this.#unsampled.delete(store)
     this.#isMarked = true
   }
 

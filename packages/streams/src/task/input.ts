@@ -1,4 +1,7 @@
-/** The base of a task's inputs: the queue of fetched records, and the position. */
+/**
+ * The base of a task's inputs: the queue of fetched records, and the position. The watermark is committed as the metadata of the offset:
+ * "ottla-time:" and the time in ms. The console reads it.
+ */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { Receiver } from '../operators/item.ts'
 import type { Scope } from '../operators/operator.ts'
@@ -57,7 +60,7 @@ export abstract class Input {
 
   get position(): InputPosition | null {
     const offset = this.head?.offset ?? this.#nextOffset
-    return offset === null ? null : { offset, metadata: this.metadata }
+    return offset === null ? null : { offset, metadata: this.watermarkMs < 0 ? '' : `ottla-time:${this.watermarkMs}` }
   }
 
   get head(): ConsumerRecord | undefined {
@@ -75,7 +78,6 @@ export abstract class Input {
   abstract step(): number
   /** Forwards the watermark downstream, and handles the input becoming idle or ending. */
   abstract tick(nowMs: number): void
-  protected abstract get metadata(): string
 
   protected shift(): void {
     this.queuedCount--

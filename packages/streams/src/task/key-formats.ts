@@ -85,7 +85,7 @@ export function checkKeyBytes(
   return isPromise(encoded) ? encoded.then(compare, fail) : compare(encoded)
 }
 
-function encodeKey(key: unknown, { topic, format }: TopicKeyFormat): RecordBytes | Promise<RecordBytes> {
+export function encodeKey(key: unknown, { topic, format }: TopicKeyFormat): RecordBytes | Promise<RecordBytes> {
   return format.encode(canonicalKey(key), { topic, part: 'key', headers: [] })
 }
 

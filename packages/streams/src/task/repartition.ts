@@ -153,10 +153,6 @@ export class RepartitionInput extends Input {
     return this.queuedCount === 0 && (stops || this.#state.isFinished || this.#haveAllEnded)
   }
 
-  protected get metadata(): string {
-    return ''
-  }
-
   peek(): number {
     this.#pack ??= this.#decode()
     const first = this.#pack[5][0]

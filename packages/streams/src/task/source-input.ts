@@ -1,6 +1,6 @@
 /**
  * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
- * highest event time so far, and is committed as the metadata of the offset: "ottla-time:" and the time in ms.
+ * highest event time so far, and is restored from the metadata of the offset.
  */
 import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
@@ -87,10 +87,6 @@ export class SourceInput extends Input {
 
   override get isDecoding(): boolean {
     return this.#prepared === null
-  }
-
-  protected get metadata(): string {
-    return this.watermarkMs === -Infinity ? '' : `ottla-time:${this.watermarkMs}`
   }
 
   peek(): number | null {

@@ -12,6 +12,7 @@ import { MemoryStateDirectory } from './memory-state-file.ts'
 export const WORDS = new TypedTopic('words', { value: formats.text })
 export const COUNTS = new TypedTopic('counts', { value: formats.text })
 
+const TEST_MS_MAX = 300_000
 const SETTINGS = {
   'advertised.listeners': 'PLAINTEXT://broker:9092',
   'offsets.topic.num.partitions': '1',
@@ -48,7 +49,7 @@ export class RuntimeFixture {
       await createTopics(client, [{ name: WORDS.name, partitions: 2 }, { name: COUNTS.name }])
       await test(new RuntimeFixture(broker, client))
     }
-    await broker.time.until(run())
+    await broker.time.until(run(), { withinMs: TEST_MS_MAX })
   }
 
   private constructor(broker: BrokerFixture, client: Client) {

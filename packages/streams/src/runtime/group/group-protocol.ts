@@ -30,6 +30,8 @@ export interface MemberReport {
   readonly isBounded: boolean
   readonly standbys: number
   readonly structure: Structure
+  /** The first operators of each sub-topology. Only the console reads them. */
+  readonly operators?: readonly (readonly string[])[]
   readonly active: readonly string[]
   readonly warm: readonly string[]
   readonly offsets: readonly (readonly [task: string, offset: number])[]

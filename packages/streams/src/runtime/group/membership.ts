@@ -21,6 +21,8 @@ import {
 const HEARTBEAT_INTERVAL_MS_MAX = 1_000
 /** How long the group waits for an instance to finish its commit, in ms. */
 const REBALANCE_TIMEOUT_MS = 60_000
+/** The group's record has the report of each member, so a report lists only this many operators of a sub-topology. */
+const SHOWN_OPERATORS_MAX = 30
 
 export interface MembershipHost {
   /** Resolves when the instance has committed or rolled back. It processes nothing until the next `adopt`. */
@@ -101,7 +103,8 @@ export class Membership {
   #report(): MemberReport {
     const { until, standbys } = this.#context.settings
     const own = { joinCount: ++this.#joinCount, startedMs: this.#startedMs, isBounded: until !== undefined, standbys }
-    return { ...own, ...this.#host.report() }
+    const operators = this.#context.topology.subtopologies.map((one) => one.operators.slice(0, SHOWN_OPERATORS_MAX))
+    return { ...own, operators, ...this.#host.report() }
   }
 
   #assign({ leader, members }: Joined): { memberId: string; assignment: Buffer }[] {

@@ -1,11 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
+import { type Random, seededRandom } from '@ottla/base'
 import { MemoryStateDirectory } from '../../testing/memory-state-file.ts'
 import type { Change, StoreCodec, StoreRange } from '../../topology.ts'
 import { CachedStore, savedView } from './cached-store.ts'
 import { LocalState } from './local-state.ts'
 import { SortedKeys } from './sorted-keys.ts'
+import type { StoreCopy } from './store-copy.ts'
 
 const NAME = { store: 'counts', partition: 0, changelogId: 'a' }
 /** The test data includes empty values and NUL characters, because the SQLite bindings could lose them. */
@@ -18,6 +19,20 @@ const ALL = { from: '\0', to: '\xff\xff\xff\xff', limit: 1_000_000 }
 
 function save(state: LocalState): void {
   for (const copy of state.copies) Array.from(copy.save())
+}
+
+/** Half of the replays stage their records in runs, as a long restore does. */
+function replay(
+  copy: StoreCopy,
+  { changelog, random }: { changelog: [string, string | Uint8Array | null][]; random: Random },
+): void {
+  copy.isLoading = random.below(2) === 0
+  for (const [key, value] of changelog.slice(copy.nextOffset)) {
+    copy.apply(key, value)
+    copy.nextOffset++
+    if (random.below(8) === 0) Array.from(copy.save())
+  }
+  copy.isLoading = false
 }
 
 function rangeOf(model: ReadonlyMap<string, string>, { from, to, limit, isReverse }: StoreRange): [string, string][] {
@@ -46,13 +61,7 @@ test('a store behaves like a sorted map across commits, saves, evictions, rollba
     const restore = (): void => {
       const copy = state.find(NAME)!
       checkpoints = []
-      copy.isLoading = random.below(2) === 0
-      for (const [key, value] of changelog.slice(copy.nextOffset)) {
-        copy.apply(key, value)
-        copy.nextOffset++
-        if (random.below(8) === 0) save(state)
-      }
-      copy.isLoading = false
+      replay(copy, { changelog, random })
       save(state)
       assert.deepEqual(savedView(copy, CODEC).range(ALL), rangeOf(committed, ALL), `seed ${seed}`)
       store = new CachedStore(copy, CODEC)
@@ -60,10 +69,8 @@ test('a store behaves like a sorted map across commits, saves, evictions, rollba
     }
     for (let step = 0; step < 600; step++) {
       const [key, choice] = [keyOf(), random.below(200)]
-      if (choice < 60) {
-        model.set(key, VALUES[random.below(VALUES.length)]!)
-        store.put(key, model.get(key))
-      } else if (choice < 100) {
+      if (choice < 60) store.put(key, model.set(key, VALUES[random.below(VALUES.length)]!).get(key))
+      else if (choice < 100) {
         model.delete(key)
         store.delete(key)
       } else if (choice < 130) assert.equal(store.get(key), model.get(key), `seed ${seed}`)

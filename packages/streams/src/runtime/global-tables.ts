@@ -1,0 +1,99 @@
+/**
+ * Loads the global tables of an instance from the beginning of their topics, and keeps them current. Their rows are cached in memory, and
+ * overflow into the state directory. They are loaded again at each start, so no local copy can be outdated.
+ */
+import { deferred } from '@ottla/base'
+import { nextTurn } from '@ottla/base/time'
+import { listOffsets } from '@ottla/client'
+import type { GlobalTableDefinition } from '../topology.ts'
+import type { TaskHost } from './changelog-replay.ts'
+import { type PartitionReader, PartitionReaders } from './partition-readers.ts'
+import { CachedStore } from './state/cached-store.ts'
+
+/** The global tables together may cache this fraction of `cacheBytesMax`, in addition to the tasks. */
+const CACHE_SHARE = 0.5
+const EVICTED_SHARE = 0.7
+
+export class GlobalTables {
+  readonly stores = new Map<string, CachedStore>()
+  /** Resolves when the tables have the records that were committed at the start. Rejects if they are closed before. */
+  readonly loaded: Promise<unknown>
+  readonly #host: TaskHost
+  readonly #closing = new AbortController()
+  readonly #readers: PartitionReaders | null
+
+  constructor(host: TaskHost, fail: (error: unknown) => void) {
+    const { client, topology } = host.context
+    const { signal } = this.#closing
+    this.#host = host
+    this.#readers =
+      topology.globalTables.length === 0 ? null : new PartitionReaders(client, { onOutOfRange: 'beginning' })
+    const loads = topology.globalTables.map((table) => {
+      const loaded = deferred<void>()
+      this.#follow(table, loaded.resolve).catch((error: unknown) => {
+        loaded.reject(error)
+        if (!signal.aborted) fail(error)
+      })
+      return loaded.promise
+    })
+    this.loaded = Promise.all(loads)
+    this.loaded.catch(() => {})
+  }
+
+  /** Idempotent. */
+  close(): void {
+    if (this.#closing.signal.aborted) return
+    this.#closing.abort()
+    void this.#readers?.[Symbol.asyncDispose]()
+    for (const { copy } of this.stores.values()) copy.discard()
+  }
+
+  async #follow(table: GlobalTableDefinition, onLoaded: () => void): Promise<void> {
+    const { context, state } = this.#host
+    const { signal } = this.#closing
+    const { timers, clock } = context.client.ports
+    const store = new CachedStore(
+      state.create({ store: table.name, partition: 0, changelogId: 'global' }, clock.wallMs()),
+      table.codec,
+    )
+    this.stores.set(table.name, store)
+    const partitions = await this.#open(table.topic)
+    const target = { store, report: context.report.bind(context) }
+    for (;;) {
+      for (const { reader } of partitions) {
+        const batch = reader.next()
+        if (batch !== null) await table.apply(batch.records(), target)
+        signal.throwIfAborted()
+      }
+      await this.#save(store)
+      if (partitions.every(({ reader, endOffset }) => reader.nextOffset >= endOffset)) onLoaded()
+      const isWaiting = partitions.every(({ reader }) => reader.held === null)
+      await (isWaiting ? this.#readers!.changes.wait({ signal }) : nextTurn(timers))
+    }
+  }
+
+  async #open(topic: string): Promise<{ reader: PartitionReader; endOffset: number }[]> {
+    const { context, layout } = this.#host
+    const { signal } = this.#closing
+    const { topicId, partitionCount: length } = layout.topics.get(topic)!
+    const list = (at: 'beginning' | 'end') => {
+      const queries = Array.from({ length }, (_, partition) => ({ topic, partition, at }))
+      const attempt = () => listOffsets(context.client, queries, { isolation: 'read_committed', signal })
+      return context.retry(`list the offsets of "${topic}"`, attempt, { signal })
+    }
+    const [starts, ends] = [await list('beginning'), await list('end')]
+    signal.throwIfAborted()
+    return starts.map(({ partition, offset }, index) => {
+      return { reader: this.#readers!.open({ topic, topicId, partition, offset }), endOffset: ends[index]!.offset }
+    })
+  }
+
+  async #save(store: CachedStore): Promise<void> {
+    const { context, state } = this.#host
+    const bytesMax = (context.settings.cacheBytesMax * CACHE_SHARE) / context.topology.globalTables.length
+    store.committed(store.takeChanges(), 0)
+    if (store.bytes <= bytesMax && !state.isFull) return
+    await state.flush(context.client.ports.timers, [store.copy])
+    if (store.bytes > bytesMax) store.evict(bytesMax * EVICTED_SHARE)
+  }
+}
