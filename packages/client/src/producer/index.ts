@@ -4,4 +4,5 @@ export type { BatchResult, RecordMetadata, StoredRange } from './delivery-report
 export { Producer } from './producer.ts'
 export type { ProducerOptions } from './producer-options.ts'
 export { type ProducerRecord, sizeOf } from './producer-record.ts'
+export { RejectedBatchError } from './rejection.ts'
 export type { Transaction } from './transaction.ts'

@@ -61,6 +61,8 @@ export class ProducerBatch {
   /** The sequence number of the first record, or −1 until one is assigned. */
   baseSequence = -1
   isInFlight = false
+  /** Whether an attempt has had an unknown outcome. */
+  mayBeStored = false
   /**
    * The number of later batches that were stored while this batch was pending. If there are too many, the broker can no longer deduplicate
    * this batch.
@@ -140,6 +142,7 @@ export class ProducerBatch {
       const isFirst = index === 0 || index === half
       if (isFirst || !parts.at(-1)!.append(record, delivery)) {
         const part = begin()
+        part.mayBeStored = this.mayBeStored
         part.append(record, delivery)
         parts.push(part)
       }

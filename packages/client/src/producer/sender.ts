@@ -24,6 +24,7 @@ import {
 } from './produce-request.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import { ProducerIds } from './producer-ids.ts'
+import { isBeforeAppend, RejectedBatchError } from './rejection.ts'
 
 const ADVICE: Partial<Record<ErrorName, string>> = {
   MESSAGE_TOO_LARGE: "raise the topic's max.message.bytes, or send smaller records",
@@ -312,6 +313,7 @@ export class Sender {
   /** Retries the batch if the error is retriable, and fails it otherwise. */
   #onFailure({ queue, batch }: SentBatch, error: Error, { atOnce } = { atOnce: false }): void {
     if (batch.isSettled) return
+    batch.mayBeStored ||= !(error instanceof RejectedBatchError)
     if (isTooLarge(error) && batch.recordCount > 1) return queue.replace(batch, this.#options.split(batch))
     const nowMs = this.#client.ports.clock.monotonicMs()
     const isLost = isSequenceLost(error)
@@ -408,16 +410,12 @@ export class Sender {
 }
 
 /** Builds an error that includes the partition, the batch size, the broker's reason, and a remedy. */
-function produceError(
-  what: { queue: { topic: string; partition: number }; batch: { recordCount: number; bytes(): Buffer } },
-  error: ErrorName,
-  reason: string | null,
-): ProtocolError {
-  const { queue, batch } = what
+function produceError({ queue, batch }: SentBatch, error: ErrorName, reason: string | null): ProtocolError {
   const size = `${batch.recordCount} records in ${batch.bytes().length} bytes`
   const advice = ADVICE[error] === undefined ? '' : `; ${ADVICE[error]}`
   const because = reason === null || reason === '' ? '' : ` (${reason})`
-  return new ProtocolError(
+  const Failure = isBeforeAppend(error) && !batch.mayBeStored ? RejectedBatchError : ProtocolError
+  return new Failure(
     error,
     `Cannot produce ${size} to "${queue.topic}-${queue.partition}": ${error}${because}${advice}`,
   )
