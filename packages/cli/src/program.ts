@@ -26,6 +26,7 @@ import { CLUSTERS_HELP } from './named-clusters.ts'
 import { addAcl } from './program-acl.ts'
 import { addBucket } from './program-bucket.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
+import { addGateway } from './program-gateway.ts'
 import { addLink } from './program-link.ts'
 import { addQueue } from './program-queue.ts'
 import { addQuota } from './program-quota.ts'
@@ -87,6 +88,7 @@ export function buildProgram(runner: Runner): Command {
   addLink(program, run)
   addBucket(program, run)
   addAcl(program, run)
+  addGateway(program, run)
   addQuota(program, run)
   addTelemetry(program, run)
   addUser(program, run)

@@ -86,6 +86,7 @@ export {
   SchemaRegistryError,
   UnsupportedVersionError,
 } from '@ottla/client/errors'
+export { type GatewayTokenOptions, gatewayToken } from '@ottla/client/gateway-token'
 export { type Admin, Kafka, type KafkaOptions } from '@ottla/client/kafka'
 export type {
   BatchResult,
