@@ -40,10 +40,10 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'gateway-load',
     path: 'e2e/gateway-load.ts',
-    usage: '[SECONDS_PER_CASE]',
-    summary: 'Compares single and batched POSTs with the native client, and measures the cost of 1,000 followers',
-    needs: [],
-    duration: '90 s',
+    usage: '[SECONDS_PER_CASE [flood]]',
+    summary: 'Compares POSTs with the native client, and measures the cost of 1,000 followers and of a flood of POSTs',
+    needs: ['wrk'],
+    duration: '2 min',
   },
   {
     name: 'crash',

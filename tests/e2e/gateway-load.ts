@@ -1,16 +1,17 @@
 /**
- * Measures the HTTP gateway of one broker process: single and batched POSTs compared with the native client, and 1,000 streaming readers.
- * The load comes from this process, so the machine must otherwise be idle. Linux only, because it reads the broker's CPU time and memory
+ * Measures the HTTP gateway of one broker process: single and batched POSTs compared with the native client, 1,000 streaming readers,
+ * and a native producer beside a flood of POSTs. Set OTTLA to measure another version. The load comes from this process, so the machine must otherwise be idle. Linux only, because it reads the broker's CPU time and memory
  * from /proc.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openClient } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import { BrokerProcess } from '../support/broker-process.ts'
+import { succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const SECONDS = Number(process.argv[2] ?? 10)
@@ -18,6 +19,8 @@ const VALUE = 'v'.repeat(100)
 const BATCH = 500
 const FOLLOWERS = 1_000
 const FOLLOWED_PER_SECOND = 50
+const FLOOD_POSTS = 20_000
+const FLOOD_CALLERS = 32
 const CLOCK_TICKS_PER_SECOND = 100
 
 using directory = new TempDirectory('gateway-load')
@@ -115,16 +118,75 @@ async function measureFollowers(): Promise<void> {
   for (const follower of followers) follower.destroy()
 }
 
+/** The CPU time of each thread of the broker, in µs. The first entry is the thread that serves Kafka clients. */
+function threadMicros(): Map<string, number> {
+  const paths = [
+    `/proc/${broker.pid}/task/${broker.pid}/schedstat`,
+    ...globSync(`/proc/${broker.pid}/task/*/schedstat`),
+  ]
+  return new Map(paths.map((path) => [path, Number.parseInt(readFileSync(path, 'utf8'), 10) / 1000]))
+}
+
+/** Sends POSTs from wrk, whose own cost is small, until this many have been acknowledged. */
+async function flood(count: number): Promise<void> {
+  const script = directory.write('post.lua', [
+    `wrk.method = "POST"; wrk.body = "${VALUE}"; left = ${count}`,
+    'function response(status) assert(status == 200); left = left - 1; if left == 0 then os.exit(0) end end',
+  ])
+  await succeed('wrk', [
+    '-t1',
+    `-c${FLOOD_CALLERS}`,
+    '-d60',
+    '-s',
+    script,
+    `http://${broker.bootstrap}/topics/load/records`,
+  ])
+}
+
+async function measureFlood(): Promise<void> {
+  await flood(FLOOD_POSTS)
+  const [before, startMs] = [threadMicros(), performance.now()]
+  await flood(FLOOD_POSTS)
+  const rate = Math.round((1000 * FLOOD_POSTS) / (performance.now() - startMs))
+  const [main, ...others] = Array.from(threadMicros(), ([path, micros]) =>
+    Math.round((micros - (before.get(path) ?? 0)) / FLOOD_POSTS),
+  )
+  const rest = others.reduce((sum, micros) => sum + micros, -Math.max(...others))
+  console.log(
+    `${FLOOD_POSTS} POSTs, ${rate}/s. CPU µs for each: broker ${main}, gateway ${Math.max(...others)}, others ${rest}`,
+  )
+  const produceUntil = async (done: Promise<unknown>): Promise<number[]> => {
+    let isDone = false
+    const [latenciesMs, ending] = [[] as number[], done.finally(() => (isDone = true))]
+    for (let startMs = performance.now(); !isDone; startMs = performance.now()) {
+      await producer.send('native', { value: VALUE })
+      latenciesMs.push(performance.now() - startMs)
+      await sleep(1)
+    }
+    await ending
+    return latenciesMs
+  }
+  await produceUntil(sleep(2_000))
+  console.log(`native producer alone: ${p99Of(await produceUntil(sleep(3_000)))}`)
+  console.log(`native producer beside ${FLOOD_POSTS} POSTs: ${p99Of(await produceUntil(flood(FLOOD_POSTS)))}`)
+}
+
 const records = Array(BATCH).fill({ value: VALUE })
 const lines = `${JSON.stringify({ value: VALUE })}\n`.repeat(BATCH)
 const [single, batched] = [
   { records: 1, callers: 32 },
   { records: BATCH, callers: 4 },
 ]
-// Measure the streaming readers first, so that the memory used by the writes is not attributed to them.
-await measureFollowers()
-await measureWrites('native, single', { ...single, write: () => producer.send('load', { value: VALUE }) })
-await measureWrites('HTTP, single', { ...single, write: () => post(VALUE, 'text/plain') })
-await measureWrites(`native, batches of ${BATCH}`, { ...batched, write: () => producer.sendBatch('load', records) })
-await measureWrites(`HTTP, batches of ${BATCH}`, { ...batched, write: () => post(lines, 'application/x-ndjson') })
+
+async function measureAll(): Promise<void> {
+  // Measure the streaming readers first, so that the memory used by the writes is not attributed to them.
+  await measureFollowers()
+  await measureWrites('native, single', { ...single, write: () => producer.send('load', { value: VALUE }) })
+  await measureWrites('HTTP, single', { ...single, write: () => post(VALUE, 'text/plain') })
+  await measureWrites(`native, batches of ${BATCH}`, { ...batched, write: () => producer.sendBatch('load', records) })
+  await measureWrites(`HTTP, batches of ${BATCH}`, { ...batched, write: () => post(lines, 'application/x-ndjson') })
+}
+
+if (process.argv[3] !== 'flood') await measureAll()
+await measureFlood()
 agent.destroy()

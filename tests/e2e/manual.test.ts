@@ -18,8 +18,8 @@ import { BUILT_OTTLA, REPOSITORY, succeed } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 import { contextFor, HANDLED, MODULES } from './manual-context.ts'
 
-/** The blocks in these languages are run by manual-languages.test.ts and tests/compat/gateway.test.ts. */
-const OTHER_PROGRAMS = ['html', 'python', 'java', 'go']
+/** The blocks in these languages are run by manual-languages.test.ts and tests/compat/gateway*.test.ts. */
+const OTHER_PROGRAMS = ['html', 'python', 'java', 'go', 'nginx', 'syslog-ng']
 /** The code block languages that denote commands, settings or output rather than programs. */
 const NO_PROGRAMS = ['', 'sh', 'properties', 'ini', 'yaml', 'json', 'text']
 /** The code block on this page quotes the broker's source. */

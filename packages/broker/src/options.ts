@@ -14,6 +14,6 @@ export {
   withListenersOfFiles,
 } from './cluster-options.ts'
 export { portsFor } from './default-ports.ts'
-export { BrowserConnections, NO_CONSOLE } from './network/browser-connections.ts'
+export { BrowserConnections, type HttpOwner, NO_CONSOLE } from './network/browser-connections.ts'
 export type { SchemaIds, SchemaRules, SchemaUse } from './partition/leader/schema-ids.ts'
 export { bracketed, configFor, type HttpServices, httpUrl, type StartOptions } from './start-options.ts'

@@ -23,6 +23,7 @@ import type { MetadataStore, SupportedFeature } from '@ottla/metadata'
 import type { TailBudget } from '@ottla/storage'
 import type { JournalLimits } from '@ottla/storage/journal'
 import type { ForwardedPrincipal } from './handlers/request/forwarded-principal.ts'
+import type { HttpOwner } from './network/browser-connections.ts'
 import type { SchemaIds } from './partition/leader/schema-ids.ts'
 import type { Partition } from './partition/partition.ts'
 
@@ -86,6 +87,8 @@ export interface HttpServices {
    * for a path that the broker does not serve itself.
    */
   respond(request: HttpRequest, listener?: string): Promise<HttpResponse>
+  /** Resolves with the service that takes over a connection which starts with these bytes, or with null. Never rejects. */
+  ownerOf?(begin: Buffer, listener: string): Promise<HttpOwner | null>
   /** Returns text to append to /metrics. Never rejects. */
   metrics(): Promise<string>
   /** The schema id validator. Undefined if the schema registry is not among the services. */

@@ -4,6 +4,7 @@ import type { Client } from '@ottla/client'
 import { formats } from '@ottla/client'
 import { type Acl, createAcls, deleteAcls } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
+import { type GatewayTokenOptions, gatewayToken } from '@ottla/client/gateway-token'
 import { Producer } from '@ottla/client/producer'
 import { Queue } from '@ottla/client/queue'
 import { gatewayFixture } from './testing/gateway-fixture.ts'
@@ -144,10 +145,44 @@ test('the gateway inherits the console’s access restrictions unless gateway re
       (await fixture.gateway.request(URL, { body: 'v', headers })).status,
     ]
   }
-  assert.deepEqual(await statusesWith({ 'console.token': 'secret' }), [403, 403])
-  assert.deepEqual(
-    await statusesWith({ 'console.token': 'secret', token: 'own', 'console.read.only': 'true' }),
-    [200, 403],
-  )
+  assert.deepEqual(await statusesWith({ token: 'own', 'console.read.only': 'true' }), [200, 403])
   assert.deepEqual(await statusesWith({ 'console.read.only': 'true', 'read.only': 'false' }), [200, 200])
+})
+
+const secret = 's'.repeat(32)
+const bearer = (options: Partial<GatewayTokenOptions>) => ({
+  headers: { authorization: `Bearer ${gatewayToken({ secret, expiresInMs: 3_600_000, ...options })}` },
+})
+
+test('a signed token permits only its scope, within the ACLs of the configured user', async () => {
+  const settings = { 'jwt.secret': secret, 'jwt.user.info': 'web:web' }
+  await using fixture = await gatewayFixture({ users: ['web'], settings })
+  for (const name of ['pub.a', 'pub.b', 'private']) await fixture.create({ name })
+  const acl = { resourceType: 'topic', resourceName: 'pub.', patternType: 'prefixed', host: '*' } as const
+  await createAcls(fixture.admin, [{ ...acl, principal: 'User:web', operation: 'all', permission: 'allow' }])
+  const token = bearer({ read: ['pub.a', 'private'], write: ['pub.b'] })
+  const requests = [
+    ...['pub.a', 'pub.b', 'private'].flatMap((name) =>
+      ['GET', 'POST'].map((method) => `${method} /topics/${name}/records`),
+    ),
+    'POST /queues/pub.a/take',
+    'POST /queues/pub.b/accept',
+  ]
+  const permitted: string[] = []
+  for (const request of requests) {
+    const [method, url] = request.split(' ') as [string, string]
+    const { status } = await fixture.gateway.request(url, { ...token, method })
+    if (status !== 403) permitted.push(`${request} ${status}`)
+  }
+  assert.deepEqual(permitted, ['GET /topics/pub.a/records 200', 'POST /topics/pub.b/records 200'])
+})
+
+test('an event stream ends when its token expires, and the token is then rejected', async () => {
+  await using fixture = await gatewayFixture({ settings: { 'jwt.secret': secret } })
+  await fixture.create({ name: 't' })
+  const token = bearer({ read: ['t'], expiresInMs: 1_000 })
+  const [position, failure] = await (await fixture.gateway.follow('/topics/t/records', token)).take(2)
+  assert.deepEqual([position!.type, failure!.type, failure!.data.code], ['position', 'failure', 'INVALID_TOKEN'])
+  const { status, headers } = await fixture.gateway.request('/topics/t/records', token)
+  assert.deepEqual([status, headers['www-authenticate']], [401, 'Bearer error="invalid_token"'])
 })

@@ -60,13 +60,14 @@ test('JSON with a trailing line break and no masked fields is returned unchanged
   assert.deepEqual([value, masked], [body, undefined])
 })
 
-test('still decodes values after reading many binary keys that look like schema ids', async () => {
+test('still decodes values after reading many binary keys and values that look like schema ids', async () => {
   await using fixture = await gatewayFixture({ call: registryWith(POINT) })
   const lines = Array.from({ length: 150 }, (_, i) => ({
     key: { base64: Buffer.from([0, 6, 0, 0, i, 0, 0, 0]).toString('base64') },
-    value: null,
+    value: { base64: Buffer.from([0, 6, 0, 0, i, 0, 0, 0, 0]).toString('base64') },
   }))
-  await fixture.gateway.postLines(`${URL}?encode=value`, [...lines, { value: { x: 1, y: 2 } }])
+  await fixture.gateway.postLines(URL, lines)
+  await fixture.gateway.postLines(`${URL}?encode=value`, [{ value: { x: 1, y: 2 } }])
   assert.deepEqual((await fixture.gateway.request(`${URL}?decode=true`)).lines.at(-1).value, { x: 1, y: 2 })
 })
 

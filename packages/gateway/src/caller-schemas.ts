@@ -39,9 +39,16 @@ const STATUS: Readonly<Record<SchemaRegistryError['code'], number>> = {
   invalid: 502,
 }
 
+export interface JsonOptions {
+  readonly decode: boolean
+  /** A job whose schema the caller may not read is returned undecoded, because it would otherwise block the jobs after it permanently. */
+  readonly isJob?: boolean
+}
+
 export class CallerSchemas {
   readonly #registry: { readonly connection: RegistryConnection; readonly formats: SchemaRegistry } | null
   readonly #isMasked: boolean
+  readonly #schemas: Schemas
   readonly #reader: RecordReader
   readonly #latest = new RecentResults<Encode>(systemClock, LATEST_AGE_MS_MAX)
   /** Compiled encoders by schema id and subject. They are cached because compiling is expensive and a schema never changes. */
@@ -57,12 +64,15 @@ export class CallerSchemas {
       }),
     }
     this.#isMasked = masks !== null
-    this.#reader = new RecordReader(new Schemas(this.#registry?.connection ?? null), masks)
+    // Every id is looked up, because a caller cannot reload a page to get a value that was skipped.
+    const options = { clock: systemClock, timers: systemTimers, unknownMax: Number.POSITIVE_INFINITY }
+    this.#schemas = new Schemas(this.#registry?.connection ?? null, options)
+    this.#reader = new RecordReader(this.#schemas, masks)
   }
 
   /** Serializes a record as a JSON line. If decoding or masking is enabled, rejects with HttpError while the registry is unavailable. */
-  jsonOf(record: ConsumerRecord, { decode }: { readonly decode: boolean }): string | Promise<string> {
-    if (decode || this.#isMasked) return this.#displayed(record, decode)
+  jsonOf(record: ConsumerRecord, options: JsonOptions): string | Promise<string> {
+    if (options.decode || this.#isMasked) return this.#displayed(record, options)
     const { topic, partition, offset, timestampMs: timestamp } = record
     const headers = record.headers.map(({ key, value }) => ({ key, value: jsonBytes(value) }))
     const [key, value] = [jsonBytes(record.key), jsonBytes(record.value)]
@@ -95,13 +105,13 @@ export class CallerSchemas {
     return await this.#formats.get(`${id} ${subject}`, async () => jsonEncoder(formats, { id, type }))
   }
 
-  async #displayed(record: ConsumerRecord, decode: boolean): Promise<string> {
+  async #displayed(record: ConsumerRecord, { decode, isJob = false }: JsonOptions): Promise<string> {
     const row = await this.#reader.rowOf(record, { isWhole: true })
     const undecoded = [row.key, row.value].find(({ reasonCode }) => reasonCode !== undefined)
     // Fail the read on a transient decoding error. Otherwise the whole value would be masked, and the caller would never receive its
     // content.
     const delayed = [row.key, row.value].find(({ reasonCode }) => TEMPORARY.includes(reasonCode))
-    if (delayed !== undefined)
+    if (delayed !== undefined && (!isJob || this.#schemas.isRegistryFailing))
       throw new HttpError(
         503,
         `Cannot decode offset ${record.offset} of partition ${record.partition}: ${delayed.reason}`,
@@ -126,7 +136,9 @@ export class CallerSchemas {
       `"headers":[${headers.join(',')}]`,
       ...(row.moreHeaders === undefined ? [] : [`"omittedHeaders":${row.moreHeaders}`]),
       ...(isMasked ? ['"masked":true'] : []),
-      ...(decode && undecoded !== undefined ? [`"undecoded":${JSON.stringify(undecoded.reason)}`] : []),
+      ...((decode || delayed !== undefined) && undecoded !== undefined
+        ? [`"undecoded":${JSON.stringify(undecoded.reason)}`]
+        : []),
     ]
     return `{${members.join(',')}}`
   }

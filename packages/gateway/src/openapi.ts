@@ -16,6 +16,7 @@ const described = (schema: JsonSchema, description: string): JsonSchema => ({ ..
 const TEXT = { type: 'string' }
 const INTEGER = { type: 'integer' }
 const HEADERS = list(object({ key: TEXT, value: ref('Bytes') }))
+const TOKEN = 'The setting gateway.token, or a JWT that is signed with gateway.jwt.secret.'
 const PROBLEM = { message: TEXT }
 const CODE = described(TEXT, "Kafka's name of the error, if there is one.")
 const READ_PART = { description: 'Bytes or, with decode=true, any JSON.' }
@@ -108,22 +109,24 @@ export function openApiDocument(): object {
       schemas: SCHEMAS,
       securitySchemes: {
         user: { type: 'http', scheme: 'basic', description: 'A SASL user of the listener.' },
-        token: { type: 'http', scheme: 'bearer', description: 'The setting gateway.token.' },
-        tokenInUrl: { type: 'apiKey', in: 'query', name: 'access_token', description: 'The setting gateway.token.' },
+        token: { type: 'http', scheme: 'bearer', description: TOKEN },
+        tokenInUrl: { type: 'apiKey', in: 'query', name: 'access_token', description: TOKEN },
       },
     },
   }
 }
 
-function operationOf({ operationId, summary, query, request, response, responseHeaders }: RouteDefinition): object {
+function operationOf(route: RouteDefinition): object {
+  const { operationId, summary, query, request, requestHeaders = {}, response, responseHeaders } = route
   return {
     operationId,
     summary,
     parameters: [
       { name: 'name', in: 'path', required: true, schema: TEXT },
       ...Object.entries(query).map(([name, parameter]) => ({ name, in: 'query', ...parameter })),
+      ...Object.entries(requestHeaders).map(([name, parameter]) => ({ name, in: 'header', ...parameter })),
     ],
-    ...(request && { requestBody: { content: contentOf(request) } }),
+    ...(request && { requestBody: { content: contentOf(request.types) } }),
     responses: {
       200: {
         description: 'Success.',

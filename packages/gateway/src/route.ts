@@ -2,7 +2,8 @@
 import { isUtf8 } from 'node:buffer'
 import { nearest } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { type Caller, HttpError, TextResponse } from '@ottla/service'
+import type { GatewayOperation } from '@ottla/client/gateway-token'
+import { type BodyLimit, type Caller, HttpError, TextResponse } from '@ottla/service'
 import type { CallerSchemas } from './caller-schemas.ts'
 
 export type JsonSchema = Readonly<Record<string, unknown>>
@@ -22,7 +23,10 @@ export interface RouteDefinition {
   readonly operationId: string
   readonly summary: string
   readonly query: Readonly<Record<string, Parameter>>
-  readonly request?: Bodies
+  /** What a signed token must permit. */
+  readonly operation: GatewayOperation
+  readonly request?: BodyLimit & { readonly types: Bodies }
+  readonly requestHeaders?: Readonly<Record<string, Parameter>>
   readonly response: Bodies
   readonly responseHeaders?: Readonly<Record<string, Parameter>>
 }
@@ -31,9 +35,11 @@ export interface Call {
   /** The topic or queue name. */
   readonly name: string
   readonly query: Query
-  readonly request: Pick<Request, 'headers'>
+  readonly headers: Caller['headers']
   readonly isHttp10: boolean
-  readonly body: Uint8Array
+  readonly body: Caller['body']
+  /** When the caller's signed token expires, in ms since the Unix epoch. Infinity without such a token. */
+  readonly expiresMs: number
   readonly client: Client
   readonly retainClient: Caller['retainClient']
   /** The authenticated user, or null if authentication is disabled. */
@@ -48,6 +54,8 @@ export const JSON_LINES = 'application/x-ndjson'
 
 /** The query parameter with the access token, which the authentication guard reads. */
 const TOKEN = 'access_token'
+/** With this name in the parameter `keep`, the query string is stored, and may have parameters of the sender. It is from RFC 9421. */
+export const QUERY_COMPONENT = '@query'
 
 export function invalid(message: string): HttpError {
   return new HttpError(400, message)
@@ -58,9 +66,7 @@ export function jsonResponse(json: string, status = 200): Response {
 }
 
 /** Parses the query string. Throws on invalid UTF-8, which URLSearchParams would replace, making different record keys identical. */
-function parametersOf(url: string): URLSearchParams {
-  const at = url.indexOf('?')
-  const query = at < 0 ? '' : url.slice(at)
+function parametersOf(query: string): URLSearchParams {
   for (const [escaped] of query.matchAll(/(?:%[\da-f]{2})+/gi)) {
     if (!isUtf8(Buffer.from(escaped.replaceAll('%', ''), 'hex')))
       throw invalid(
@@ -72,20 +78,40 @@ function parametersOf(url: string): URLSearchParams {
 
 /** The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an invalid one. */
 export class Query {
+  readonly #text: string
   readonly #given: URLSearchParams
   readonly #declared: RouteDefinition['query']
 
   /** Throws HttpError for an unknown parameter, so that a misspelt one is not ignored. */
   constructor(url: string, declared: RouteDefinition['query']) {
-    const given = parametersOf(url)
+    const at = url.indexOf('?')
+    this.#text = at < 0 ? '' : url.slice(at + 1)
+    const given = parametersOf(this.#text)
     this.#given = given
     this.#declared = declared
     const known = Object.keys(declared)
     const unknown = given.keys().find((name) => name !== TOKEN && !known.includes(name))
-    if (unknown === undefined) return
+    if (unknown === undefined || ('keep' in declared && this.list('keep').includes(QUERY_COMPONENT))) return
     const meant = nearest(unknown, known)
     const advice = meant === null ? `supported parameters: ${known.join(', ') || 'none'}` : `did you mean "${meant}"?`
-    throw invalid(`Unknown query parameter ${JSON.stringify(unknown)}: ${advice}`)
+    const ofSender = meant === null && 'keep' in declared ? `. If the sender adds it, use keep=${QUERY_COMPONENT}` : ''
+    throw invalid(`Unknown query parameter ${JSON.stringify(unknown)}: ${advice}${ofSender}`)
+  }
+
+  /** The query string as it was sent, but without the caller's token. */
+  get withoutToken(): string {
+    const pairs = this.#text.split('&')
+    return pairs.filter((pair) => !new URLSearchParams(pair).has(TOKEN)).join('&')
+  }
+
+  /** The values of the route's own parameters, in a canonical form. */
+  get declared(): string {
+    return JSON.stringify(Object.keys(this.#declared).map((name) => this.all(name)))
+  }
+
+  /** The items of a parameter that may be repeated or separated by commas, in lower case. */
+  list(name: string): string[] {
+    return this.all(name).flatMap((value) => value.split(',').map((item) => item.trim().toLowerCase()))
   }
 
   all(name: string): string[] {

@@ -3,6 +3,11 @@ import { EVENT_STREAM } from '@ottla/service'
 import { JSON_LINES, JSON_TYPE, type JsonSchema, type RouteDefinition } from './route.ts'
 
 export const CURSOR_HEADER = 'ottla-cursor'
+export const REPLAYED_HEADER = 'idempotent-replayed'
+/** The size limit of a write. It fits a record of the default maximum size, even in base64. */
+export const WRITE_BYTES_MAX = 16 * 1024 * 1024
+/** Fits the receipts of one request, even with indentation and in UTF-16. */
+export const RECEIPTS_BYTES_MAX = 64 * 1024
 /** The maximum number of jobs in a response, and of receipts in a request. */
 export const JOBS_MAX = 100
 
@@ -21,9 +26,19 @@ export const WRITE_RECORDS: RouteDefinition = {
   method: 'POST',
   path: '/topics/{name}/records',
   operationId: 'writeRecords',
+  operation: 'write',
   summary: `Writes the body as the value of one record or, with the content type ${JSON_LINES}, one record for each line. Responds when all in-sync replicas have them.`,
   query: {
-    key: { description: 'The key of a single record. Default: no key.', schema: TEXT },
+    lines: {
+      description: `Writes one record for each line, whatever the content type. With \`values\`, the line is the value. With \`records\`, the default for ${JSON_LINES}, it is a JSON object with the record's fields.`,
+      schema: { type: 'string', enum: ['records', 'values'] },
+    },
+    keep: {
+      description:
+        'The request headers that become headers of each record, separated by commas. A name may end in `*`. `@query` keeps the query string, and allows parameters of the sender in it.',
+      schema: { type: 'array', items: TEXT },
+    },
+    key: { description: 'The key of a single record, or of each value. Default: no key.', schema: TEXT },
     header: {
       description: 'A header for each record, as NAME=VALUE. May be repeated.',
       schema: { type: 'array', items: TEXT },
@@ -33,7 +48,7 @@ export const WRITE_RECORDS: RouteDefinition = {
       schema: NATURAL,
     },
     timestamp: {
-      description: 'The timestamp of a single record, in ms since the Unix epoch. Default: now.',
+      description: 'The timestamp of a single record or of each value, in ms since the Unix epoch. Default: now.',
       schema: NATURAL,
     },
     tombstone: { description: 'Writes a single record with a null value. The body must be empty.', schema: FLAG },
@@ -43,14 +58,27 @@ export const WRITE_RECORDS: RouteDefinition = {
       schema: { type: 'string', enum: ['value', 'key', 'both'] },
     },
   },
-  request: { '*/*': { type: 'string', contentMediaType: 'application/octet-stream' }, [JSON_LINES]: ref('NewRecord') },
+  request: {
+    bytesMax: WRITE_BYTES_MAX,
+    types: { '*/*': { type: 'string', contentMediaType: 'application/octet-stream' }, [JSON_LINES]: ref('NewRecord') },
+  },
+  requestHeaders: {
+    'idempotency-key': {
+      description: 'A retry with the same key on the same broker, within 10 minutes, skips the acknowledged records.',
+      schema: TEXT,
+    },
+  },
   response: { [JSON_TYPE]: { oneOf: [ref('Position'), ref('Positions')] } },
+  responseHeaders: {
+    [REPLAYED_HEADER]: { description: 'True if an earlier request with this key had stored records.', schema: FLAG },
+  },
 }
 
 export const READ_RECORDS: RouteDefinition = {
   method: 'GET',
   path: '/topics/{name}/records',
   operationId: 'readRecords',
+  operation: 'read',
   summary: `Reads committed records as JSON lines, up to the current end. With the header Accept: ${EVENT_STREAM}, follows the topic as server-sent events.`,
   query: {
     from: {
@@ -83,6 +111,7 @@ export const TAKE_JOBS: RouteDefinition = {
   method: 'POST',
   path: '/queues/{name}/take',
   operationId: 'takeJobs',
+  operation: 'work',
   summary: 'Acquires and locks jobs from a queue. Creates the queue if it does not exist.',
   query: {
     limit: {
@@ -111,9 +140,10 @@ export const ACKNOWLEDGE_JOBS: ReadonlyMap<Acknowledgement, RouteDefinition> = n
       method: 'POST',
       path: `/queues/{name}/${type}`,
       operationId: `${type}Jobs`,
+      operation: 'work',
       summary,
       query: {},
-      request: { [JSON_TYPE]: ref('Receipts') },
+      request: { bytesMax: RECEIPTS_BYTES_MAX, types: { [JSON_TYPE]: ref('Receipts') } },
       response: { [JSON_TYPE]: ref('Acknowledged') },
     },
   ]),

@@ -1,6 +1,7 @@
 /** The gateway service, which exposes records and job queues over HTTP. See README.md for the design. */
 import { httpRequest } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
+import { permits } from '@ottla/client/gateway-token'
 import { fieldsIn, Masks } from '@ottla/insight/records'
 import { type Caller, HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { CallerSchemas, type RegistryAccess } from './caller-schemas.ts'
@@ -38,19 +39,20 @@ function addRoutes(
   const schemasOf = callerSchemas(settings)
   for (const [route, handle] of handlers) {
     routes.on(route.method, patternOf(route.path), async ({ req, env }) => {
-      checkAccess(route, env)
       const name = req.param('name')!
       if (!NAME.test(name))
         throw invalid(
           `Invalid name ${JSON.stringify(name)}: use at most 249 characters from a-z, A-Z, 0-9, ".", "_" and "-"`,
         )
+      checkAccess(route, { name, grant: env.grant })
       const query = new Query(req.url, route.query)
       const client = await env.client()
-      const { user, body, signal, retainClient, isHttp10 = false } = env
+      const { user, grant, headers, body, signal, retainClient, isHttp10 = false } = env
       return await handle({
         name,
         query,
-        request: req.raw,
+        headers,
+        expiresMs: grant?.expiresMs ?? Number.POSITIVE_INFINITY,
         isHttp10,
         body,
         client,
@@ -73,20 +75,14 @@ function patternOf(path: string): string {
   return path.replace('{name}', ':name')
 }
 
-/** Returns the access check. By default the gateway inherits the console's restrictions, because both APIs are served on the same port. */
-function accessCheck(settings: ServiceSettings): (route: RouteDefinition, caller: Caller) => void {
-  const isOwnReadOnly = settings.text('read.only') !== null
-  const isReadOnly = settings.boolean(isOwnReadOnly ? 'read.only' : 'console.read.only')
-  const isOpened = settings.text('token') !== null || settings.boolean('allow.anonymous')
-  // A reverse proxy on the same machine makes remote callers appear local. The console's token protects against that, so the gateway must
-  // not bypass the token.
-  const lacksToken = settings.text('console.token') !== null && !isOpened
-  return ({ method }, { user }) => {
-    if (lacksToken && user === null)
-      throw new HttpError(
-        403,
-        'The gateway is disabled because console.token is set: set gateway.token to enable the gateway',
-      )
+/** Returns the access check. By default the gateway is read-only if the console is, because both APIs are served on the same port. */
+function accessCheck(
+  settings: ServiceSettings,
+): (route: RouteDefinition, target: Pick<Caller, 'grant'> & { readonly name: string }) => void {
+  const isReadOnly = settings.boolean(settings.text('read.only') === null ? 'console.read.only' : 'read.only')
+  return ({ method, operation }, { name, grant }) => {
+    if (grant !== null && !permits(grant, [operation, name]))
+      throw new HttpError(403, `The scope of the token lacks ${operation}:${name}`)
     if (isReadOnly && method !== 'GET')
       throw new HttpError(403, 'The gateway is read-only: set gateway.read.only=false to allow this request')
   }

@@ -105,7 +105,6 @@ class Registry {
   }
 
   async #handle(route: Route, { request, params, caller }: Received, signal: AbortSignal): Promise<unknown> {
-    const body = new Uint8Array(request.body === null ? [] : await request.arrayBuffer())
     const client = await this.#ownClient()
     this.#connected ??= {
       store: new RegistryStore({ client, logger: this.#logger, onRetry: this.#onRetry }),
@@ -118,7 +117,8 @@ class Registry {
     )
     const checking = { run: permissions.guardChecks(this.#ports.runCheck), fingerprints: this.#fingerprints, signal }
     const query = new URL(request.url).searchParams
-    return await route.handle(new Call({ params, query, body, client, store, permissions, checking }))
+    const readBody = () => caller.body.json({ bytesMax: route.bodyBytesMax ?? 0 }).catch(rejectBody)
+    return await route.handle(new Call({ params, query, readBody, client, store, permissions, checking }))
   }
 
   /** Kafka errors concern the registry's own client, not the caller, so their HTTP statuses are not propagated to the caller. */
@@ -135,6 +135,12 @@ class Registry {
     }
     return new RegistryError(status === 504 ? 'TIMEOUT' : 'STORE_ERROR', `Error in the backend data store: ${message}`)
   }
+}
+
+/** Gives the errors of an invalid body the codes of this API. */
+function rejectBody(error: unknown): never {
+  if (!(error instanceof HttpError) || ![400, 413].includes(error.status)) throw error
+  throw new RegistryError(error.status === 400 ? 'BAD_REQUEST' : 'TOO_LARGE', error.message)
 }
 
 function errorResponse(

@@ -14,14 +14,17 @@ export interface ServiceEntry {
   readonly access?: AccessPolicy
   /**
    * The names of the service's settings without the prefix. They are listed so that a misspelt setting fails startup. Every service also
-   * has `token`.
+   * has `token` and `allow.anonymous`.
    */
   readonly settings?: readonly string[]
   /** The resources that the service's own client may use in `ottla start`. If omitted, that client has no identity. */
   readonly owns?: OwnedResources
   /** The settings of other services that this service also reads. The service receives them under their full names. */
   readonly sharedSettings?: readonly string[]
-  /** Whether producers and consumers depend on the service's latency. If not, its thread has a lower CPU priority than the broker. */
+  /**
+   * Whether producers and consumers depend on the service. If so, its thread parses the connections that begin with a request to it. If
+   * not, its thread has a lower CPU priority than the broker.
+   */
   readonly isOnDataPath?: boolean
   readonly load: () => Promise<{ readonly service: Service }>
 }
@@ -34,7 +37,7 @@ const GATEWAY: ServiceEntry = {
   path: '/',
   only: /^\/(?:topics\/[^/]+\/records|queues\/.*|openapi\.json)$/,
   access: { bodies: 'any', isForWebApps: true, callersMax: 2_000 },
-  settings: ['allow.anonymous', 'allowed.origins', 'read.only', ...REGISTRY_SETTINGS],
+  settings: ['allowed.origins', 'jwt.secret', 'jwt.user.info', 'read.only', ...REGISTRY_SETTINGS],
   sharedSettings: ['masked.fields', 'shown.fields', 'read.only', 'token'].map((name) => `console.${name}`),
   isOnDataPath: true,
   load: () => import('@ottla/gateway'),
@@ -63,7 +66,7 @@ export const SERVICES: readonly ServiceEntry[] = [
 
 /** The names of all service settings, including their prefix. */
 export function settingNames({ name, settings = [], sharedSettings = [] }: ServiceEntry): string[] {
-  return [...['token', ...settings].map((setting) => `${name}.${setting}`), ...sharedSettings]
+  return [...['token', 'allow.anonymous', ...settings].map((setting) => `${name}.${setting}`), ...sharedSettings]
 }
 
 /** Returns the service's configured settings, keyed by name without the prefix. */
@@ -74,4 +77,24 @@ export function settingsOf(entry: ServiceEntry, lookUp: (name: string) => string
     lookUp(name),
   ])
   return Object.fromEntries(found.filter(([, value]) => value !== null))
+}
+
+/** The settings that close all services of a port to anonymous callers. */
+export const TOKEN_SETTINGS = SERVICES.flatMap(settingNames).filter((name) => /^\w+\.(?:token|jwt\.secret)$/.test(name))
+
+/** Returns the service for a URL, and the rest of the URL, which is not decoded. The longest path wins, and then a service with `only`. */
+export function serviceAt(
+  services: readonly ServiceEntry[],
+  url: string,
+): { readonly service: ServiceEntry; readonly url: string } | null {
+  const rank = ({ path, only }: ServiceEntry): number => 2 * path.length + Number(only !== undefined)
+  let found: ReturnType<typeof serviceAt> = null
+  for (const service of services) {
+    const isRoot = service.path === '/'
+    const rest = isRoot ? url : url.slice(service.path.length)
+    if (!isRoot && !(url.startsWith(service.path) && /^([/?]|$)/.test(rest))) continue
+    if (service.only?.test(rest.split('?', 1)[0]!) === false) continue
+    if (found === null || rank(service) > rank(found.service)) found = { service, url: rest.replace(/^\/?/, '/') }
+  }
+  return found
 }

@@ -6,11 +6,22 @@
 import { nearest } from '@ottla/base'
 import { type HttpRequest, type HttpResponse, HttpServer } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
+import { memoryBytesMax } from '@ottla/base/process'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
-import { type ClusterAddress, type OwnIdentity, originsIn, respondToWebApp } from '@ottla/service/host'
+import { isLoopback, items } from '@ottla/config'
+import {
+  type ClusterAddress,
+  type OwnIdentity,
+  originsIn,
+  type PortPolicy,
+  respondToWebApp,
+  serviceRequestOf,
+} from '@ottla/service/host'
 import { ServiceThread } from './host/service-thread.ts'
-import { SERVICES, type ServiceEntry, settingNames, settingsOf } from './services.ts'
+import { SERVICES, type ServiceEntry, settingNames, settingsOf, TOKEN_SETTINGS } from './services.ts'
+
+const ALLOWED_HOSTS = 'http.allowed.hosts'
 
 export interface StandaloneOptions {
   readonly host: string
@@ -37,9 +48,16 @@ export async function serveStandalone(
   const entry = entryNamed(name)
   checkSettings(entry, settings)
   const own = settingsOf(entry, (setting) => settings[setting] ?? null)
-  const config = { name, cluster, access: entry.access, settings: own, own: { cluster, sasl } }
+  const config = {
+    name,
+    cluster,
+    access: entry.access,
+    policy: policyOf(host, settings),
+    settings: own,
+    own: { cluster, sasl },
+  }
   await using stack = new AsyncDisposableStack()
-  const thread = stack.use(new ServiceThread({ config, threads, timers, logger }))
+  const thread = stack.use(new ServiceThread({ config, threads, timers, logger, memoryBytesMax: memoryBytesMax() }))
   await thread.load().catch((cause: Error) => {
     throw new ServiceError(`Cannot start the ${name}: ${cause.message}`, { cause })
   })
@@ -58,8 +76,17 @@ function entryNamed(name: string): ServiceEntry {
   throw new ServiceError(`Unknown service "${name}": expected one of ${SERVICES.map((one) => one.name).join(', ')}`)
 }
 
+function policyOf(host: string, settings: StandaloneOptions['settings']): PortPolicy {
+  const tokenSetting = TOKEN_SETTINGS.find((name) => name in settings)
+  return {
+    ...(tokenSetting !== undefined && { tokenSetting }),
+    loopback: isLoopback(host) ? [''] : [],
+    allowedHosts: items(settings[ALLOWED_HOSTS] ?? '').map((name) => name.toLowerCase().replace(/:\d+$/, '')),
+  }
+}
+
 function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['settings']): void {
-  const known = settingNames(entry)
+  const known = [...settingNames(entry), ALLOWED_HOSTS]
   const unknown = Object.keys(settings).find((name) => !known.includes(name))
   if (unknown !== undefined) {
     const meant = nearest(unknown, known)
@@ -77,7 +104,7 @@ async function handleRequest(thread: ServiceThread, request: HttpRequest): Promi
     return { status: 200, contentType: 'text/plain; version=0.0.4', body: await thread.metrics() }
   if (path === '/live' || path === '/ready')
     return { status: 200, contentType: 'text/plain', body: `${path.slice(1)}\n` }
-  const respond = (): Promise<HttpResponse> => thread.respond(request)
+  const respond = (): Promise<HttpResponse> => thread.respond(serviceRequestOf(request), request.gone)
   if (access?.isForWebApps !== true) return await respond()
   return await respondToWebApp(request, { origins: originsIn(settings['allowed.origins']), respond })
 }

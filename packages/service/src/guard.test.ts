@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type AccessRules, guard, rulesAt } from './guard.ts'
+import { gatewayToken } from '@ottla/client/gateway-token'
+import { type AccessRules, rulesAt } from './access-policy.ts'
+import { guard, isGuess } from './guard.ts'
 import { HttpError } from './http-error.ts'
 
 const OPEN: AccessRules = {
@@ -105,7 +107,10 @@ test('accepts a caller authenticated by a client certificate', () => {
 test('passes the caller’s credentials to a cluster with SASL', () => {
   assert.equal(statusOf(WITH_SASL, {}), 401)
   const request = { method: 'GET', url: '/', isLocal: false, body: new Uint8Array() }
-  assert.deepEqual(guard({ ...request, headers: basic('alice:a:b') }, WITH_SASL), { user: 'alice', password: 'a:b' })
+  assert.deepEqual(guard({ ...request, headers: basic('alice:a:b') }, WITH_SASL).login, {
+    user: 'alice',
+    password: 'a:b',
+  })
 })
 
 test('does not prompt for a password if no SASL mechanism uses passwords', () => {
@@ -171,4 +176,46 @@ test('accepts the media types that the service declares', () => {
   const form = { 'content-type': 'application/x-www-form-urlencoded' }
   assert.equal(statusOf({ ...OPEN, bodies: 'any' }, form, post), 200)
   assert.equal(statusOf({ ...OPEN, bodies: 'any' }, { ...form, origin: 'http://other.example' }, post), 403)
+})
+
+test('a token of any service closes the others, unless they are opened by name', () => {
+  const base = { name: 'registry', access: { anonymous: 'clients' }, cluster: OPEN.cluster } as const
+  const policy = { tokenSetting: 'console.token' }
+  const rulesWith = (settings: Record<string, string>) => rulesAt({ ...base, policy, settings }, undefined)
+  const settings = [{}, { 'allow.anonymous': 'true' }, { token: 'own' }]
+  assert.deepEqual(
+    settings.map((one) => statusOf(rulesWith(one), {})),
+    [403, 200, 401],
+  )
+  assert.equal(statusOf(rulesWith({}), { authorization: 'Bearer any' }), 403)
+  assert.equal(statusOf(rulesWith({ token: 'own' }), {}, { isFromService: true }), 200)
+  assert.equal(statusOf(WITH_SASL, {}, { isFromService: true }), 401)
+})
+
+test('a loopback listener checks the Host header of every anonymous request', () => {
+  const rules = { ...FOR_CLIENTS, isLoopback: true, hosts: ['kafka.example.com'] }
+  const hosts = ['rebound.example:9092', 'Kafka.example.com:9092', '127.0.0.1:9092']
+  assert.deepEqual(
+    hosts.map((host) => statusOf(rules, { host })),
+    [403, 200, 200],
+  )
+})
+
+const secret = 's'.repeat(32)
+const SIGNED = { authorization: `Bearer ${gatewayToken({ secret, expiresInMs: 3_600_000, read: ['a'] })}` }
+
+test('a secret for signed tokens closes the service to anonymous callers', () => {
+  const rules = rulesAt({ name: 'gateway', settings: { 'jwt.secret': secret }, cluster: OPEN.cluster }, undefined)
+  assert.equal(statusOf(rules, {}), 401)
+  assert.equal(statusOf(rules, SIGNED, { isLocal: false }), 200)
+  assert.equal(statusOf(rules, { authorization: `${SIGNED.authorization}x` }), 401)
+  assert.equal(statusOf(WITH_TOKEN, SIGNED), 401)
+})
+
+test('with SASL, the holder of a signed token acts as the configured user', () => {
+  const request = { method: 'GET', url: '/', headers: SIGNED, isLocal: false, body: new Uint8Array() }
+  const { login, grant } = guard(request, { ...WITH_SASL, jwt: { secret, userInfo: 'web:pw' } })
+  assert.deepEqual([login, grant?.scope], [{ user: 'web', password: 'pw' }, ['read:a']])
+  assert.equal(statusOf({ ...WITH_SASL, jwt: { secret, userInfo: null } }, SIGNED), 403)
+  assert.equal(isGuess(request, { ...WITH_TOKEN, jwt: { secret, userInfo: null } }), false)
 })

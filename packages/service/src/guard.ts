@@ -1,26 +1,30 @@
 /**
- * Decides whether to admit a request, before any work is done for it:
+ * Decides whether to admit a request under the rules of access-policy.ts, before any work is done for it:
  *
- * - On a cluster with SASL the caller presents credentials, which the brokers verify. Otherwise the caller presents the service's token. If
- *   no token is set, only local callers are admitted, unless the service's policy admits every client that can reach the listener.
- * - A caller identified by a certificate that a listener has accepted needs no further credentials.
- * - If the brokers require client certificates, callers that did not connect to a client listener are rejected.
- * - Without SASL or a token, requests that a local proxy forwards for remote callers are rejected, where such requests can be detected.
- * - Without SASL or a token, the Host header must be an IP address or localhost. This prevents DNS rebinding. A service that admits all
- *   clients applies this rule only to requests from web pages.
  * - Cross-site requests are rejected, unless the operator has allowed their origin.
  * - A body must have a media type that the service has declared.
+ * - A caller identified by a certificate that a listener has accepted needs no further credentials. If the brokers require client
+ *   certificates, callers that did not connect to a client listener are rejected.
+ * - The holder of a signed token is admitted with the token's grant, which the routes check.
+ * - On a cluster with SASL the caller presents credentials, which the brokers verify. Otherwise the caller presents the service's token.
+ * - An anonymous caller of a service for local callers must not come through a proxy, where that can be detected.
+ * - An anonymous caller must not use a host name that another site could rebind to this machine. A service that admits all clients of a
+ *   listener that is not on loopback cannot know its names, and applies this rule only to requests that reveal a web page.
  *
  * The brokers authorize an authenticated user, as they do for every client.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { HttpError } from './http-error.ts'
-import type { AccessPolicy, ClusterAddress, ServiceConfig, ServiceRequest } from './service-config.ts'
-import { originsIn } from './web-apps.ts'
+import { systemClock } from '@ottla/base/time'
+import { type GatewayGrant, isJwt, verifyGatewayToken } from '@ottla/client/gateway-token'
+import type { AccessRules } from './access-policy.ts'
+import { HttpError, INVALID_TOKEN } from './http-error.ts'
+import type { ServiceRequest } from './service-config.ts'
 
 /** `localhost` and its subdomains, or an IP address. An attacker cannot rebind these to this machine. */
 const LOCAL_NAME = /^$|^(?:.+\.)?localhost$|^\d+\.\d+\.\d+\.\d+$|^\[[0-9a-f:.]+\]$/i
 const THIS_MACHINE = /^(?:(?:::ffff:)?127\.\d+\.\d+\.\d+|::1|\[::1\])(?::\d+)?$/i
+/** The start of a JSON object in base64. It keeps a password with two dots from being taken for a JWT. */
+const JWT_START = 'ey'
 const PROXY_HEADERS = ['forwarded', 'x-forwarded-for', 'x-real-ip', 'via']
 
 export interface Credentials {
@@ -28,65 +32,93 @@ export interface Credentials {
   readonly password: string
 }
 
-/** The rules that decide who may use a service at one address. */
-export interface AccessRules extends AccessPolicy {
-  /** The name of the service. */
-  readonly name: string
-  /** The token that callers must present, unless the cluster has SASL. If it is null, the `anonymous` policy applies. */
-  readonly token: string | null
-  /** The origins that are allowed to make cross-origin requests to the service. */
-  readonly origins?: readonly string[]
-  readonly cluster: ClusterAddress
+export interface Admission {
+  /** The SASL credentials with which the caller acts, or null on a cluster without SASL. */
+  readonly login: Credentials | null
+  /** What the caller's signed token permits, or null if the caller has presented none. */
+  readonly grant: GatewayGrant | null
 }
 
-/** Returns the rules for callers on the given Kafka client listener or, if no listener is given, for callers on any other address. */
-export function rulesAt(
-  { name, settings, access, cluster, listeners }: ServiceConfig,
-  listener: string | undefined,
-): AccessRules {
-  const own = listener === undefined ? undefined : listeners?.[listener]
-  // Treat the `--http` address separately, because it may be reachable from networks that cannot reach any client listener.
-  const isForClients = own !== undefined || listeners === undefined
-  const isOpened = settings['allow.anonymous']?.toLowerCase() === 'true'
-  const anonymous = (access?.anonymous === 'clients' || isOpened) && isForClients ? 'clients' : 'local'
-  const origins = originsIn(settings['allowed.origins'])
-  return { ...access, anonymous, origins, name, token: settings['token'] ?? null, cluster: own ?? cluster }
-}
+const WITHOUT_LOGIN: Admission = { login: null, grant: null }
 
-/**
- * Checks the request against the access rules, and throws HttpError if it is denied. Returns the caller's SASL credentials, or null on a
- * cluster without SASL.
- */
-export function guard(request: ServiceRequest, rules: AccessRules): Credentials | null {
-  const { name, token, cluster } = rules
+/** Checks the request against the access rules, and throws HttpError if it is denied. */
+export function guard(request: ServiceRequest, rules: AccessRules): Admission {
+  const { name, cluster } = rules
+  if (rules.lacksTls === true) {
+    const advice = 'use a client listener, or --http https://…, or set http.allow.plaintext=true'
+    throw new HttpError(403, `This address has no TLS, so it serves only /live, /ready and /metrics: ${advice}`)
+  }
   const isAllowedOrigin = rules.origins?.includes(request.headers['origin'] ?? '') === true
   if (!isAllowedOrigin) rejectCrossSite(request, rules)
   rejectMediaType(request, rules)
-  if (request.caller != null && request.caller.principal !== null) return null
+  const grant = grantOf(request, rules)
+  if (request.caller != null && request.caller.principal !== null) return { login: null, grant }
   rejectWithoutCertificate(rules)
   if (cluster.lacksPasswords === true) {
     const advice = 'add SCRAM-SHA-512 to sasl.enabled.mechanisms'
     throw new HttpError(403, `The ${name} supports none of the brokers' SASL mechanisms: ${advice}`)
   }
-  const credentials = basicCredentials(request.headers['authorization'])
-  if (cluster.mechanisms.length > 0) {
-    if (credentials === null) throw new HttpError(401, 'Log in with your cluster username and password')
-    return credentials
-  }
-  if (token !== null) {
-    const given = tokenOf(request.headers['authorization']) ?? credentials?.password ?? tokenInUrl(request, rules)
-    if (given !== undefined && given !== '' && isSame(given, token)) return null
+  if (cluster.mechanisms.length > 0) return { login: grant === null ? loginOf(request) : loginOfHolders(rules), grant }
+  if (grant !== null) return { login: null, grant }
+  // The calling service has admitted the caller, whose token is for that service.
+  if (request.isFromService === true) return WITHOUT_LOGIN
+  if (rules.token === null) rejectAnonymous(request, { rules, isAllowedOrigin })
+  else if (!isSame(tokenOf(request, rules), rules.token))
     throw new HttpError(401, `Log in with any user name, and the ${name} token as the password`)
-  }
-  if (rules.anonymous !== 'clients') rejectRemote(request, name)
-  else if (!isAllowedOrigin) rejectReboundPage(request, name)
-  return null
+  return WITHOUT_LOGIN
 }
 
-/** Whether the request uses token authentication. */
-export function isTokenGiven(request: ServiceRequest, rules: AccessRules): boolean {
-  if (rules.token === null || rules.cluster.mechanisms.length > 0) return false
-  return (request.headers['authorization'] ?? tokenInUrl(request, rules)) !== undefined
+/** Whether the request may be an attempt to guess the service's token. A signed token cannot be guessed, and expires in ordinary use. */
+export function isGuess(request: ServiceRequest, rules: AccessRules): boolean {
+  if (rules.token === null || rules.cluster.mechanisms.length > 0 || request.isFromService === true) return false
+  const isGiven = (request.headers['authorization'] ?? tokenInUrl(request, rules)) !== undefined
+  return isGiven && !isSigned(tokenOf(request, rules), rules)
+}
+
+/** Returns the token that the caller has presented, or an empty string. */
+function tokenOf(request: ServiceRequest, rules: AccessRules): string {
+  const header = request.headers['authorization'] ?? ''
+  return /^Bearer +(\S+)$/i.exec(header)?.[1] ?? basicCredentials(header)?.password ?? tokenInUrl(request, rules) ?? ''
+}
+
+function isSigned(token: string, rules: AccessRules): boolean {
+  return rules.jwt !== undefined && isJwt(token) && token.startsWith(JWT_START) && !isSame(token, rules.token ?? '')
+}
+
+function grantOf(request: ServiceRequest, rules: AccessRules): GatewayGrant | null {
+  const token = rules.jwt === undefined ? '' : tokenOf(request, rules)
+  if (!isSigned(token, rules)) return null
+  const grant = verifyGatewayToken(token, { secret: rules.jwt!.secret, nowMs: systemClock.wallMs() })
+  if ('problem' in grant) throw new HttpError(401, `The token ${grant.problem}`, { code: INVALID_TOKEN })
+  return grant
+}
+
+function loginOf({ headers }: ServiceRequest): Credentials {
+  const credentials = basicCredentials(headers['authorization'])
+  if (credentials === null) throw new HttpError(401, 'Log in with your cluster username and password')
+  return credentials
+}
+
+function loginOfHolders({ name, jwt }: AccessRules): Credentials {
+  const credentials = credentialsIn(jwt!.userInfo ?? '')
+  if (credentials !== null) return credentials
+  throw new HttpError(403, `With SASL, the holders of tokens need a user: set ${name}.jwt.user.info to USER:PASSWORD`)
+}
+
+function rejectAnonymous(
+  request: ServiceRequest,
+  { rules, isAllowedOrigin }: { rules: AccessRules; isAllowedOrigin: boolean },
+): void {
+  const { name, closedBy } = rules
+  if (closedBy !== undefined && rules.jwt !== undefined)
+    throw new HttpError(401, `The ${name} requires a signed token`, { code: INVALID_TOKEN })
+  if (closedBy !== undefined) {
+    const advice = `set ${name}.token, or open it to every client with ${name}.allow.anonymous=true`
+    throw new HttpError(403, `The ${name} is closed because ${closedBy} is set: ${advice}`)
+  }
+  if (rules.anonymous !== 'clients') rejectRemote(request, name)
+  const mayBeRebound = rules.isLoopback === true || (!isAllowedOrigin && isFromPage(request))
+  if (rules.anonymous !== 'clients' || mayBeRebound) rejectForeignHost(request, rules)
 }
 
 function tokenInUrl({ url }: ServiceRequest, { isForWebApps }: AccessRules): string | undefined {
@@ -111,7 +143,7 @@ function rejectCrossSite({ headers, method }: ServiceRequest, { name, isForWebAp
 
 /** Rejects undeclared media types. This also defends against CSRF, because browsers skip the preflight only for forms and plain text. */
 function rejectMediaType({ headers, body }: ServiceRequest, { bodies = ['application/json'] }: AccessRules): void {
-  if (body.length === 0 || bodies === 'any') return
+  if ((body instanceof Uint8Array && body.length === 0) || bodies === 'any') return
   const type = (headers['content-type'] ?? '').split(/[;,]/, 1)[0]!.trim().toLowerCase()
   if (!bodies.includes(type)) throw new HttpError(415, `Send JSON, with the header content-type: ${bodies[0]}`)
 }
@@ -123,16 +155,11 @@ function rejectRemote(request: ServiceRequest, service: string): void {
   }
   rejectForwarded(request.headers, service)
   rejectHiddenProxy(request, service)
-  rejectForeignHost(request.headers['host'] ?? '', service)
 }
 
-/**
- * Guards against DNS rebinding, after which a page from another site has the same origin as the service. Browsers send Origin with every
- * method except GET and HEAD, even to the page's own origin, and a page cannot remove that header. Other HTTP clients do not send it.
- */
-function rejectReboundPage({ headers }: ServiceRequest, service: string): void {
-  const isFromPage = headers['origin'] !== undefined || headers['sec-fetch-site'] === 'same-origin'
-  if (isFromPage) rejectForeignHost(headers['host'] ?? '', service)
+/** Browsers send Origin with every method except GET and HEAD, even to the page's own origin. Other HTTP clients do not send it. */
+function isFromPage({ headers }: ServiceRequest): boolean {
+  return headers['origin'] !== undefined || headers['sec-fetch-site'] === 'same-origin'
 }
 
 /** Rejects callers without a client certificate if the listener requires one, so that a password alone does not grant access. */
@@ -173,11 +200,12 @@ function rejectHiddenProxy({ headers, url }: ServiceRequest, service: string): v
   throw new HttpError(403, `The request came through a proxy for ${hostOf(page)}: set ${service}.token to allow this`)
 }
 
-function rejectForeignHost(host: string, service: string): void {
-  const name = host.replace(/:\d+$/, '')
-  if (LOCAL_NAME.test(name)) return
-  const advice = `use an IP address or localhost, or set ${service}.token if it is behind a proxy`
-  throw new HttpError(403, `The ${service} does not accept the host name ${name}: ${advice}`)
+/** Guards against DNS rebinding, after which a page from another site has the same origin as the service. */
+function rejectForeignHost({ headers }: ServiceRequest, { name, hosts = [] }: AccessRules): void {
+  const host = (headers['host'] ?? '').replace(/:\d+$/, '')
+  if (LOCAL_NAME.test(host) || hosts.includes(host.toLowerCase())) return
+  const advice = `use an IP address or localhost, add the name to http.allowed.hosts, or set ${name}.token if it is behind a proxy`
+  throw new HttpError(403, `The ${name} does not accept the host name ${host}: ${advice}`)
 }
 
 function hostOf(origin: string): string | null {
@@ -186,18 +214,16 @@ function hostOf(origin: string): string | null {
 
 function basicCredentials(header: string | undefined): Credentials | null {
   const match = /^Basic +([A-Za-z0-9+/=]+)$/i.exec(header ?? '')
-  if (match === null) return null
-  const text = Buffer.from(match[1]!, 'base64').toString()
+  return match && credentialsIn(Buffer.from(match[1]!, 'base64').toString())
+}
+
+function credentialsIn(text: string): Credentials | null {
   const at = text.indexOf(':')
   return at < 0 ? null : { user: text.slice(0, at), password: text.slice(at + 1) }
 }
 
-function tokenOf(header: string | undefined): string | null {
-  return /^Bearer +(\S+)$/i.exec(header ?? '')?.[1] ?? null
-}
-
-/** Compares in constant time, so that timing does not reveal how much of the text matches. */
+/** Compares in constant time, so that timing does not reveal how much of the text matches. An empty text matches nothing. */
 function isSame(given: string, wanted: string): boolean {
   const digest = (text: string): Buffer => createHash('sha256').update(text).digest()
-  return timingSafeEqual(digest(given), digest(wanted))
+  return given !== '' && timingSafeEqual(digest(given), digest(wanted))
 }

@@ -1,8 +1,8 @@
 /**
  * The entry point for a host of services. It exports what the host needs to reject a request before starting a thread, and loads no router.
  */
-export { blockOf } from './address-block.ts'
-export { guard, isTokenGiven, rulesAt } from './guard.ts'
+export { rulesAt } from './access-policy.ts'
+export { guard, isGuess } from './guard.ts'
 export { HttpError } from './http-error.ts'
 export { errorResponse } from './responses.ts'
 export type {
@@ -10,10 +10,11 @@ export type {
   ClusterAddress,
   ForwardedCaller,
   OwnIdentity,
+  PortPolicy,
   SaslMechanism,
-  ServiceCall,
   ServiceConfig,
   ServiceRequest,
   Traffic,
 } from './service-config.ts'
+export { type Arrival, serviceRequestOf } from './service-request.ts'
 export { originsIn, respondToWebApp } from './web-apps.ts'

@@ -14,6 +14,9 @@ import {
 } from '@ottla/client/errors'
 import { EncodeError, ProtocolError } from '@ottla/protocol'
 
+/** The code of a signed token that is missing, invalid or expired. */
+export const INVALID_TOKEN = 'INVALID_TOKEN'
+
 export class HttpError extends Error {
   override readonly name = 'HttpError'
   readonly status: number

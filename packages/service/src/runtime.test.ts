@@ -1,19 +1,23 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { deferred } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { Broker } from '@ottla/broker'
 import { stream, streamSSE } from 'hono/streaming'
+import { JSON_DEPTH_MAX, JSON_VALUES_MAX } from './request-body.ts'
+import { VALUES_BYTES_MAX, VALUES_WAIT_MS_MAX } from './request-memory.ts'
 import { ServiceRuntime } from './runtime.ts'
-import { HttpError, type Service } from './service.ts'
+import { HttpError, type Service, TextResponse } from './service.ts'
 import type { ClusterAddress, ServiceRequest } from './service-config.ts'
+import { GUESSES_MAX } from './token-guesses.ts'
 
-async function open(service: Service, given: Partial<ClusterAddress> = {}) {
-  const logger = new MemoryLogger()
+async function open(service: Service, { token, ...given }: Partial<ClusterAddress> & { token?: string } = {}) {
+  const [logger, time] = [new MemoryLogger(), new FakeTime()]
   const cluster = { bootstrap: '', mechanisms: [], tls: null, shortcuts: [], ...given }
-  const config = { name: 'sample', settings: { switch: 'perhaps' }, cluster }
-  const runtime = await ServiceRuntime.open(service, config, { logger, traffic: async () => null })
+  const config = { name: 'sample', settings: { switch: 'perhaps', ...(token && { token }) }, cluster }
+  const runtime = await ServiceRuntime.open(service, config, { logger, timers: time, traffic: async () => null })
   const fetchFrom = async (url: string, more: Partial<ServiceRequest> = {}) => {
     const gone = new AbortController()
     const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array(), ...more }
@@ -21,7 +25,7 @@ async function open(service: Service, given: Partial<ClusterAddress> = {}) {
     gone.abort()
     return { status, headers, text: Buffer.from(body as Uint8Array).toString() }
   }
-  return { fetchFrom, runtime, logger, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
+  return { fetchFrom, runtime, logger, time, [Symbol.asyncDispose]: () => runtime[Symbol.asyncDispose]() }
 }
 
 const hello: Service = ({ routes }) => void routes.all('/', (c) => c.text(`hello ${c.env.user}`))
@@ -106,4 +110,145 @@ for (const [kind, respond] of Object.entries({ streamed: streamSSE, buffered: st
 test('a path parameter can contain an encoded slash, and is decoded only once', async () => {
   await using service = await open(({ routes }) => void routes.get('/a/:name/b', (c) => c.text(c.req.param('name'))))
   assert.equal((await service.fetchFrom('/a/x%2Fy%252F/b')).text, 'x/y%2F')
+})
+
+test('delays and rate-limits the responses to invalid tokens, and logs the source address', async () => {
+  await using service = await open(hello, { token: 'right' })
+  const send = async (token: string, remoteAddress = '192.0.2.7') => {
+    const headers = { authorization: `Bearer ${token}` }
+    return (await service.fetchFrom('/', { isLocal: false, remoteAddress, headers })).status
+  }
+  const statuses: number[] = []
+  const guesses = Array.from({ length: GUESSES_MAX }, async (_, i) => statuses.push(await send(`wrong${i}`)))
+  assert.equal(await send('right'), 429, 'Otherwise an attacker would not have to wait for responses')
+  assert.equal(await send('right', '192.0.2.8'), 200)
+  for (let i = 0; i < GUESSES_MAX; i++)
+    guesses.push(send(`wrong${i}`, `2001:db8::${i}`).then((it) => statuses.push(it)))
+  assert.equal(await send('right', '2001:db8::ffff'), 429)
+  assert.deepEqual(statuses, [])
+  await service.time.advance(1_000)
+  await Promise.all(guesses)
+  assert.deepEqual(new Set(statuses), new Set([401]))
+  assert.equal(await send('right'), 200)
+  const logMessage = (address: string) => `Rejected a request to the sample from ${address}: invalid token`
+  assert.deepEqual(
+    service.logger.lines.map(({ message }) => message),
+    [logMessage('192.0.2.7'), logMessage('2001:db8::0')],
+  )
+})
+
+const LIMIT = { bytesMax: 16 * 1024 * 1024 }
+const JSON_TYPE = { 'content-type': 'application/json' }
+
+const reader: Service = ({ routes }) => {
+  routes.post('/bytes', async (c) => c.text(`${(await c.env.body.bytes(LIMIT)).length}`))
+  routes.post('/json', async (c) => c.text(typeof (await c.env.body.json(LIMIT))))
+  routes.post('/denied', () => Promise.reject(new HttpError(403, 'Denied')))
+}
+
+const UNREAD = { [Symbol.asyncIterator]: () => assert.fail('The body must not be read') }
+
+function post(body: ServiceRequest['body'], headers: Record<string, string> = {}, caller = 0): Partial<ServiceRequest> {
+  return { method: 'POST', body, headers: { ...JSON_TYPE, ...headers }, remoteAddress: `127.0.1.${caller}` }
+}
+
+/** A body that sends this many bytes, and ends when `end` resolves. */
+async function* stalling(bytes: number, end: Promise<void>): AsyncGenerator<Uint8Array> {
+  yield new Uint8Array(bytes)
+  await end
+}
+
+test('reads no body of a request that the guard, the route or its length rejects', async () => {
+  await using service = await open(reader)
+  const responses = [
+    await service.fetchFrom('/bytes', { ...post(UNREAD), isLocal: false }),
+    await service.fetchFrom('/denied', post(UNREAD)),
+    await service.fetchFrom('/bytes', post(UNREAD, { 'content-length': `${LIMIT.bytesMax + 1}` })),
+    await service.fetchFrom('/bytes', post(UNREAD, { 'content-encoding': 'br' })),
+  ]
+  assert.deepEqual(
+    responses.map(({ status }) => status),
+    [403, 403, 413, 415],
+  )
+})
+
+test('decompresses gzip up to the limit of the route', async () => {
+  await using service = await open(reader)
+  const send = (body: Uint8Array) => service.fetchFrom('/bytes', post(body, { 'content-encoding': 'gzip' }))
+  const full = gzipSync(Buffer.alloc(LIMIT.bytesMax), { level: 1 })
+  assert.equal((await send(full)).text, `${LIMIT.bytesMax}`)
+  assert.equal((await send(Buffer.concat([full, gzipSync('x')]))).status, 413)
+  assert.equal((await send(full.subarray(0, 100))).status, 400)
+})
+
+test('rejects JSON that is too deep or too wide before it is parsed, in UTF-8 and UTF-16', async () => {
+  await using service = await open(reader)
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    const statusOf = async (text: string) =>
+      (await service.fetchFrom('/json', post(Buffer.from(text, encoding)))).status
+    const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
+    // In UTF-16, one byte of this character is a quotation mark.
+    const wide = (values: number) => `["\u2200"${',0'.repeat(values - 2)}]`
+    const texts = [nested(JSON_DEPTH_MAX), nested(JSON_DEPTH_MAX + 1), wide(JSON_VALUES_MAX), wide(JSON_VALUES_MAX + 1)]
+    assert.deepEqual(await Array.fromAsync(texts, statusOf), [200, 413, 200, 413])
+  }
+})
+
+test('slow uploads cannot use more than the budget, block other callers, or block a small request', async () => {
+  await using service = await open(reader)
+  const end = deferred<void>()
+  const send = async (caller: number, bytes = LIMIT.bytesMax) =>
+    (await service.fetchFrom('/bytes', post(stalling(1, end.promise), { 'content-length': `${bytes}` }, caller))).status
+  const waiting = [send(1), send(1)]
+  assert.equal(await send(1), 503)
+  waiting.push(send(2), send(3))
+  assert.deepEqual([await send(4), await send(4, 65_537), await send(4, 1)], [503, 503, 200])
+  end.resolve()
+  assert.deepEqual(await Promise.all(waiting), [200, 200, 200, 200])
+  assert.match(service.runtime.metrics(), /^ottla_sample_request_memory_bytes 0$/m)
+})
+
+test('a chunked body is charged as it arrives', async () => {
+  await using service = await open(reader)
+  const end = deferred<void>()
+  const send = async (bytes: number) => (await service.fetchFrom('/bytes', post(stalling(bytes, end.promise)))).status
+  const waiting = [...Array(50).fill(100), 16_000_000, 16_000_000].map(send)
+  assert.equal(await send(16_000_000), 503)
+  end.resolve()
+  assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
+})
+
+test('a request waits for the memory that its values need, for a bounded time', async () => {
+  const end = deferred<void>()
+  await using service = await open(({ routes }) => {
+    routes.post('/:bytes', async (c) => {
+      await c.env.body.reserve(Number(c.req.param('bytes')))
+      if (c.req.param('bytes') !== '1') await end.promise
+      return c.text('done')
+    })
+  })
+  const send = async (bytes: number) => (await service.fetchFrom(`/${bytes}`, post(UNREAD))).status
+  const [first, late] = [send(2 * VALUES_BYTES_MAX), send(100_000)]
+  assert.equal(await send(1), 200)
+  await service.time.advance(VALUES_WAIT_MS_MAX)
+  assert.equal(await late, 503)
+  const admitted = send(100_000)
+  await service.time.settle()
+  end.resolve()
+  assert.deepEqual([await first, await admitted], [200, 200])
+})
+
+test('bounds the memory of large responses that callers do not read', async () => {
+  await using service = await open(({ routes }) => {
+    routes.get('/:length', (c) => new TextResponse('x'.repeat(Number(c.req.param('length'))), {}))
+  })
+  const leaving = new AbortController()
+  const request = { method: 'GET', url: '/40000000', headers: {}, isLocal: true, body: new Uint8Array() }
+  assert.equal((await service.runtime.handle(request, leaving.signal)).status, 200)
+  assert.deepEqual(
+    [(await service.fetchFrom('/40000000')).status, (await service.fetchFrom('/1000')).status],
+    [503, 200],
+  )
+  leaving.abort()
+  assert.equal((await service.runtime.handle(request, AbortSignal.any([]))).status, 200)
 })

@@ -1,28 +1,44 @@
 /**
- * Runs one service: checks each request (guard.ts), authenticates its caller, and passes it to the service's routes. It owns no socket and
- * no thread. The host passes complete requests to the runtime, and bounds their size.
+ * Runs one service: checks each request (guard.ts), authenticates its caller, passes it to the service's routes, and bounds its memory. It
+ * owns no socket and no thread.
  */
 import { getOrInsert } from '@ottla/base'
-import type { HttpClient, HttpReply, HttpResponse } from '@ottla/base/http'
+import type { HttpClient, HttpResponse } from '@ottla/base/http'
+import { systemTimers, type Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { AuthenticationError } from '@ottla/client/errors'
 import { Hono } from 'hono'
 import { HTTPException } from 'hono/http-exception'
-import { CallerClients } from './caller-clients.ts'
-import { guard, rulesAt } from './guard.ts'
+import { type AccessRules, rulesAt } from './access-policy.ts'
+import { CallerClients, type User } from './caller-clients.ts'
+import { type Admission, guard, isGuess } from './guard.ts'
 import { HttpError } from './http-error.ts'
 import { OwnClient } from './own-client.ts'
+import { RequestBody } from './request-body.ts'
+import { RequestMemory } from './request-memory.ts'
 import { errorResponse, withHeaders } from './responses.ts'
 import type { Caller, Service, ServiceContext } from './service.ts'
-import type { ServiceCall, ServiceConfig, ServiceRequest } from './service-config.ts'
+import type { ServiceConfig, ServiceRequest } from './service-config.ts'
 import { ServiceMetrics } from './service-metrics.ts'
 import { ServiceSettings } from './service-settings.ts'
 import { TextResponse } from './text-response.ts'
+import { TokenGuesses } from './token-guesses.ts'
 
 /** What the host provides to a service. */
 export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'> {
-  readonly call?: (call: ServiceCall) => Promise<HttpReply>
+  /** Sends a request to another service. The URL includes the path of that service. */
+  readonly call?: (request: ServiceRequest, gone: AbortSignal) => Promise<HttpResponse>
+  readonly timers?: Timers
 }
+
+/** The rules and the callers of one address. */
+interface Port {
+  readonly rules: AccessRules
+  readonly clients: CallerClients
+}
+
+/** The part of a Caller that depends on who has sent the request. */
+type Identity = Pick<Caller, 'client' | 'retainClient' | 'user' | 'callService' | 'grant' | 'isHost'>
 
 /** A placeholder origin, which is needed to parse relative URLs. Routes get the real host name from the Host header. */
 const ORIGIN = 'http://service'
@@ -37,8 +53,10 @@ export class ServiceRuntime implements AsyncDisposable {
   })
   readonly #metrics: ServiceMetrics
   readonly #ownClient: OwnClient
-  /** The per-caller clients, keyed by listener name. The empty name is used for addresses that are not Kafka listeners. */
-  readonly #clients = new Map<string, CallerClients>()
+  readonly #guesses: TokenGuesses
+  readonly #memory: RequestMemory
+  /** By listener name. The empty name is used for addresses that are not Kafka listeners. */
+  readonly #ports = new Map<string, Port>()
 
   /** Starts the service. Rejects with any error that the service throws during setup. */
   static async open(service: Service, config: ServiceConfig, ports: RuntimePorts): Promise<ServiceRuntime> {
@@ -49,12 +67,19 @@ export class ServiceRuntime implements AsyncDisposable {
     return runtime
   }
 
-  private constructor(config: ServiceConfig, { logger, call }: RuntimePorts) {
+  private constructor(config: ServiceConfig, { logger, call, timers = systemTimers }: RuntimePorts) {
     this.#call = config.listeners === undefined ? undefined : call
     this.#config = config
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
     this.#ownClient = new OwnClient(config)
+    this.#guesses = new TokenGuesses({ service: config.name, timers, logger })
+    this.#memory = new RequestMemory(config.name, timers)
+    this.#metrics.gauge(
+      'request_memory_bytes',
+      'The memory that is reserved for request bodies and their parsed values.',
+      () => this.#memory.usedBytes,
+    )
     this.#routes.notFound(({ req }) => {
       throw new HttpError(404, `Not found: ${req.path}`)
     })
@@ -92,73 +117,117 @@ export class ServiceRuntime implements AsyncDisposable {
 
   async #route(request: ServiceRequest, signal: AbortSignal): Promise<HttpResponse> {
     if (request.isFromHost === true) {
-      const host = {
-        client: () => this.#ownClient.get(),
-        retainClient: () => {},
-        user: null,
-        callService: null,
-        isHost: true,
-        body: request.body,
-        signal,
-      }
-      return await fromFetchResponse(await this.#routes.fetch(fetchRequestOf(request, this.#config), host), signal)
+      const host = { client: () => this.#ownClient.get(), retainClient: () => {}, user: null, callService: null }
+      return await this.#run(request, { identity: { ...host, grant: null, isHost: true }, signal })
     }
-    const rules = rulesAt(this.#config, request.listener)
-    const user = { login: guard(request, rules), caller: request.caller ?? null }
-    const clients = getOrInsert(this.#clients, request.listener ?? '', () => new CallerClients(rules))
+    const { rules, clients } = getOrInsert(this.#ports, request.listener ?? '', () => {
+      const rules = rulesAt(this.#config, request.listener)
+      return { rules, clients: new CallerClients(rules) }
+    })
+    const { login, grant } = await this.#admit(request, { rules, signal })
+    // The holders of signed tokens share one client, so that a thousand browsers need no thousand connections to each broker.
+    const caller = grant !== null && request.caller?.principal == null ? null : (request.caller ?? null)
+    const user = { login, caller }
     let opened: Promise<Client> | null = null
-    const client = (): Promise<Client> => {
-      opened ??= clients.of(user, signal)
-      return opened
+    const identity: Identity = {
+      client: () => {
+        opened ??= clients.of(user, signal)
+        return opened
+      },
+      retainClient: (durationMs) => clients.retain(user, durationMs),
+      user: login?.user ?? caller?.principal?.replace('User:', '') ?? null,
+      callService: this.#call === undefined ? null : clientForCaller(user, { request, call: this.#call }),
+      grant,
     }
-    // Only the brokers can verify a password. No route may run before that verification, even if the route does not use the client.
-    if (user.login !== null) await client()
-    if (request.isLoginOnly === true) return { status: 204, contentType: 'text/plain', body: '' }
-    const name = user.login?.user ?? user.caller?.principal?.replace('User:', '') ?? null
     try {
-      const callService = this.#call === undefined ? null : clientForCaller(request, this.#call)
-      const retainClient = (durationMs: number): void => clients.retain(user, durationMs)
-      const { body, isHttp10 = false } = request
-      const caller = { client, retainClient, user: name, callService, isHttp10, body, signal }
-      const response = await this.#routes.fetch(fetchRequestOf(request, this.#config), caller)
-      return await fromFetchResponse(response, signal)
+      // Only the brokers can verify a password. No route may run before that verification, even if the route does not use the client.
+      if (login !== null) await identity.client()
+      return await this.#run(request, { identity, signal })
     } catch (error) {
-      if (error instanceof AuthenticationError) clients.requireReauth(user)
+      if (!(error instanceof AuthenticationError)) throw error
+      clients.requireReauth(user)
+      if (grant === null) throw error
+      throw new HttpError(502, `The brokers have rejected the credentials in ${rules.name}.jwt.user.info`)
+    }
+  }
+
+  async #admit(
+    request: ServiceRequest,
+    { rules, signal }: { rules: AccessRules; signal: AbortSignal },
+  ): Promise<Admission> {
+    if (!isGuess(request, rules)) return guard(request, rules)
+    const address = request.remoteAddress ?? ''
+    if (this.#guesses.areTooMany(address))
+      throw new HttpError(429, 'Too many invalid tokens from this address: try again')
+    try {
+      return guard(request, rules)
+    } catch (error) {
+      if (error instanceof HttpError && error.status === 401) await this.#guesses.wait(address, signal)
       throw error
     }
   }
 
+  async #run(
+    request: ServiceRequest,
+    { identity, signal }: { identity: Identity; signal: AbortSignal },
+  ): Promise<HttpResponse> {
+    const { headers, remoteAddress, isHttp10 = false } = request
+    using body = new RequestBody(request, this.#memory.shareOf(`${remoteAddress} ${identity.user}`))
+    const caller = { ...identity, isHttp10, headers, body, signal }
+    const response = await fromFetchResponse(await this.#routes.fetch(fetchRequestOf(request), caller), signal)
+    if (typeof response.body === 'string' || response.body instanceof Uint8Array) {
+      // The response to a change is always sent, because an error would hide that the change was made.
+      if (request.method === 'GET') this.#memory.admitResponse(response.body, signal)
+    }
+    return response
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const clients of this.#clients.values()) await clients[Symbol.asyncDispose]()
+    for (const { clients } of this.#ports.values()) await clients[Symbol.asyncDispose]()
     await this.#ownClient[Symbol.asyncDispose]()
   }
 }
 
-/** Returns a client that calls other services as the request's caller. The client does not retain the body of the request. */
+/** Returns a client that calls other services as this user. It does not retain the request. */
 function clientForCaller(
-  { headers: { authorization }, isLocal, listener, caller }: ServiceRequest,
-  call: NonNullable<RuntimePorts['call']>,
+  { login, caller }: User,
+  { request: { isLocal, listener }, call }: { request: ServiceRequest; call: NonNullable<RuntimePorts['call']> },
 ): HttpClient {
-  return ({ url, headers, body }) => {
-    const all = { ...headers, ...(authorization !== undefined && { authorization }) }
-    return call({ url: url.pathname + url.search, headers: all, body, isLocal, listener, caller })
+  return async ({ url, headers, body }) => {
+    const basic = login && `Basic ${Buffer.from(`${login.user}:${login.password}`).toString('base64')}`
+    const request: ServiceRequest = {
+      method: body === undefined ? 'GET' : 'POST',
+      url: url.pathname + url.search,
+      headers: { ...headers, ...(basic && { authorization: basic }) },
+      body: new TextEncoder().encode(body),
+      ...{ isLocal, isFromService: true, ...(listener && { listener }), ...(caller && { caller }) },
+    }
+    const done = new AbortController()
+    try {
+      const { status, body: sent } = await call(request, done.signal)
+      const parts = typeof sent === 'string' || sent instanceof Uint8Array ? [sent] : await Array.fromAsync(sent)
+      return { status, body: Buffer.concat(parts.map((part) => Buffer.from(part))).toString() }
+    } catch {
+      // The host has logged the error.
+      return { status: 500, body: '' }
+    } finally {
+      done.abort()
+    }
   }
 }
 
-/**
- * Converts the request to a Fetch API Request. A body and a signal are the expensive parts to construct, so no signal is attached: routes
- * use the signal of their Caller.
- */
-function fetchRequestOf({ method, url, headers, body }: ServiceRequest, { access }: ServiceConfig): Request {
+/** Converts the request to a Fetch API Request. A body and a signal are the expensive parts to construct: routes use those of their Caller. */
+function fetchRequestOf({ method, url, headers }: ServiceRequest): Request {
   // The Fetch API cannot represent a TRACE request.
   if (method === 'TRACE') throw new HttpError(405, 'TRACE is not supported')
-  // Accept absolute URLs, which some proxies send. Prefix paths with the origin, so that a leading `//` is not parsed as a host.
+  // Prefix paths with the origin, so that a leading `//` is not parsed as a host.
   const parsed = URL.parse(url.startsWith('/') ? ORIGIN + url : url, ORIGIN)
   if (parsed === null) throw new HttpError(400, 'The request URL is malformed')
   // Handle HEAD as GET: the HTTP server drops the response body, but needs the body to compute the content-length header.
-  const hasBody = body.length > 0 && access?.bodies !== 'any'
-  const init = { method: method === 'HEAD' ? 'GET' : method, headers, body: hasBody ? body : null }
-  return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, init)
+  return new Request(`${ORIGIN}${parsed.pathname}${parsed.search}`, {
+    method: method === 'HEAD' ? 'GET' : method,
+    headers,
+  })
 }
 
 async function fromFetchResponse(response: Response, gone: AbortSignal): Promise<HttpResponse> {

@@ -7,6 +7,7 @@ export interface ServiceConfig {
   /** The service's settings, by name without the prefix. The guard uses the `token` setting. */
   readonly settings: Readonly<Record<string, string>>
   readonly access?: AccessPolicy | undefined
+  readonly policy?: PortPolicy
   /** The cluster address to use for callers that connect to an address other than a Kafka client listener. */
   readonly cluster: ClusterAddress
   /**
@@ -16,6 +17,18 @@ export interface ServiceConfig {
   readonly listeners?: Readonly<Record<string, ClusterAddress>>
   /** The identity of the service's own client. By default it connects to `cluster` without credentials. */
   readonly own?: OwnIdentity | undefined
+}
+
+/** The part of the access policy that all services of a process share (access-policy.ts). */
+export interface PortPolicy {
+  /** The name of a token setting that is set, for any service. */
+  readonly tokenSetting?: string
+  /** The names of the listeners that are bound to a loopback address. The empty name stands for the address that is not a Kafka listener. */
+  readonly loopback?: readonly string[]
+  /** The host names that anonymous callers may use, in lower case. */
+  readonly allowedHosts?: readonly string[]
+  /** Whether the `--http` address would expose in plaintext what all listeners protect with TLS. */
+  readonly isHttpWithoutTls?: boolean
 }
 
 /** How a service authenticates when it acts on its own behalf. */
@@ -30,18 +43,15 @@ export interface OwnIdentity {
 /** A service's access policy, enforced by guard.ts. All fields default to the most restrictive value. */
 export interface AccessPolicy {
   /**
-   * Who is admitted if the listener has no authentication and the service has no token. `local`, the default, admits callers on this
+   * Who is admitted if the listener has no authentication and no service has a token. `local`, the default, admits callers on this
    * machine. `clients` admits every caller that can reach a Kafka client listener, or the port of a standalone service.
    */
   readonly anonymous?: 'local' | 'clients'
-  /**
-   * The accepted media types of request bodies, in lower case. Default: `application/json`. With `any`, the body is available only in
-   * `Caller.body`, not in the Request.
-   */
+  /** The accepted media types of request bodies, in lower case. Default: `application/json`. */
   readonly bodies?: readonly string[] | 'any'
   /**
-   * Whether the operator can open the service to web applications, with its settings `allowed.origins` and `allow.anonymous`. Such a
-   * service also accepts its token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
+   * Whether the operator can open the service to web applications, with its setting `allowed.origins`. Such a service also accepts a
+   * token in the query parameter `access_token`, because an EventSource cannot send headers. See web-apps.ts.
    */
   readonly isForWebApps?: boolean
   /** The maximum number of per-caller clients on each listener. Default: 200. */
@@ -85,24 +95,17 @@ export interface ServiceRequest {
   readonly headers: Readonly<Record<string, string>>
   readonly isLocal: boolean
   readonly isHttp10?: boolean
-  readonly body: Uint8Array<ArrayBuffer>
-  /** Whether the request only verifies the credentials with the brokers. The body has not been read yet. */
-  readonly isLoginOnly?: boolean
+  readonly remoteAddress?: string
+  /** A body that is not yet in memory is read from the connection as it is iterated. */
+  readonly body: Uint8Array | AsyncIterable<Uint8Array>
+  /** Whether another service sent the request, for a caller that it has admitted. */
+  readonly isFromService?: boolean
   /** Whether the host itself sent the request, in which case access checks are skipped. */
   readonly isFromHost?: boolean
   /** The Kafka client listener on which the request arrived, if any. */
   readonly listener?: string
   /** The caller identity to forward to the brokers. If absent, the brokers see the address of this machine. */
   readonly caller?: ForwardedCaller
-}
-
-/** A request to another service, on behalf of the current caller. It is a POST request if it has a body. */
-export interface ServiceCall extends Pick<ServiceRequest, 'headers' | 'isLocal'> {
-  /** Path and query, including the path of the other service. */
-  readonly url: string
-  readonly body: string | undefined
-  readonly listener: string | undefined
-  readonly caller: ForwardedCaller | undefined
 }
 
 /** A caller on whose behalf a client connects, so that the brokers see the caller's address and certificate. */

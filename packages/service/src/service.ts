@@ -6,15 +6,19 @@
 import type { HttpClient } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import type { Client } from '@ottla/client'
+import type { GatewayGrant } from '@ottla/client/gateway-token'
 import type { Hono } from 'hono'
+import type { RequestBody } from './request-body.ts'
 import type { Traffic } from './service-config.ts'
 import type { ServiceMetrics } from './service-metrics.ts'
 import type { ServiceSettings } from './service-settings.ts'
 
-export { HttpError, httpErrorOf, orThrow } from './http-error.ts'
+export { HttpError, httpErrorOf, INVALID_TOKEN, orThrow } from './http-error.ts'
+export { type BodyLimit, JSON_DEPTH_MAX, JSON_VALUES_MAX, jsonCost } from './request-body.ts'
 export { errorResponse } from './responses.ts'
 export { streamResponse } from './stream-response.ts'
 export { TextResponse } from './text-response.ts'
+export { authorizeTopic } from './topic-access.ts'
 export { EVENT_STREAM, failureEvent, RETRY_FIELD, wantsEvents } from './web-apps.ts'
 export type { ServiceSettings, Traffic }
 
@@ -71,8 +75,12 @@ export interface Caller {
   readonly isHost?: boolean
   /** Whether the request uses HTTP/1.0, in which the caller cannot distinguish a truncated stream from a complete one. */
   readonly isHttp10?: boolean
-  /** The body of the request. Its memory is freed when the handler returns. */
-  readonly body: Uint8Array
+  /** What the caller's signed token permits, or null if it has presented none. A service with the setting `jwt.secret` must check this. */
+  readonly grant: GatewayGrant | null
+  /** The headers of the request, with lower-case names. Each character of a value is one byte. */
+  readonly headers: Readonly<Record<string, string>>
+  /** Reads the body, which hono's request does not have. Authorize the caller first. */
+  readonly body: Pick<RequestBody, 'bytes' | 'json' | 'reserve'>
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal
 }

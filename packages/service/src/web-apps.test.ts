@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { guard, isTokenGiven, rulesAt } from './guard.ts'
+import { rulesAt } from './access-policy.ts'
+import { guard, isGuess } from './guard.ts'
 import { HttpError } from './http-error.ts'
 import { errorResponse } from './responses.ts'
 import { originsIn, respondToWebApp } from './web-apps.ts'
@@ -41,9 +42,9 @@ test('cross-origin remote requests need an allowed origin and either allow.anony
   const origins = { 'allowed.origins': SHOP }
   assert.throws(() => guard(request, rulesOf({ 'allow.anonymous': 'true' })), /sample\.allowed\.origins/)
   assert.throws(() => guard(request, rulesOf(origins)), /remote access/)
-  assert.equal(guard(request, rulesOf({ ...origins, 'allow.anonymous': 'true' })), null)
-  assert.equal(guard(request, rulesOf({ ...origins, token: 'secret' })), null)
+  assert.equal(guard(request, rulesOf({ ...origins, 'allow.anonymous': 'true' })).login, null)
+  assert.equal(guard(request, rulesOf({ ...origins, token: 'secret' })).login, null)
   assert.throws(() => guard(request, rulesOf({ ...origins, token: 'other' })), { status: 401 })
   assert.throws(() => guard(request, rulesOf({ ...origins, token: 'secret' }, false)), { status: 401 })
-  assert.ok(isTokenGiven(request, rulesOf({ token: 'other' })))
+  assert.ok(isGuess(request, rulesOf({ token: 'other' })))
 })

@@ -11,9 +11,9 @@ export const EVENT_STREAM = 'text/event-stream'
 /** Sets the delay after which an EventSource reconnects, in ms. */
 export const RETRY_FIELD = 'retry: 1000\n'
 
+const USUAL_HEADERS = 'authorization, content-type, last-event-id'
 const PREFLIGHT = {
   'access-control-allow-methods': 'GET, POST',
-  'access-control-allow-headers': 'authorization, content-type, last-event-id',
   'access-control-max-age': '600',
 }
 
@@ -42,8 +42,16 @@ export async function respondToWebApp(
 ): Promise<HttpResponse> {
   const { origin = '', accept } = headers
   const cors = origins.includes(origin) ? corsHeaders(origin) : null
-  if (cors !== null && method === 'OPTIONS')
-    return withHeaders({ status: 204, contentType: 'text/plain', headers: { ...cors, ...PREFLIGHT }, body: '' })
+  if (cors !== null && method === 'OPTIONS') {
+    // An allowed origin may send any header, because a write can keep headers of the caller's choice.
+    const allowed = { 'access-control-allow-headers': headers['access-control-request-headers'] ?? USUAL_HEADERS }
+    return withHeaders({
+      status: 204,
+      contentType: 'text/plain',
+      headers: { ...cors, ...PREFLIGHT, ...allowed },
+      body: '',
+    })
+  }
   const given = await respond().catch(() => errorResponse(new HttpError(500, 'Internal server error')))
   const response = method === 'GET' && wantsEvents(accept) ? reconnecting(given) : given
   return cors === null ? response : { ...response, headers: { ...response.headers, ...cors } }
@@ -53,7 +61,7 @@ function corsHeaders(origin: string): Record<string, string> {
   return {
     'access-control-allow-origin': origin,
     'access-control-allow-credentials': 'true',
-    'access-control-expose-headers': 'ottla-cursor, retry-after',
+    'access-control-expose-headers': 'ottla-cursor, retry-after, idempotent-replayed',
     vary: 'origin',
   }
 }

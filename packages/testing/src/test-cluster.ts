@@ -63,13 +63,15 @@ export class TestCluster implements AsyncDisposable {
 
   private constructor(options: TestClusterOptions) {
     this.#topics = options.topics ?? []
+    const settings = settingsFor(options)
     this.#parts = {
-      settings: settingsFor(options),
+      settings,
       store: this.#stack.use(new MemoryStore()),
       clock: new TestClock(),
       faults: new Faults(),
       internalNetwork: new MemoryNetwork({ timers: systemTimers }).join('cluster'),
       registry: new TestRegistry({
+        token: settings['registry.token'],
         bootstrap: () => this.bootstrap,
         openClient: () => this.#openClient(this.#brokers),
       }),

@@ -14,10 +14,11 @@ import type { ServiceRuntime } from '@ottla/service/runtime'
 
 export const SCHEMAS_TOPIC = '_schemas'
 const PATH = /^\/registry(?:\/|(?=\?)|$)/
-const BODY_BYTES_MAX = 4 * 1024 * 1024
 const NOOP_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => NOOP_LOGGER }
 
 export interface RegistryHost {
+  /** The value of `registry.token`. */
+  readonly token: string | undefined
   readonly bootstrap: () => string
   readonly openClient: () => Promise<Client>
 }
@@ -41,13 +42,10 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
   }
 
   async respond(request: HttpRequest): Promise<HttpResponse> {
-    const { method, url, headers, isLocal, gone } = request
-    if (!PATH.test(url)) return failure(404, 'A test cluster serves only /registry')
-    const body = await request.body(BODY_BYTES_MAX)
-    if (body === null) return failure(413, `The body exceeds ${BODY_BYTES_MAX} bytes`)
+    if (!PATH.test(request.url)) return failure(404, 'A test cluster serves only /registry')
     this.#runtime ??= this.#open()
-    const whole = { method, url: url.replace(PATH, '/'), headers, isLocal, body: new Uint8Array(body) }
-    return await (await this.#runtime).handle(whole, gone)
+    const [runtime, { serviceRequestOf }] = await Promise.all([this.#runtime, import('@ottla/service/host')])
+    return await runtime.handle({ ...serviceRequestOf(request), url: request.url.replace(PATH, '/') }, request.gone)
   }
 
   async metrics(): Promise<string> {
@@ -58,7 +56,7 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
   async #query(url: string): Promise<unknown> {
     this.#runtime ??= this.#open()
     const done = new AbortController()
-    const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array() }
+    const request = { method: 'GET', url, headers: {}, isLocal: true, body: new Uint8Array(), isFromHost: true }
     const { status, body } = await (await this.#runtime).handle(request, done.signal).finally(() => done.abort())
     if (status === 404) return null
     if (status !== 200) throw new Error(`The registry responded with ${status}`)
@@ -76,7 +74,9 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
     const { name, access } = SERVICES.find((entry) => entry.name === 'registry')!
     const cluster = { bootstrap: this.#host.bootstrap(), mechanisms: [], tls: null, shortcuts: [] }
     const ports = { logger: NOOP_LOGGER, traffic: async () => null }
-    return await ServiceRuntime.open(service, { name, access, settings: {}, cluster }, ports)
+    const { token } = this.#host
+    const settings = token === undefined ? {} : { token }
+    return await ServiceRuntime.open(service, { name, access, settings, policy: { loopback: [''] }, cluster }, ports)
   }
 
   #ownClient(): Promise<Client> {

@@ -18,6 +18,10 @@ export class HttpConnections implements Disposable {
     return new HttpConnections(await nodeHttpServer(options))
   }
 
+  get count(): number {
+    return this.#clients.count
+  }
+
   /** Takes over a connection. Its previous owner must have paused it. */
   take(connection: Connection, options: ConnectionStreamOptions): void {
     const stream = new ConnectionStream(connection, options)

@@ -21,16 +21,25 @@ const SLOWEST_BYTES_PER_SECOND = 16 * 1024
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
 
-/** Reads the request body. Resolves with null as soon as `fits` returns false for the number of bytes received, and discards the rest. */
-export async function bodyOf(message: IncomingMessage, fits: (bytes: number) => boolean): Promise<Buffer | null> {
-  const parts: Buffer[] = []
+/** Returns the chunks of the request body, or null if it has none. Ending the iteration early leaves the connection open. */
+export function chunksOf(message: IncomingMessage): AsyncIterable<Uint8Array> | null {
+  return hasBody(message) ? { [Symbol.asyncIterator]: () => message.iterator({ destroyOnReturn: false }) } : null
+}
+
+/** Reads the request body. Resolves with null as soon as it exceeds `bytesMax`, and discards the rest. */
+export async function bodyOf(chunks: AsyncIterable<Uint8Array> | null, bytesMax: number): Promise<Buffer | null> {
+  const parts: Uint8Array[] = []
   let size = 0
-  for await (const part of message.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+  for await (const part of chunks ?? []) {
     size += part.length
-    if (!fits(size)) return null
+    if (size > bytesMax) return null
     parts.push(part)
   }
   return Buffer.concat(parts)
+}
+
+function hasBody({ headers }: IncomingMessage): boolean {
+  return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }
 
 export function isTooSlow(bytes: number, elapsedMs: number): boolean {
@@ -42,8 +51,8 @@ export function isTooSlow(bytes: number, elapsedMs: number): boolean {
  * after the response.
  */
 export function watchBody(message: IncomingMessage, response: ServerResponse, { clock, timers }: BodyTime): void {
-  const { headers, socket } = message
-  if (headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0) return
+  if (!hasBody(message)) return
+  const { socket } = message
   const [startMs, startBytes] = [clock.monotonicMs(), socket.bytesRead]
   let respondedMs: number | null = null
   const check = (): void => {

@@ -303,3 +303,19 @@ async function requestWithTls(port: number, ca: string): Promise<string> {
   }).on('error', reject)
   return await promise
 }
+
+test('follows RFC 9112 for the Host header, absolute URLs and transfer codings, and outlasts the idle connections of a proxy', async () => {
+  const respond: HttpHandler = ({ url, headers }) => text(`${headers['host']} ${url}`)
+  await using server = await HttpServer.listen({ host: '127.0.0.1', port: 0, respond })
+  const firstResponse = async (request: string): Promise<string> => {
+    const socket = connect(server.port, '127.0.0.1')
+    socket.write(request)
+    const [bytes] = await once(socket, 'data')
+    socket.destroy()
+    return bytes.toString()
+  }
+  assert.match(await firstResponse('GET / HTTP/1.1\r\nHost: a\r\nhost: b\r\n\r\n'), /^HTTP\/1.1 400/)
+  assert.match(await firstResponse('GET http://b:1?c HTTP/1.1\r\nHost: a\r\n\r\n'), /timeout=75\r\n.*b:1 \/\?c$/s)
+  const coded = 'POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n'
+  assert.match(await firstResponse(coded), /^HTTP\/1.1 501/)
+})

@@ -15,7 +15,7 @@ import { HandshakeQueue } from '../network/tls/handshake-queue.ts'
 import type { ServerTls } from '../network/tls/tls-settings.ts'
 import { Notifier } from '../notifier.ts'
 import { HttpClients } from './http-clients.ts'
-import { type BodyTime, bodyOf, REAL_TIME, watchBody } from './http-server-body.ts'
+import { type BodyTime, bodyOf, chunksOf, REAL_TIME, watchBody } from './http-server-body.ts'
 
 /** Maximum number of queued requests per connection. A connection that exceeds it is closed. */
 export const WAITING_REQUESTS_MAX = 100
@@ -39,7 +39,7 @@ export interface HttpResponse {
 
 export interface HttpRequest {
   readonly method: string
-  /** The path and query string, exactly as the client sent them. */
+  /** The path and query string, as the client sent them. */
   readonly url: string
   /** The request headers, with lower-case names. */
   readonly headers: Readonly<Record<string, string>>
@@ -51,10 +51,14 @@ export interface HttpRequest {
   readonly remoteAddress: string
   /** The principal from the client certificate, if the listener that accepted the connection has determined one. */
   readonly principal: string | null
+  /** What the owner of the connection has passed to `HttpConnections.take`. */
+  readonly context?: unknown
   /** Aborts when the client closes the connection or the response is complete. */
   readonly gone: AbortSignal
-  /** Reads the body. Resolves with null if it exceeds `bytesMax`, or if `admit` rejects the number of bytes received so far. */
-  body(bytesMax: number, admit?: (bytes: number) => boolean): Promise<Buffer | null>
+  /** Reads the whole body. Resolves with null if it exceeds `bytesMax`. */
+  body(bytesMax: number): Promise<Buffer | null>
+  /** The body, which is read from the connection as it is iterated. Null if the request has none. */
+  readonly chunks: AsyncIterable<Uint8Array> | null
 }
 
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
@@ -77,6 +81,8 @@ export interface HttpServerOptions {
 const HEADERS_TIMEOUT_MS = 10_000
 /** Interval at which Node checks for header timeouts. */
 const HEADERS_CHECK_MS = 5_000
+/** Proxies keep an idle connection for 60 s. If the server closed it first, a proxy could send a request into the closing connection. */
+const KEEP_ALIVE_MS = 75_000
 const HEADER_BYTES_MAX = 65_536
 /**
  * The connection limit. It is further capped at an eighth of the open file limit, so that monitoring clients cannot lock out Kafka clients.
@@ -85,6 +91,7 @@ const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
 /** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */
 const RESPONSE_ENDED = new DOMException('The response has ended', 'AbortError')
+const ABSOLUTE_FORM = /^https?:\/\/([^/?#]+)/i
 const FAILED: HttpResponse = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 
 export class HttpServer implements AsyncDisposable {
@@ -173,6 +180,7 @@ async function newNodeServer(options: NodeHttpOptions): Promise<Server> {
     connectionsCheckingInterval: Math.min(headersMsMax, HEADERS_CHECK_MS),
     // Node's fixed request timeout is disabled, because the timeout for a body depends on its size.
     requestTimeout: 0,
+    keepAliveTimeout: KEEP_ALIVE_MS,
     maxHeaderSize: HEADER_BYTES_MAX,
     noDelay: true,
   }
@@ -194,7 +202,7 @@ async function serve(
   response.on('close', () => gone.abort(RESPONSE_ENDED))
   const sender = new ResponseSender(response, { isHead: message.method === 'HEAD', time })
   try {
-    await sender.send(await handler(requestOf(message, gone.signal)))
+    await sender.send(violationOf(message) ?? (await handler(requestOf(message, gone.signal))))
   } catch {
     // If the response has started, closing the connection signals that it is incomplete.
     if (response.headersSent) response.destroy()
@@ -202,19 +210,36 @@ async function serve(
   }
 }
 
+/** Returns the error response for a request that violates RFC 9112 in a way that Node's parser accepts. */
+function violationOf({ rawHeaders, headers }: IncomingMessage): HttpResponse | null {
+  const closing = { contentType: 'text/plain', headers: { connection: 'close' } }
+  if (rawHeaders.filter((text, i) => i % 2 === 0 && text.toLowerCase() === 'host').length > 1)
+    return { ...closing, status: 400, body: 'A request must have only one Host header\n' }
+  if (!/^chunked$/i.test(headers['transfer-encoding'] ?? 'chunked'))
+    return { ...closing, status: 501, body: 'The only transfer coding is chunked: for gzip, use Content-Encoding\n' }
+  return null
+}
+
 function requestOf(message: IncomingMessage, gone: AbortSignal): HttpRequest {
-  const { socket } = message
+  const { socket, url = '/' } = message
+  const headers = textsOf(message.headers)
+  // Proxies may send an absolute URL, whose host takes precedence over the Host header (RFC 9112, 3.2.2).
+  const [origin = '', host] = ABSOLUTE_FORM.exec(url) ?? []
+  if (host !== undefined) headers['host'] = host
+  const chunks = chunksOf(message)
   const remoteAddress = plainAddress(socket.remoteAddress ?? '')
   return {
     method: message.method ?? 'GET',
-    url: message.url ?? '/',
-    headers: textsOf(message.headers),
+    url: host === undefined ? url : url.slice(origin.length).replace(/^\/?/, '/'),
+    headers,
     isHttp10: message.httpVersion === '1.0',
     isLocal: /^127\.|^::1$/.test(remoteAddress),
     remoteAddress,
     principal: 'principal' in socket ? (socket.principal as string | null) : null,
+    context: socket instanceof ConnectionStream ? socket.context : undefined,
     gone,
-    body: (bytesMax, admit) => bodyOf(message, (bytes) => bytes <= bytesMax && admit?.(bytes) !== false),
+    body: (bytesMax) => bodyOf(chunks, bytesMax),
+    chunks,
   }
 }
 

@@ -10,20 +10,24 @@ export interface ConnectionStreamOptions {
   readonly begin: Buffer | null
   /** The principal from the client certificate, or null if the certificate has no principal. */
   readonly principal: string | null
+  /** Passed to the handler with each request of the connection. */
+  readonly context?: unknown
   /** Called once, when the connection has closed. */
   readonly closed: () => void
 }
 
 export class ConnectionStream extends Duplex {
   readonly principal: string | null
+  readonly context: unknown
   readonly #connection: Connection
   #bytesRead = 0
   #timeoutMs = 0
   #timeout: ReturnType<typeof setTimeout> | undefined
 
-  constructor(connection: Connection, { begin, principal, closed }: ConnectionStreamOptions) {
+  constructor(connection: Connection, { begin, principal, context, closed }: ConnectionStreamOptions) {
     super({ allowHalfOpen: true })
     this.principal = principal
+    this.context = context
     this.#connection = connection
     connection.handlers = {
       onData: (bytes) => this.#take(Buffer.from(bytes)),

@@ -12,6 +12,8 @@ export interface BackgroundThreads {
 export interface BackgroundThreadOptions {
   /** The initial data. It is copied to the thread, except for SharedArrayBuffers, which are shared. */
   readonly data: unknown
+  /** The limit of the thread's heap. A thread that reaches it fails. Node's flag `--max-old-space-size` overrides it. */
+  readonly heapBytesMax?: number
   readonly onMessage: (message: unknown) => void
   /** Called at most once, if the thread throws or exits unexpectedly. */
   readonly onFailure: (error: Error) => void

@@ -8,11 +8,20 @@ import type {
   BackgroundThreads,
 } from './background-thread.ts'
 
+const MEBIBYTE = 1024 * 1024
+/** V8 would otherwise size the young generation by the machine's memory, in addition to the heap limit. */
+const YOUNG_MEBIBYTES_MAX = 24
+
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
     // Suppress Node's warnings about experimental features, which do not belong in the broker's log. Deno rejects this flag.
     const execArgv = 'Deno' in globalThis ? [] : ['--disable-warning=ExperimentalWarning']
-    const worker = new Worker(module, { workerData: options.data, execArgv })
+    const { data: workerData, heapBytesMax } = options
+    const resourceLimits =
+      heapBytesMax === undefined
+        ? {}
+        : { maxOldGenerationSizeMb: heapBytesMax / MEBIBYTE, maxYoungGenerationSizeMb: YOUNG_MEBIBYTES_MAX }
+    const worker = new Worker(module, { workerData, execArgv, resourceLimits })
     worker.on('message', options.onMessage)
     let hasEnded = false
     const fail = (error: Error): void => {

@@ -92,6 +92,7 @@ export class BrokerListeners implements AsyncDisposable {
         requests,
         ...memory,
         ...(services && { http: (request) => services.respond(request, wanted.name) }),
+        findHttpOwner: async (begin) => (await services?.ownerOf?.(begin, wanted.name)) ?? null,
         pool,
         turn,
         clock,

@@ -28,41 +28,62 @@ export interface BrowserConnection {
   readonly closed?: () => void
 }
 
+/** Takes over a connection that is paused, and calls `closed` when it has closed. */
+export type HttpOwner = (connection: Required<BrowserConnection> & { readonly begin: Buffer }) => void
+
+/** Resolves with the owner of a connection that starts with these bytes, or with null if this thread serves it. Never rejects. */
+export type FindHttpOwner = (begin: Buffer) => Promise<HttpOwner | null>
+
 export class BrowserConnections implements Disposable {
   readonly #handler: HttpHandler | string
+  readonly #findOwner: FindHttpOwner | undefined
   readonly #open = new Set<Socket>()
+  /** The connections that another thread serves, under its own limit. */
+  readonly #handed = new Set<Socket>()
   #http: Promise<HttpConnections> | null = null
 
   /** If `handler` is a string, it is sent as a fixed response body that explains why HTTP is not served. */
-  constructor(handler: HttpHandler | string) {
+  constructor(handler: HttpHandler | string, findOwner?: FindHttpOwner) {
     this.#handler = handler
+    this.#findOwner = findOwner
   }
 
-  take({ socket, closed, ...connection }: BrowserConnection): void {
+  take({ socket, closed, begin, principal }: BrowserConnection): void {
     const close = (): void => {
       this.#open.delete(socket)
+      this.#handed.delete(socket)
       closed?.()
     }
     socket.pause()
     socket.handlers = { onData: () => {}, onClose: close }
     this.#open.add(socket)
-    const isFull = this.#open.size > BROWSER_CONNECTIONS_MAX
-    if (isFull && this.#http === null) return socket.destroy()
-    if (typeof this.#handler === 'string') {
-      socket.write([notFound(this.#handler)])
-      return socket.end()
+    // Connections accumulate above the limit only while code is being loaded.
+    if (this.#open.size > 2 * BROWSER_CONNECTIONS_MAX) return socket.destroy()
+    if (typeof this.#handler !== 'string')
+      return void this.#serve({ socket, begin, principal, closed: close }, this.#handler)
+    socket.write([notFound(this.#handler)])
+    socket.end()
+  }
+
+  async #serve(connection: Required<BrowserConnection>, handler: HttpHandler): Promise<void> {
+    const { socket, begin } = connection
+    const owner = begin && (await this.#findOwner?.(begin))
+    if (begin !== null && owner != null) {
+      if (!this.#open.delete(socket)) return
+      this.#handed.add(socket)
+      return owner({ ...connection, begin })
     }
-    this.#http ??= openHttp(this.#handler)
-    void this.#http.then((http) => {
-      if (isFull && !http.closeIdle()) return socket.destroy()
-      if (this.#open.has(socket)) http.take(socket, { ...connection, closed: close })
-    })
+    if (!this.#open.has(socket)) return
+    this.#http ??= openHttp(handler)
+    const http = await this.#http
+    if (http.count >= BROWSER_CONNECTIONS_MAX && !http.closeIdle()) return socket.destroy()
+    if (this.#open.has(socket)) http.take(socket, connection)
   }
 
   /** Closes all connections. */
   [Symbol.dispose](): void {
     void this.#http?.then((http) => http[Symbol.dispose]())
-    for (const socket of this.#open) socket.destroy()
+    for (const socket of [...this.#open, ...this.#handed]) socket.destroy()
   }
 }
 

@@ -13,7 +13,7 @@ import { ANONYMOUS, ClientIdentity } from '../handlers/request/client-identity.t
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
 import { AcceptQueue } from './accept-queue.ts'
-import { BrowserConnections, NO_CONSOLE, ONLY_FOR_BROKERS } from './browser-connections.ts'
+import { BrowserConnections, type FindHttpOwner, NO_CONSOLE, ONLY_FOR_BROKERS } from './browser-connections.ts'
 import { ClientConnection, type ClientConnectionOptions } from './connection.ts'
 import type { ConnectionLimits } from './connection-limits.ts'
 import type { Arrival } from './connection-rates.ts'
@@ -57,6 +57,7 @@ export interface ListenerOptions {
    * purpose.
    */
   readonly http?: HttpHandler
+  readonly findHttpOwner?: FindHttpOwner
   readonly config: () => BrokerConfig
   /** Whether other brokers are available to clients while this broker is still starting. */
   readonly othersServe: () => boolean
@@ -98,7 +99,8 @@ export class BrokerListener implements AsyncDisposable {
     this.#clientLog = new ClientLog(options)
     const isForPeople = !options.config().isOnlyForBrokers(options.name)
     const { http = NO_CONSOLE } = options
-    this.#browsers = new BrowserConnections(isForPeople || http === NO_CONSOLE ? http : ONLY_FOR_BROKERS)
+    const handler = isForPeople || http === NO_CONSOLE ? http : ONLY_FOR_BROKERS
+    this.#browsers = new BrowserConnections(handler, options.findHttpOwner)
     this.#acceptQueue = new AcceptQueue({
       timers: options.timers,
       waitingMax: () => options.config().listenBacklog,

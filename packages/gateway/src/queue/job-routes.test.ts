@@ -130,8 +130,8 @@ test('delivers the jobs of a new partition after the worker’s group ACL was te
   assert.deepEqual(shown((await poll(WAIT)).json.jobs), ['a x1'])
 })
 
-test('a job with an unauthorized schema does not block other jobs, and its delivery count is not incremented', async () => {
-  await using fixture = await gatewayFixture({ call: async () => ({ status: 403, body: '{}' }) })
+test('a job whose registry is unavailable does not block other jobs, and its delivery count is not incremented', async () => {
+  await using fixture = await gatewayFixture({ call: async () => ({ status: 503, body: '{}' }) })
   const { gateway } = fixture
   const encoded = '\0\0\0\0\x07a'
   await gateway.postLines(
@@ -142,4 +142,22 @@ test('a job with an unauthorized schema does not block other jobs, and its deliv
   assert.deepEqual(shown(await take(gateway, 'decode=true&limit=5')), ['b x1', 'c x1'])
   assert.equal((await gateway.request('/queues/q/take?decode=true', { method: 'POST' })).status, 503)
   assert.deepEqual(shown(await take(gateway)), [`${encoded} x1`])
+})
+
+test('jobs with a schema that the worker may not read are delivered undecoded, so they never block the queue', async () => {
+  for (const settings of [{}, { 'console.masked.fields': 'password' }]) {
+    await using fixture = await gatewayFixture({ settings, call: async () => ({ status: 403, body: '{}' }) })
+    const values = [...Array(30).fill('\0\0\0\0\x07secret'), 'plain']
+    await fixture.gateway.postLines(
+      '/topics/q/records',
+      values.map((value) => ({ value })),
+    )
+    const query = `limit=31&decode=${!('console.masked.fields' in settings)}&${WAIT}`
+    const { text, json } = await fixture.gateway.request(`/queues/q/take?${query}`, { method: 'POST' })
+    assert.deepEqual(
+      json.jobs.map(({ record }: { record: object }) => 'undecoded' in record),
+      values.map((value) => value !== 'plain'),
+    )
+    assert.equal(text.includes('secret'), !('console.masked.fields' in settings))
+  }
 })

@@ -1,12 +1,11 @@
 /** The routes of job queues. Receipts hold all of a worker's state, so any broker can serve any request. */
-import { decodeText } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { HttpError, httpErrorOf } from '@ottla/service'
 import { PerClient } from '../per-client.ts'
 import { type Call, invalid, jsonResponse } from '../route.ts'
-import { type Acknowledgement, JOBS_MAX } from '../routes.ts'
+import { type Acknowledgement, JOBS_MAX, RECEIPTS_BYTES_MAX } from '../routes.ts'
 import { type Job, JobLocks } from './job-locks.ts'
 import { JobSource } from './job-source.ts'
 import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
@@ -16,7 +15,7 @@ const IDLE_MS_MAX = 90_000
 /** The limit on active queues per caller, because each queue needs a group member and connections. */
 export const QUEUES_MAX = 100
 /** A request stops looking for a decodable job after this many failures, which bounds its cost while the registry is unavailable. */
-const UNDECODABLE_JOBS_MAX = 20
+const UNDECODABLE_JOBS_MAX = 100
 
 /** Errors indicating that the receipt's member no longer holds the job's acquisition lock. */
 const LOCK_LOST: readonly ErrorName[] = [
@@ -43,8 +42,9 @@ interface Worker {
 export class JobRoutes {
   readonly #workers = new PerClient<Worker>()
 
-  async take({ client, retainClient, name, query, schemas, signal }: Call): Promise<Response> {
-    const [limit, waitMs, decode] = [query.integer('limit') ?? 1, query.integer('waitMs') ?? 0, query.flag('decode')]
+  async take({ client, retainClient, name, query, schemas, expiresMs, signal }: Call): Promise<Response> {
+    const [limit, decode] = [query.integer('limit') ?? 1, query.flag('decode')]
+    const waitMs = Math.min(query.integer('waitMs') ?? 0, expiresMs - client.ports.clock.wallMs())
     const worker = this.#workerOf(client)
     const source = await sourceOf(worker, { client, name })
     const acquire = (waitMs: number): Promise<Job[]> =>
@@ -55,7 +55,7 @@ export class JobRoutes {
       })
     const jsonOf = async ({ receipt, attempt, lockMs, record }: Job): Promise<string> => {
       const head = JSON.stringify({ receipt: receiptText(receipt), attempt, lockMs })
-      return `${head.slice(0, -1)},"record":${await schemas.jsonOf(record, { decode })}}`
+      return `${head.slice(0, -1)},"record":${await schemas.jsonOf(record, { decode, isJob: true })}}`
     }
     const undelivered = new Set<Job>()
     try {
@@ -68,7 +68,7 @@ export class JobRoutes {
             (text) => texts.set(job, text),
             (error) => errors.push(error),
           )
-        // Keep undecodable jobs locked and fetch the next ones, unless the broker counts each released job as a delivery attempt.
+        // While the registry is unavailable, keep its jobs locked and fetch the next ones, unless the broker counts each released job as a delivery attempt.
         if (texts.size > 0 || errors.length >= UNDECODABLE_JOBS_MAX || jobs[0]!.undo !== 'unprocessed') break
       }
       if (texts.size === 0 && errors.length > 0) throw errors[0]
@@ -88,7 +88,7 @@ export class JobRoutes {
   }
 
   async acknowledge({ client, retainClient, name, body }: Call, type: Acknowledgement): Promise<Response> {
-    const texts = receiptsIn(body)
+    const texts = receiptsIn(await body.json({ bytesMax: RECEIPTS_BYTES_MAX }))
     const receipts = texts.map(parseReceipt)
     const { locks } = this.#workerOf(client)
     const acknowledge = async (receipt: Receipt): Promise<null> => {
@@ -142,18 +142,10 @@ function close({ queues }: Worker, name: string): void {
 }
 
 /** Returns the receipts in the body without duplicates, so that each job is acknowledged once. */
-function receiptsIn(body: Uint8Array): unknown[] {
-  const receipts = parsedOrNull(body)?.receipts
+function receiptsIn(body: unknown): unknown[] {
+  const receipts = (body as { readonly receipts?: unknown } | null | undefined)?.receipts
   if (Array.isArray(receipts) && receipts.length > 0 && receipts.length <= JOBS_MAX) return [...new Set(receipts)]
   throw invalid(`The body must be {"receipts": ["…"]}, with 1 to ${JOBS_MAX} receipts`)
-}
-
-function parsedOrNull(body: Uint8Array): { readonly receipts?: unknown } | null {
-  try {
-    return JSON.parse(decodeText(body).text)
-  } catch {
-    return null
-  }
 }
 
 function failureOf(error: unknown): HttpError {

@@ -41,9 +41,9 @@ export class ReadRoutes {
   }
 
   async read(call: Call): Promise<Response> {
-    const text = call.request.headers.get('last-event-id') || call.query.text('cursor')
+    const text = call.headers['last-event-id'] || call.query.text('cursor')
     const cursor = text === null ? null : parseCursor(text)
-    const isFollower = wantsEvents(call.request.headers.get('accept') ?? undefined)
+    const isFollower = wantsEvents(call.headers['accept'])
     return isFollower ? await this.#follow(call, cursor) : await this.#readLines(call, cursor)
   }
 
@@ -95,7 +95,7 @@ export class ReadRoutes {
   }
 
   #open(
-    { client, user, name, query, schemas, signal }: Call,
+    { client, user, name, query, schemas, expiresMs, signal }: Call,
     {
       selection: { topic, partition },
       offsets,
@@ -115,7 +115,7 @@ export class ReadRoutes {
       () => new RecentResults(client.ports.clock, SHARED_AUTHORIZATION_MS),
     )
     return new TopicReader(feed, {
-      ...{ client, topic, offsets, ends, signal },
+      ...{ client, topic, offsets, ends, expiresMs, signal },
       readsNewPartitions: ends === null && partition === null,
       jsonOf: (record) => schemas.jsonOf(record, { decode }),
       authorize: () => authorizations.get(name, () => authorizeRead(client, name)),

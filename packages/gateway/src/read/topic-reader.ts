@@ -4,6 +4,7 @@
  */
 import { firstIndex } from '@ottla/base'
 import type { Client, TopicMetadata } from '@ottla/client'
+import { HttpError, INVALID_TOKEN } from '@ottla/service'
 import { type Cursor, cursorText } from './cursor.ts'
 import type { Place } from './fetches.ts'
 import type { Gap } from './start-position.ts'
@@ -23,6 +24,8 @@ export interface ReaderOptions extends Pick<Subscriber, 'client' | 'jsonOf'> {
   readonly readsNewPartitions: boolean
   /** Rejects if the caller may not read the topic. */
   readonly authorize: () => Promise<void>
+  /** The wall-clock time from which the reader fails, because its token has expired. */
+  readonly expiresMs: number
   /** Aborting this signal ends the reader. The signal must not already be aborted. */
   readonly signal: AbortSignal
 }
@@ -92,6 +95,8 @@ export class TopicReader implements Subscriber {
       await this.#options.authorize().catch((error) => this.fail(error))
       this.#authorizedMs = nowMs
     }
+    if (this.client.ports.clock.wallMs() >= this.#options.expiresMs)
+      this.fail(new HttpError(401, 'The token has expired', { code: INVALID_TOKEN }))
     if (this.#failure !== null) throw this.#failure.error
     while (this.#options.readsNewPartitions && this.#offsets.length < this.#feed.topic.partitions.length)
       this.#offsets.push(0)

@@ -4,7 +4,8 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { Broker } from '@ottla/broker'
 import { type Client, openClient } from '@ottla/client'
 import { createTopics, type NewTopic } from '@ottla/client/admin'
-import { type RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
+import type { ServiceRequest } from '@ottla/service/host'
+import { ServiceRuntime } from '@ottla/service/runtime'
 import { JSON_LINES } from '../route.ts'
 import { service } from '../service.ts'
 
@@ -40,7 +41,8 @@ export interface FixtureOptions {
   readonly brokerSettings?: Texts
   /** Enables SASL and ACLs, with these users and the super user `admin`. */
   readonly users?: readonly string[]
-  readonly call?: RuntimePorts['call']
+  /** Stands in for the built-in registry. */
+  readonly call?: (request: ServiceRequest) => Promise<{ readonly status: number; readonly body: string }>
   readonly callersMax?: number
 }
 
@@ -125,9 +127,10 @@ export async function gatewayFixture({ settings = {}, brokerSettings, users, cal
   }
   const openGateway = async (): Promise<Gateway> => {
     const cluster = { bootstrap, mechanisms: users ? (['PLAIN'] as const) : [], tls: null, shortcuts: [] }
-    const access = { bodies: 'any', ...(callersMax && { callersMax }) } as const
+    const access = { bodies: 'any', isForWebApps: true, ...(callersMax && { callersMax }) } as const
     const config = { name: 'gateway', settings, access, cluster, listeners: {} }
-    const ports = { logger: new MemoryLogger(), traffic: async () => null, ...(call && { call }) }
+    const registry = async (request: ServiceRequest) => ({ ...(await call!(request)), contentType: 'application/json' })
+    const ports = { logger: new MemoryLogger(), traffic: async () => null, ...(call && { call: registry }) }
     return later.use(new Gateway(await ServiceRuntime.open(service, config, ports)))
   }
   const [admin, gateway] = [await clientOf('admin'), await openGateway()]

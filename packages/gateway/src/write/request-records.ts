@@ -1,16 +1,34 @@
-/** Parses the body and the query of a POST into records. It throws HttpError for invalid input, and writes nothing. */
+/**
+ * Turns the body and the query of a POST into records. It measures the bytes and reserves memory before it builds anything. It throws
+ * HttpError for invalid input, and writes nothing.
+ */
 import { isUtf8 } from 'node:buffer'
 import { textEncoding } from '@ottla/base'
-import type { ProducerRecord } from '@ottla/client/producer'
+import { type ProducerRecord, sizeOf } from '@ottla/client/producer'
 import { InputError, isBase64, jsonLines } from '@ottla/insight/record-json'
-import { HttpError } from '@ottla/service'
+import { HttpError, jsonCost } from '@ottla/service'
 import type { Part } from '../caller-schemas.ts'
 import { type Call, invalid } from '../route.ts'
+import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
 
 export const RECORDS_MAX = 100_000
+/** The limit on the headers of all records of a request. A header of the request counts once for each record. */
+export const HEADERS_MAX = 500_000
+/** The limit on the bytes that the query and the headers of a request add to its records in all. */
+export const SHARED_BYTES_MAX = 32 * 1024 * 1024
 
 const JSON_LINES_TYPES = /^application\/(?:x-)?(?:ndjson|jsonl|jsonlines|json-lines)\s*(?:;|$)/i
-const NEWLINE = 10
+const [NEWLINE, CARRIAGE_RETURN, SPACE] = [10, 13, 32]
+/** The heap that a record and each of its headers take until they are acknowledged, in addition to their bytes. */
+const RECORD_BYTES = 400
+const HEADER_BYTES = 80
+/** The length of `"a":"",`. */
+const HEADER_TEXT_BYTES_MIN = 7
+/** A record's bytes exist as a string or a copy, and in the producer's batch. */
+const COPIES = 3
+
+/** What a body is: the value of one record, a record as JSON on each line, or a value on each line. */
+export type BodyForm = 'single' | 'records' | 'values'
 
 export interface RequestRecord {
   readonly record: ProducerRecord
@@ -18,8 +36,14 @@ export interface RequestRecord {
   readonly line: number | null
 }
 
-export function hasJsonLines({ headers }: Call['request']): boolean {
-  return JSON_LINES_TYPES.test(headers.get('content-type') ?? '')
+/** What the query and the headers of a request specify. */
+export interface RecordsPlan {
+  readonly form: BodyForm
+  /** The fields of every record. */
+  readonly shared: Omit<ProducerRecord, 'value' | 'headers'> & { readonly headers: readonly RecordHeader[] }
+  readonly isTombstone: boolean
+  /** The parts that are JSON to be encoded with a schema. */
+  readonly encoded: readonly Part[]
 }
 
 /** Creates an error for an invalid record in the request. */
@@ -27,62 +51,110 @@ export function recordError({ line }: Pick<RequestRecord, 'line'>, reason: strin
   return new HttpError(status, `${line === null ? 'Invalid record' : `Line ${line}`}: ${reason}. Nothing was written`)
 }
 
-export async function recordsOf(call: Call): Promise<RequestRecord[]> {
-  const { request, query } = call
-  const coding = request.headers.get('content-encoding') ?? 'identity'
-  if (coding.toLowerCase() !== 'identity')
-    throw new HttpError(415, `The content encoding ${coding} is not supported: send the body uncompressed`)
-  const body = Buffer.from(call.body.buffer, call.body.byteOffset, call.body.length)
+export function planOf(call: Pick<Call, 'query' | 'headers'>): RecordsPlan {
+  const { query, headers } = call
+  const byType = JSON_LINES_TYPES.test(headers['content-type'] ?? '') ? 'records' : 'single'
+  const form = (query.text('lines') as BodyForm | null) ?? byType
+  const unsuitable = { single: [], values: ['tombstone'], records: ['key', 'timestamp', 'tombstone'] }[form]
+  const given = unsuitable.find((name) => query.text(name) !== null)
+  if (given !== undefined)
+    throw invalid(`The query parameter ${given} does not apply to JSON lines: use the fields of each line`)
+  const [key, partition, timestampMs] = [query.text('key'), query.integer('partition'), query.integer('timestamp')]
+  const optional = { ...(partition !== null && { partition }), ...(timestampMs !== null && { timestampMs }) }
   const encode = query.text('encode')
-  const parts = (['key', 'value'] as const).filter((part) => encode === part || encode === 'both')
-  let records = hasJsonLines(request) ? linesOf(body, { query, parts }) : [singleRecord(body, query)]
-  for (const part of parts) records = await encoded(records, { call, part })
+  return {
+    form,
+    shared: { key, headers: sharedHeadersOf(call), ...optional },
+    isTombstone: query.flag('tombstone'),
+    encoded: (['key', 'value'] as const).filter((part) => encode === part || encode === 'both'),
+  }
+}
+
+export async function recordsOf(
+  body: Buffer,
+  { call, plan }: { call: Call; plan: RecordsPlan },
+): Promise<RequestRecord[]> {
+  const { form, shared, isTombstone } = plan
+  if (isTombstone && body.length > 0) throw invalid('A tombstone must not have a value: send an empty body')
+  const bytes = form === 'single' ? body : utf8Of(body)
+  await call.body.reserve(costOf(bytes, plan))
+  const records: RequestRecord[] = []
+  const recordOf = form === 'records' ? envelopeParser(plan) : (value: Buffer): ProducerRecord => ({ ...shared, value })
+  if (form === 'single') records.push({ record: { ...shared, value: isTombstone ? null : body }, line: null })
+  else {
+    let headerCount = 0
+    forEachLine(bytes, (text, line) => {
+      const record = recordOf(text, line)
+      headerCount += record.headers?.length ?? 0
+      checkHeaderCount(headerCount)
+      records.push({ record, line })
+    })
+  }
+  for (const part of plan.encoded) await encode(records, { call, part })
   return records
 }
 
-function singleRecord(body: Buffer, query: Call['query']): RequestRecord {
-  const [key, partition, timestampMs] = [query.text('key'), query.integer('partition'), query.integer('timestamp')]
-  const isTombstone = query.flag('tombstone')
-  if (isTombstone && body.length > 0) throw invalid('A tombstone must not have a value: send an empty body')
-  const optional = { ...(partition !== null && { partition }), ...(timestampMs !== null && { timestampMs }) }
-  return { record: { key, value: isTombstone ? null : body, headers: headersOf(query), ...optional }, line: null }
+/** Estimates the memory that the records will take. Throws if a limit is exceeded. */
+function costOf(bytes: Buffer, { form, shared, encoded }: RecordsPlan): number {
+  const isJson = form === 'records' || encoded.includes('value')
+  // Lines are parsed one at a time, so only the most expensive line counts.
+  let [count, parsingBytes] = [0, 0]
+  const measure = (text: Buffer, line: number | null): void => {
+    if (++count > RECORDS_MAX) throw new HttpError(413, `The request has too many records: the limit is ${RECORDS_MAX}`)
+    if (!isJson) return
+    const cost = jsonCost(text, (reason) => recordError({ line }, `it ${reason}`, 413))
+    parsingBytes = Math.max(parsingBytes, cost)
+  }
+  if (form === 'single') measure(bytes, null)
+  else forEachLine(bytes, measure)
+  const sharedBytes = count * sizeOf({ ...shared, value: null })
+  if (sharedBytes > SHARED_BYTES_MAX) {
+    const sizes = `${sharedBytes} bytes to its ${count} records: the limit is ${SHARED_BYTES_MAX}`
+    throw new HttpError(413, `The key and the headers of the request would add ${sizes}`)
+  }
+  const sharedHeaders = count * shared.headers.length
+  checkHeaderCount(sharedHeaders)
+  const headers = form === 'records' ? Math.min(HEADERS_MAX, sharedHeaders + bytes.length / HEADER_TEXT_BYTES_MIN) : 0
+  const recordBytes = (isJson ? COPIES : 1) * bytes.length + sharedBytes + count * RECORD_BYTES
+  return Math.ceil(recordBytes + headers * HEADER_BYTES + parsingBytes)
 }
 
-function linesOf(body: Buffer, { query, parts }: { query: Call['query']; parts: readonly Part[] }): RequestRecord[] {
-  const single = ['key', 'timestamp', 'tombstone'].find((name) => query.text(name) !== null)
-  if (single !== undefined)
-    throw invalid(`The query parameter ${single} applies only to a single record: use the fields of each JSON line`)
+function checkHeaderCount(count: number): void {
+  if (count > HEADERS_MAX)
+    throw new HttpError(413, `The records of the request have too many headers: the limit is ${HEADERS_MAX} in all`)
+}
+
+/** Calls `take` for each line that is not blank, without its line break. */
+function forEachLine(bytes: Buffer, take: (text: Buffer, line: number) => void): void {
+  for (let [at, line] = [0, 1]; at < bytes.length; line++) {
+    let first = at
+    while (first < bytes.length && bytes[first]! <= SPACE && bytes[first] !== NEWLINE) first++
+    const newline = bytes[first] === NEWLINE ? first : bytes.indexOf(NEWLINE, first)
+    const end = newline < 0 ? bytes.length : newline
+    if (first < end) take(bytes.subarray(at, bytes[end - 1] === CARRIAGE_RETURN ? end - 1 : end), line)
+    at = end + 1
+  }
+}
+
+function envelopeParser({ shared, encoded }: RecordsPlan): (text: Buffer, line: number) => ProducerRecord {
+  let current = 0
   const parse = jsonLines({
-    headers: headersOf(query),
-    partition: query.integer('partition'),
-    isJson: (part, parsed) => parts.includes(part) || (typeof parsed !== 'string' && !isBase64(parsed)),
+    headers: shared.headers as readonly { key: string; value: string }[],
+    partition: shared.partition ?? null,
+    isJson: (part, parsed) => encoded.includes(part) || (typeof parsed !== 'string' && !isBase64(parsed)),
     onLeftOut: ({ transaction }) => {
-      throw recordError({ line }, `its transaction is ${transaction}`)
+      throw recordError({ line: current }, `its transaction is ${transaction}`)
     },
   })
-  const bytes = utf8Of(body)
-  const records: RequestRecord[] = []
-  let line = 0
-  for (let at = 0, end = 0; at < bytes.length; at = end + 1) {
-    const newline = bytes.indexOf(NEWLINE, at)
-    end = newline < 0 ? bytes.length : newline
-    line++
-    const record = end === at ? null : parsed(bytes.subarray(at, end), { line, parse })
-    if (record !== null && records.push({ record, line }) > RECORDS_MAX)
-      throw new HttpError(413, `The request has too many records: the limit is ${RECORDS_MAX}`)
-  }
-  return records
-}
-
-function parsed(
-  text: Buffer,
-  { line, parse }: { line: number; parse: ReturnType<typeof jsonLines> },
-): ProducerRecord | null {
-  if (!isUtf8(text)) throw recordError({ line }, 'it is not UTF-8')
-  try {
-    return parse(text, line)
-  } catch (error) {
-    throw error instanceof InputError ? invalid(`${error.message}. Nothing was written`) : error
+  return (text, line) => {
+    if (!isUtf8(text)) throw recordError({ line }, 'it is not UTF-8')
+    current = line
+    try {
+      return parse(text, line)!
+    } catch (error) {
+      if (!(error instanceof InputError)) throw error
+      throw invalid(`${error.message}. Nothing was written. To store each line as it is, add lines=values`)
+    }
   }
 }
 
@@ -90,6 +162,7 @@ function parsed(
 function utf8Of(body: Buffer): Buffer {
   const encoding = textEncoding(body)
   if (encoding === null) return body
+  if (encoding === 'utf-8') return body.subarray(Buffer.byteLength('\ufeff'))
   try {
     return Buffer.from(new TextDecoder(encoding, { fatal: true }).decode(body))
   } catch {
@@ -97,33 +170,22 @@ function utf8Of(body: Buffer): Buffer {
   }
 }
 
-function headersOf(query: Call['query']): { key: string; value: string }[] {
-  return query.all('header').map((text) => {
-    const at = text.indexOf('=')
-    if (at < 1) throw invalid(`Invalid header=${text}: expected header=NAME=VALUE`)
-    return { key: text.slice(0, at), value: text.slice(at + 1) }
-  })
-}
-
-/** Encodes the keys or values of the records. Null is passed through unencoded, so that a tombstone needs no schema. */
-async function encoded(
-  records: readonly RequestRecord[],
-  { call, part }: { call: Call; part: Part },
-): Promise<RequestRecord[]> {
-  if (records.every(({ record }) => record[part] == null)) return [...records]
-  const encode = await call.schemas.encoderOf(call.name, part)
-  return await Array.fromAsync(records, async ({ record, line }) => {
+/** Encodes the keys or values of the records in place. Null is passed through unencoded, so that a tombstone needs no schema. */
+async function encode(records: RequestRecord[], { call, part }: { call: Call; part: Part }): Promise<void> {
+  if (records.every(({ record }) => record[part] == null)) return
+  const encodeJson = await call.schemas.encoderOf(call.name, part)
+  for (const [i, { record, line }] of records.entries()) {
     const given = record[part] ?? null
-    if (given === null) return { record, line }
+    if (given === null) continue
     try {
       const json =
         typeof given === 'string'
           ? given
           : new TextDecoder(textEncoding(given) ?? 'utf-8', { fatal: true }).decode(given)
-      return { record: { ...record, [part]: await encode(json) }, line }
+      records[i] = { record: { ...record, [part]: await encodeJson(json) }, line }
     } catch (error) {
       if (error instanceof HttpError) throw error
       throw recordError({ line }, `cannot encode the ${part} with its schema: ${(error as Error).message}`)
     }
-  })
+  }
 }

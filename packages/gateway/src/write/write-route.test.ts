@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import { createAcls, deleteTopics } from '@ottla/client/admin'
 import { JSON_LINES } from '../route.ts'
 import { gatewayFixture } from '../testing/gateway-fixture.ts'
-import { RECORDS_MAX } from './request-records.ts'
+import { HEADERS_MAX, RECORDS_MAX } from './request-records.ts'
 
 const URL = '/topics/t/records'
 const LINES = { 'content-type': JSON_LINES }
@@ -105,7 +106,7 @@ test('writes nothing if any part of the request is invalid', async () => {
   assert.match((await gateway.request(`${URL}?kye=k`, { body: 'v' })).json.message, /Unknown query parameter "kye"/)
   assert.equal((await gateway.request(`${URL}?key=k&tombstone=true`, { body: 'v' })).status, 400)
   assert.equal(
-    (await gateway.request(`${URL}?key=k`, { body: 'v', headers: { 'content-encoding': 'gzip' } })).status,
+    (await gateway.request(`${URL}?key=k`, { body: 'v', headers: { 'content-encoding': 'br' } })).status,
     415,
   )
   assert.match(
@@ -243,4 +244,112 @@ test('rejects a number that overflows a double', async () => {
     (await fixture.gateway.request(`${URL}?encode=value`, { body: '1e400' })).json.message,
     /1e400 is too large/,
   )
+})
+
+const headersOf = ({ headers }: { headers: { key: string; value: unknown }[] }) =>
+  Object.fromEntries(headers.map(({ key, value }) => [key, value]))
+
+test('keeps the chosen headers and the trace context byte for byte, but never credentials', async () => {
+  await using fixture = await gatewayFixture({ settings: { token: 'T' } })
+  const { gateway } = fixture
+  const authorization = 'Bearer T'
+  const headers = { 'x-event': 'push', 'x-hub-a': '\xff', 'x-other': 'o', traceparent: 'p', cookie: 'c', authorization }
+  for (const query of ['', 'keep=X-Event,x-hub-*', 'keep=*', 'keep=@query&sha=a%2Fb&access_token=T'])
+    assert.equal((await gateway.request(`${URL}?${query}`, { body: 'v', headers })).status, 200)
+  const chosen = { 'x-event': 'push', 'x-hub-a': { base64: '/w==' }, traceparent: 'p' }
+  assert.deepEqual((await gateway.request(URL, { headers })).lines.map(headersOf), [
+    { traceparent: 'p' },
+    chosen,
+    { ...chosen, 'x-other': 'o' },
+    { traceparent: 'p', '@query': 'keep=@query&sha=a%2Fb' },
+  ])
+  for (const query of ['keep=Authorization', 'keep=a b', 'keep=', 'sha=1'])
+    assert.equal((await gateway.request(`${URL}?${query}`, { body: 'v', headers })).status, 400, query)
+})
+
+test('maps a CloudEvent in binary mode to the Kafka binding, and does not take its time as the timestamp', async () => {
+  await using fixture = await gatewayFixture()
+  const time = '2001-01-01T00:00:00Z'
+  const headers = { 'ce-subject': 'Euro%20%E2%82%AC', 'ce-id': '"a\\"b"', 'ce-time': time, 'content-type': 'text/xml' }
+  await fixture.gateway.request(URL, { body: '<a/>', headers })
+  const { json } = await fixture.gateway.request(URL)
+  assert.deepEqual(headersOf(json), { ce_subject: 'Euro €', ce_id: 'a"b', ce_time: time, 'content-type': 'text/xml' })
+  assert.ok(json.timestamp > 1_000_000_000_000)
+})
+
+test('with lines=values, stores each line verbatim, even if it looks like a record', async () => {
+  await using fixture = await gatewayFixture()
+  const lines = ['{"timestamp":1790000000,"value":21.5}', ' plain ü', '{"value":null}']
+  const text = `\ufeff${lines.join('\r\n \r\n')}\n`
+  const bodies = [{ body: text }, { body: Buffer.from(text, 'utf16le'), headers: LINES }]
+  for (const sent of [...bodies, { body: gzipSync(text), headers: { 'content-encoding': 'gzip' } }])
+    assert.equal((await fixture.gateway.request(`${URL}?lines=values&key=host`, sent)).json.records.length, 3)
+  const stored = (await fixture.gateway.request(URL)).lines
+  assert.deepEqual(
+    stored.map(({ key, value }) => [key, value]),
+    [lines, lines, lines].flat().map((line) => ['host', line]),
+  )
+  assert.ok(stored[0].timestamp > 1_790_000_000)
+})
+
+test('rejects a request whose headers or JSON would multiply its size', async () => {
+  await using fixture = await gatewayFixture()
+  const cases: [query: string, body: string, message: RegExp][] = [
+    ['header=a=&'.repeat(10), '{"value":""}\n'.repeat(HEADERS_MAX / 10 + 1), /too many headers/],
+    [`header=a=${'v'.repeat(1_000)}`, '{"value":""}\n'.repeat(50_000), /would add \d+ bytes/],
+    ['', `{"value":${'['.repeat(2_000)}${']'.repeat(2_000)}}`, /^Line 1: it is nested more than/],
+    ['', `\n{"value":[${'0,'.repeat(1_000_000)}0]}`, /^Line 2: it has more than 1000000 JSON values/],
+  ]
+  for (const [query, body, message] of cases) {
+    const { status, json } = await fixture.gateway.request(`${URL}?${query}`, { body, headers: LINES })
+    assert.match(json.message, message)
+    assert.equal(status, 413)
+  }
+})
+
+test('a caller without the Write ACL is rejected before its body is parsed', async () => {
+  await using fixture = await gatewayFixture({ users: ['reader', 'other'] })
+  const acl = { resourceType: 'topic', resourceName: 't', patternType: 'literal', host: '*' } as const
+  await createAcls(fixture.admin, [{ ...acl, principal: 'User:reader', operation: 'read', permission: 'allow' }])
+  for (const user of ['reader', 'other'])
+    assert.equal((await fixture.gateway.request(URL, { body: '[', headers: LINES, user })).status, 403)
+})
+
+test('a rejected request never fails the records of another, also without the DescribeConfigs ACL', async () => {
+  await using fixture = await fixtureWithWriter({ 'cleanup.policy': 'compact', 'max.message.bytes': '2000' })
+  const [user, url] = ['writer', `${URL}?partition=0`]
+  const good = Array.from({ length: 50 }, (_, i) => ({ key: `${i}`, value: 'v'.repeat(100) }))
+  const requests = [
+    () => fixture.gateway.postLines(url, good, { user }),
+    () => fixture.gateway.postLines(url, [{ value: 'no key' }, { value: 'no key' }], { user }),
+    () => fixture.gateway.request(`${url}&key=k`, { body: 'v', user }),
+    () => fixture.gateway.request(`${url}&key=k`, { body: 'v'.repeat(3_000), user }),
+    () => fixture.gateway.request(url, { body: 'no key', user }),
+  ]
+  const replies = await Promise.all(Array.from({ length: 30 }, (_, i) => requests[i % 5]!()))
+  assert.deepEqual(
+    replies.map(({ status }) => status),
+    replies.map((_, i) => [200, 400, 200, 413, 400][i % 5]),
+  )
+  assert.equal((await fixture.gateway.request(URL, { user: 'admin' })).lines.length, 6 * 51)
+})
+
+test('a retry with the same Idempotency-Key is stored once, also while the first request is in flight', async () => {
+  await using fixture = await gatewayFixture()
+  const send = (body: string, { key = 'k1', url = URL } = {}) =>
+    fixture.gateway.request(url, { body, headers: { 'idempotency-key': key } })
+  const replies = [...(await Promise.all([send('a'), send('a')])), await send('a')]
+  assert.deepEqual(
+    replies.map(({ json, headers }) => `${json.offset} ${headers['idempotent-replayed']}`),
+    ['0 undefined', '0 true', '0 true'],
+  )
+  assert.equal((await send('b')).status, 422)
+  assert.equal((await send('a', { url: `${URL}?key=other` })).status, 422)
+  assert.equal((await send('a', { url: '/topics/u/records' })).headers['idempotent-replayed'], undefined)
+  assert.equal((await send('b', { key: 'k2', url: `${URL}?partition=9` })).status, 400)
+  assert.equal((await send('b', { key: 'k2' })).json.offset, 1)
+  assert.deepEqual((await fixture.gateway.request(URL)).lines.map(headersOf), [
+    { 'idempotency-key': 'k1' },
+    { 'idempotency-key': 'k2' },
+  ])
 })

@@ -1,45 +1,27 @@
 /**
- * Handles POST requests: validates all records, sends them with the caller's idempotent producer, and reports each outcome. A request is
- * not a transaction, so a failure after the validation can leave some of its records stored.
+ * Handles POST requests: authorizes the caller, reads and validates all records, sends them, and reports each outcome. A request is not a
+ * transaction, so a failure after the validation can leave some of its records stored.
  */
-import { type Counter, Semaphore } from '@ottla/base'
+import type { Counter } from '@ottla/base'
+import { systemClock } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
-import { describeConfigs, describeTopics } from '@ottla/client/admin'
-import { DeliveryTimeoutError, OverloadError, RecordTooLargeError } from '@ottla/client/errors'
-import { Producer, sizeOf } from '@ottla/client/producer'
-import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import { HttpError, httpErrorOf, type ServiceContext } from '@ottla/service'
+import { describeConfigs } from '@ottla/client/admin'
+import { sizeOf } from '@ottla/client/producer'
+import { authorizeTopic, type ServiceContext } from '@ottla/service'
 import { PerClient } from '../per-client.ts'
 import { RecentResults } from '../recent-results.ts'
 import { type Call, jsonResponse } from '../route.ts'
-import { hasJsonLines, RECORDS_MAX, type RequestRecord, recordError, recordsOf } from './request-records.ts'
+import { REPLAYED_HEADER, WRITE_RECORDS } from '../routes.ts'
+import { CallerProducers, type Failure, type Outcome, RECORD_BYTES_MAX } from './caller-producers.ts'
+import { RecentWrites, type Write } from './recent-writes.ts'
+import { type BodyForm, planOf, type RequestRecord, recordError, recordsOf } from './request-records.ts'
 
-/** The producer's record size limit is above the host's limit for a request body, so that only the topic's limit rejects large records. */
-const RECORD_BYTES_MAX = 32 * 1024 * 1024
-/** The delivery timeout is shorter than typical proxy timeouts, so that the caller receives the outcome of each record. */
-const DELIVERY_TIMEOUT_MS = 25_000
 const NEW_TOPIC_TIMEOUT_MS = 3_000
 const RULES_AGE_MS_MAX = 5_000
-/** How long the result of a topic existence check is cached per caller, and the timeout of that check. */
+/** How long a caller's requests share the check of its ACL and of the topic's existence. */
 const TOPIC_CHECK_AGE_MS_MAX = 250
-const TOPIC_CHECK_TIMEOUT_MS = 1_000
 /** A single record up to this size is sent without looking up the topic's settings. */
 const SMALL_RECORD_BYTES_MAX = 16 * 1024
-
-/** A broker returns these errors before it appends the batch. */
-const REJECTIONS: readonly ErrorName[] = [
-  'TOPIC_AUTHORIZATION_FAILED',
-  'CLUSTER_AUTHORIZATION_FAILED',
-  'MESSAGE_TOO_LARGE',
-  'RECORD_LIST_TOO_LARGE',
-  'INVALID_RECORD',
-  'INVALID_TIMESTAMP',
-  'INVALID_TOPIC_EXCEPTION',
-  'POLICY_VIOLATION',
-]
-
-/** With these errors, a broker rejects a whole batch because of one record, which may belong to another request. */
-const CAUSED_BY_ONE_RECORD: readonly (string | undefined)[] = ['INVALID_RECORD', 'INVALID_TIMESTAMP']
 
 /** The topic settings against which records are validated. */
 interface TopicRules {
@@ -51,105 +33,66 @@ interface TopicRules {
 }
 
 interface Writer {
-  /**
-   * Concurrent requests share the batches of these two producers. Single-record requests use their own producer, because usually only
-   * the broker validates them.
-   */
-  readonly forSingle: Producer
-  readonly forMany: Producer
-  /** A producer that sends the records of only one HTTP request at a time. */
-  readonly exclusive: Producer
-  readonly exclusiveTurn: Semaphore
+  readonly producers: CallerProducers
   readonly rules: RecentResults<TopicRules | null>
   readonly topicChecks: RecentResults<void>
 }
 
-interface Failure {
-  readonly status: number
-  readonly message: string
-  readonly code?: string
-  readonly outcome: 'rejected' | 'unknown'
-}
-
-type Outcome = { readonly partition: number; readonly offset: number } | Failure
-
 export class WriteRoute {
   readonly #writers = new PerClient<Writer>()
+  readonly #recentWrites: RecentWrites
   readonly #written: Counter
 
   constructor(metrics: ServiceContext['metrics']) {
     this.#written = metrics.counter('records_written_total', 'Records that were written through the gateway.')
+    const forgotten = metrics.counter(
+      'idempotency_keys_evicted_total',
+      'Idempotency keys that were forgotten before their 10 minutes had passed, because their memory was full.',
+    )
+    this.#recentWrites = new RecentWrites(systemClock, forgotten)
   }
 
   async write(call: Call): Promise<Response> {
-    const { client, request } = call
-    const records = await recordsOf(call)
+    const { client, name, user, query, headers } = call
+    const plan = planOf(call)
     const writer = this.#writers.of(client, () => newWriter(client))
-    if (records.length > 0) await validate(records, { call, writer })
-    const producer = records.length === 1 ? writer.forSingle : writer.forMany
-    if (!producer.hasCapacity)
-      throw new HttpError(503, 'This caller has too many unacknowledged records. Nothing was written: try again')
-    let outcomes = await send(records, { call, producer })
-    // The request is retried only if none of its records were stored, because a partial retry could reorder them.
-    if (outcomes.length > 0 && outcomes.every(mayBeCausedByOthers))
-      outcomes = await sendAlone(records, { call, writer })
-    const failures = outcomes.filter((outcome) => 'outcome' in outcome)
-    this.#written.add(outcomes.length - failures.length)
-    const failure = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0]
-    const body = hasJsonLines(request) ? reportOf(outcomes, { failure, failedCount: failures.length }) : outcomes[0]
-    return jsonResponse(JSON.stringify(body, failure && withoutStatus), failure?.status)
+    await writer.topicChecks.get(name, () => checkTopic(client, name))
+    const body = await call.body.bytes(WRITE_RECORDS.request!)
+    const records = await recordsOf(body, { call, plan })
+    let isReplay = false
+    const write: Write<Failure> = async (stored) => {
+      const unsent = records.filter((_, index) => stored(index) === null)
+      isReplay = unsent.length < records.length
+      const sent = (await this.#send(unsent, { call, writer })).values()
+      return records.map((_, index) => stored(index) ?? sent.next().value!)
+    }
+    const key = headers['idempotency-key']
+    const keyed = key === undefined ? null : { key, scope: [user, name], content: [plan.form, query.declared, body] }
+    const response = responseOf(
+      await (keyed === null ? write(() => null) : this.#recentWrites.run(keyed, write)),
+      plan.form,
+    )
+    if (isReplay) response.headers.set(REPLAYED_HEADER, 'true')
+    return response
+  }
+
+  async #send(records: readonly RequestRecord[], { call, writer }: { call: Call; writer: Writer }): Promise<Outcome[]> {
+    if (records.length === 0) return []
+    await validate(records, { call, writer })
+    const outcomes = await writer.producers.send(
+      call.name,
+      records.map(({ record }) => record),
+    )
+    this.#written.add(outcomes.reduce((count, outcome) => count + Number('offset' in outcome), 0))
+    return outcomes
   }
 }
 
 function newWriter(client: Client): Writer {
   return {
-    forSingle: newProducer(client),
-    forMany: newProducer(client),
-    exclusive: newProducer(client),
-    exclusiveTurn: new Semaphore({ permitsMax: 1 }),
+    producers: new CallerProducers(client),
     rules: new RecentResults(client.ports.clock, RULES_AGE_MS_MAX),
     topicChecks: new RecentResults(client.ports.clock, TOPIC_CHECK_AGE_MS_MAX),
-  }
-}
-
-/** Creates a producer that is closed when the client is closed. */
-function newProducer(client: Client): Producer {
-  return new Producer(client, {
-    recordBytesMax: RECORD_BYTES_MAX,
-    deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
-    waitingSendsMax: 2 * RECORDS_MAX,
-  })
-}
-
-function send(
-  records: readonly RequestRecord[],
-  { call: { client, name }, producer }: { call: Call; producer: Producer },
-): Promise<Outcome[]> {
-  const retriesBefore = retryCount(client)
-  return Promise.all(
-    records.map(({ record }) =>
-      producer.send(name, record).then(
-        ({ partition, offset }): Outcome => ({ partition, offset }),
-        (error: unknown) => failureOf(error, { wasRetried: retryCount(client) > retriesBefore }),
-      ),
-    ),
-  )
-}
-
-function mayBeCausedByOthers(outcome: Outcome): boolean {
-  return 'outcome' in outcome && outcome.outcome === 'rejected' && CAUSED_BY_ONE_RECORD.includes(outcome.code)
-}
-
-async function sendAlone(
-  records: readonly RequestRecord[],
-  { call, writer }: { call: Call; writer: Writer },
-): Promise<Outcome[]> {
-  await writer.exclusiveTurn.acquire()
-  try {
-    call.signal.throwIfAborted()
-    return await send(records, { call, producer: writer.exclusive })
-  } finally {
-    writer.exclusiveTurn.release()
   }
 }
 
@@ -159,7 +102,6 @@ async function validate(
   { call, writer }: { call: Call; writer: Writer },
 ): Promise<void> {
   const { client, name, signal } = call
-  await writer.topicChecks.get(name, () => refreshIfDeleted(client, name))
   const find = () => client.metadata.find(name, { timeoutMs: NEW_TOPIC_TIMEOUT_MS, autoCreate: true, signal })
   let count = (await find()).partitions.length
   if (records.some(({ record }) => (record.partition ?? 0) >= count)) {
@@ -167,8 +109,7 @@ async function validate(
     await client.metadata.refresh({ signal })
     count = (await find()).partitions.length
   }
-  // A rejected single record cannot cause a partial write. However, an oversized record makes the producer retry subsequent records,
-  // and the oversized record's outcome would be reported as unknown.
+  // A small single record needs no settings, because its rejection cannot cause a partial write.
   // `sizeOf` overestimates headers, so the size of a single record is checked without them.
   const bytesOf = ({ record }: (typeof records)[number]) =>
     sizeOf(records.length === 1 ? { ...record, headers: [] } : record)
@@ -189,18 +130,11 @@ async function validate(
   }
 }
 
-/** Refreshes the metadata if the topic was deleted. Otherwise the producer would wait for its old partitions until the delivery timeout. */
-async function refreshIfDeleted(client: Client, name: string): Promise<void> {
+/** Rejects unless the caller may write the topic. Refreshes the cached metadata if the topic was deleted or recreated. */
+async function checkTopic(client: Client, name: string): Promise<void> {
+  const topicId = await authorizeTopic(client, { topic: name, operation: 'write' })
   const known = client.metadata.topic(name)
-  if (known?.error !== 'NONE') return
-  // Ignore a failed check, because the partition leader may still accept the records.
-  const [topic] = await describeTopics(client, [name], { timeoutMs: TOPIC_CHECK_TIMEOUT_MS }).catch(() => [])
-  if (topic === undefined) return
-  const isDeleted =
-    topic.error === null
-      ? topic.topicId !== known.topicId
-      : topic.error instanceof ProtocolError && topic.error.error === 'UNKNOWN_TOPIC_OR_PARTITION'
-  if (isDeleted) await client.metadata.refresh()
+  if (topicId !== undefined && known?.error === 'NONE' && topicId !== known.topicId) await client.metadata.refresh()
 }
 
 /** Returns null if the broker does not report the settings, because producing does not require the DescribeConfigs ACL. */
@@ -218,31 +152,14 @@ async function rulesOf(client: Client, name: string): Promise<TopicRules | null>
   }
 }
 
-function retryCount(client: Client): number {
-  return client.metrics().eventCounts['send-retried']
-}
-
-/**
- * After a retry, the outcome is unknown even for a rejection: an earlier attempt may have stored the record even though its response was
- * lost.
- */
-function failureOf(error: unknown, { wasRetried }: { readonly wasRetried: boolean }): Failure {
-  const { status, message, code } = httpErrorOf(error)
-  const isUnsent = [RangeError, OverloadError, RecordTooLargeError].some((kind) => error instanceof kind)
-  const isRejected = error instanceof ProtocolError && REJECTIONS.includes(error.error) && !wasRetried
-  if (isUnsent || isRejected) return { status, message, ...(code !== null && { code }), outcome: 'rejected' }
-  // Use a 5xx status for an unknown outcome, because a lower status would imply that nothing was written.
-  const ownStatus = error instanceof DeliveryTimeoutError ? status : 503
-  return { status: ownStatus, message, ...(code !== null && { code }), outcome: 'unknown' }
-}
-
-function reportOf(
-  records: readonly Outcome[],
-  { failure, failedCount }: { failure: Failure | undefined; failedCount: number },
-): object {
-  if (failure === undefined) return { records }
-  const message = `${failedCount} of ${records.length} records were not acknowledged: ${failure.message}`
-  return { message, code: failure.code, records }
+function responseOf(outcomes: readonly Outcome[], form: BodyForm): Response {
+  const failures = outcomes.filter((outcome) => 'outcome' in outcome)
+  const failure = failures.find(({ outcome }) => outcome === 'unknown') ?? failures[0]
+  if (failure === undefined)
+    return jsonResponse(JSON.stringify(form === 'single' ? outcomes[0] : { records: outcomes }))
+  const message = `${failures.length} of ${outcomes.length} records were not acknowledged: ${failure.message}`
+  const body = form === 'single' ? failure : { message, code: failure.code, records: outcomes }
+  return jsonResponse(JSON.stringify(body, withoutStatus), failure.status)
 }
 
 function withoutStatus(name: string, value: unknown): unknown {

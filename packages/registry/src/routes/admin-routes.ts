@@ -7,7 +7,7 @@ import { deleteConfig, deleteMode, effectiveConfig, effectiveMode, setMode, upda
 import type { Entry } from '../store/records.ts'
 import { type Conflict, RESERVED_ID_MAX, type RegistryState } from '../store/state.ts'
 import { DEFAULT_CONTEXT, describeScope } from '../subject-names.ts'
-import { configUpdateOf, modeOf } from './bodies.ts'
+import { CONFIG_BODY_BYTES_MAX, configUpdateOf, MODE_BODY_BYTES_MAX, modeOf } from './bodies.ts'
 import type { Call, Route } from './call.ts'
 
 const CONFLICTS_LISTED_MAX = 100
@@ -23,12 +23,13 @@ export const SETTING_ROUTES: readonly Route[] = [
   {
     method: 'PUT',
     path: '/config/:subject?',
+    bodyBytesMax: CONFIG_BODY_BYTES_MAX,
     about:
       'Changes the settings in the body: `compatibility`, `compatibilityPolicy`, `compatibilityGroup`, `normalize`, `alias`, `validateFields`, `validateNewSchemas`, ' +
       '`defaultMetadata`, `overrideMetadata`, `defaultRuleSet` and `overrideRuleSet`. A null removes a setting.',
     async handle(call) {
       await call.permissions.require('alterConfigs', call.scope)
-      const update = configUpdateOf(call.body())
+      const update = configUpdateOf(await call.body())
       const { compatibilityLevel: compatibility, ...others } = await call.change((state) =>
         updateConfig(state, call.scope, update),
       )
@@ -54,11 +55,12 @@ export const SETTING_ROUTES: readonly Route[] = [
   {
     method: 'PUT',
     path: '/mode/:subject?',
+    bodyBytesMax: MODE_BODY_BYTES_MAX,
     query: ['force'],
     about:
       'Sets the `mode`: READWRITE, READONLY, READONLY_OVERRIDE or IMPORT. IMPORT needs `force` if schemas exist. A null restores the inherited mode.',
     async handle(call) {
-      const mode = modeOf(call.body())
+      const mode = modeOf(await call.body())
       // IMPORT mode requires an administrator, because an import chooses schema ids, which all subjects of a context share.
       if (mode === 'IMPORT') await call.permissions.requireAdministrator()
       else await call.permissions.require('alterConfigs', call.scope)

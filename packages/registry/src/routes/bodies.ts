@@ -2,7 +2,6 @@
  * Validates the JSON bodies of requests. Unknown fields are ignored, because newer clients send them, but a field that has a meaning in
  * Confluent's registry is either honored or refused. A null field is treated as omitted, except in a config.
  */
-import { decodeText } from '@ottla/base'
 import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { LATEST, REFERENCES_MAX } from '../rules/references.ts'
 import { COMPATIBILITY_LEVELS, type ConfigUpdate, MODES } from '../rules/settings.ts'
@@ -12,21 +11,15 @@ import { isObject, type Metadata, type Reference, RULE_PHASES, type RuleSet } fr
 
 export type Body = Readonly<Record<string, unknown>>
 
-/** The maximum size of a request body. It allows for indentation and escapes, which a stored schema does not contain. */
-export const BODY_BYTES_MAX = 4 * 1024 * 1024
+/** The body limit of a route that takes a schema. It allows for indentation and escapes, which a stored schema does not contain. */
+export const SCHEMA_BODY_BYTES_MAX = 4 * 1024 * 1024
+/** The body limit of a config, which is stored as one record, and of a mode. */
+export const CONFIG_BODY_BYTES_MAX = 1024 * 1024
+export const MODE_BODY_BYTES_MAX = 64 * 1024
 
-export function parseBody(bytes: Uint8Array): Body {
-  if (bytes.length > BODY_BYTES_MAX) {
-    throw new RegistryError('TOO_LARGE', `The request has ${bytes.length} bytes; the limit is ${BODY_BYTES_MAX}`)
-  }
-  let body: unknown
-  try {
-    body = JSON.parse(decodeText(bytes).text)
-  } catch (cause) {
-    throw new RegistryError('BAD_REQUEST', `The request body is not JSON: ${(cause as Error).message}`)
-  }
-  if (!isObject(body)) throw new RegistryError('BAD_REQUEST', 'The request body must be a JSON object')
-  return body
+export function bodyOf(json: unknown): Body {
+  if (!isObject(json)) throw new RegistryError('BAD_REQUEST', 'The request body must be a JSON object')
+  return json
 }
 
 export function schemaRequestOf(body: Body): SchemaRequest {

@@ -10,7 +10,7 @@ import { INT32_MAX, type StoredSchema } from '../store/records.ts'
 import type { RegistryState, Version } from '../store/state.ts'
 import type { Decide, RegistryStore } from '../store/store.ts'
 import { ALL_CONTEXTS, contextOf, DEFAULT_CONTEXT, qualify, scopeOfContext } from '../subject-names.ts'
-import { type Body, parseBody } from './bodies.ts'
+import { type Body, bodyOf } from './bodies.ts'
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
@@ -18,6 +18,8 @@ export interface Route {
   /** The query parameters and the description are used to generate the reference documentation. */
   readonly query?: readonly string[]
   readonly about: string
+  /** The size limit of the request body. Absent if the route takes none. */
+  readonly bodyBytesMax?: number
   /** Resolves with the value of the JSON response, with PlainText, or with undefined for status 204. */
   readonly handle: (call: Call) => unknown
 }
@@ -36,7 +38,8 @@ type Store = Pick<RegistryStore, 'cached' | 'read' | 'change'>
 export interface CallOptions {
   readonly params: Readonly<Record<string, string>>
   readonly query: URLSearchParams
-  readonly body: Uint8Array
+  /** Reads the body as JSON. It is called at most once. */
+  readonly readBody: () => Promise<unknown>
   /** The registry's own client. */
   readonly client: Client
   readonly store: Store
@@ -51,7 +54,8 @@ export class Call {
   readonly store: Store
   readonly permissions: Permissions
   readonly checking: Checking
-  readonly #body: Uint8Array
+  readonly #readBody: CallOptions['readBody']
+  #body: Promise<Body> | null = null
 
   constructor(options: CallOptions) {
     this.params = options.params
@@ -60,7 +64,7 @@ export class Call {
     this.store = options.store
     this.permissions = options.permissions
     this.checking = options.checking
-    this.#body = options.body
+    this.#readBody = options.readBody
   }
 
   /** The context in the path. It may be written as `name`, `.name` or `:.name:`. */
@@ -114,8 +118,10 @@ export class Call {
     return items.slice(offset, offset + (limit < 0 ? limitMax : Math.min(limit, limitMax)))
   }
 
-  body(): Body {
-    return parseBody(this.#body)
+  /** Reads the body from the connection, so authorize the caller first. */
+  body(): Promise<Body> {
+    this.#body ??= this.#readBody().then(bodyOf)
+    return this.#body
   }
 
   /** Reads the current state, resolves an alias in the path, and authorizes the operation on the resulting subject. */

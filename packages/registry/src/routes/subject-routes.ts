@@ -5,7 +5,7 @@ import { findVersion, listSubjects, requireVersion, requireVersions, versionNotF
 import { Submission } from '../rules/submission.ts'
 import type { RegistryState, Version } from '../store/state.ts'
 import { ALL_CONTEXTS, contextOf, qualify } from '../subject-names.ts'
-import { schemaRequestOf } from './bodies.ts'
+import { SCHEMA_BODY_BYTES_MAX, schemaRequestOf } from './bodies.ts'
 import { type Call, PlainText, type Route } from './call.ts'
 
 export const SUBJECT_ROUTES: readonly Route[] = [
@@ -22,6 +22,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/subjects/:subject/versions',
+    bodyBytesMax: SCHEMA_BODY_BYTES_MAX,
     query: ['normalize', 'format'],
     about:
       'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written, unless `version` is -1 and the schema is not the latest.',
@@ -37,6 +38,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/subjects/:subject',
+    bodyBytesMax: SCHEMA_BODY_BYTES_MAX,
     query: ['normalize', 'format', 'deleted'],
     about: 'Returns the version of the subject that has the schema in the body.',
     async handle(call) {
@@ -125,6 +127,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/compatibility/subjects/:subject/versions',
+    bodyBytesMax: SCHEMA_BODY_BYTES_MAX,
     query: ['verbose', 'normalize'],
     about: 'Tests a schema against the versions that a registration would be checked against.',
     async handle(call) {
@@ -135,6 +138,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
   {
     method: 'POST',
     path: '/compatibility/subjects/:subject/versions/:version',
+    bodyBytesMax: SCHEMA_BODY_BYTES_MAX,
     query: ['verbose', 'normalize'],
     about:
       'Tests a schema against one version. Any valid schema is compatible with `latest` of a subject without versions.',
@@ -149,7 +153,7 @@ export const SUBJECT_ROUTES: readonly Route[] = [
 
 /** Authorizes the references before they are resolved, because the errors would reveal which versions exist. */
 async function submissionOf(call: Call, subject: string): Promise<Submission> {
-  const request = schemaRequestOf(call.body())
+  const request = schemaRequestOf(await call.body())
   const referenced = request.references.map((reference) => qualify(reference.subject, contextOf(subject)))
   await call.permissions.requireAllReadable(referenced)
   return new Submission({ subject, request, normalize: call.flag('normalize'), checking: call.checking })

@@ -37,7 +37,7 @@ export class MemoryRegistry {
     const call = new Call({
       params: request.params ?? {},
       query: new URLSearchParams(request.query),
-      body: Buffer.from(JSON.stringify(request.body ?? {})),
+      readBody: async () => JSON.parse(JSON.stringify(request.body ?? {})),
       client: NO_CLIENT,
       store: { cached: null, read: async () => this.#state, change: (decide) => this.#change(decide, request) },
       permissions: PERMISSIONS,

@@ -1,20 +1,19 @@
 /** Owns the threads of the services that have been used in this process, and connects the services to this process's brokers. */
 
-import type { HttpRequest } from '@ottla/base/http'
 import { type Logger, NodeLogger } from '@ottla/base/logging'
+import { memoryBytesMax } from '@ottla/base/process'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemClock, systemTimers as timers } from '@ottla/base/time'
 import type { Broker } from '@ottla/broker'
 import { configFor, type StartOptions } from '@ottla/broker/options'
 import { servicePrincipal } from '@ottla/broker/service-principal'
-import type { ForwardedCaller, OwnIdentity, Traffic } from '@ottla/service/host'
+import type { OwnIdentity, Traffic } from '@ottla/service/host'
 import { type ServiceEntry, settingsOf } from '../services.ts'
 import { BrokerAccess, type ServingAddresses } from './broker-access.ts'
+import { portPolicy } from './port-policy.ts'
 import { RegisteredIds } from './registered-ids.ts'
-import { callService, type Dispatch } from './service-calls.ts'
+import type { Handler } from './request-channel.ts'
 import { ServiceThread } from './service-thread.ts'
-
-const THIS_MACHINE = ['127.0.0.1', '::1']
 
 export interface ServingBrokers extends ServingAddresses {
   readonly traffic: () => Promise<Traffic>
@@ -22,7 +21,7 @@ export interface ServingBrokers extends ServingAddresses {
   readonly signPrincipal?: Broker['signPrincipal']
 }
 
-type Host = ServingBrokers & { readonly dispatch: Dispatch }
+type Host = ServingBrokers & { readonly dispatch: Handler }
 
 export class HostedServices implements AsyncDisposable {
   readonly #stack = new AsyncDisposableStack()
@@ -50,16 +49,19 @@ export class HostedServices implements AsyncDisposable {
     const { addresses } = this.#access
     const known = this.#threads.get(service.name)
     if (known?.config.cluster === addresses.cluster) return known
+    known?.retire()
+    const { name, access } = service
     const { config } = configFor(this.#options)
     const settings = settingsOf(service, (name) => (config.isSet(name) ? config.text(name) : null))
+    const policy = portPolicy(config, this.#options.http)
     const thread = new ServiceThread({
-      config: { name: service.name, access: service.access, settings, ...addresses, own: this.#identityOf(service) },
+      config: { name, access, policy, settings, ...addresses, own: this.#identityOf(service) },
       threads,
       timers,
       logger: this.#logger,
       traffic: this.#brokers.traffic,
-      callerOf: (request) => this.#callerOf(request),
-      call: (call) => callService(this.#brokers.dispatch, call),
+      dispatch: this.#brokers.dispatch,
+      memoryBytesMax: (this.#options.ports?.memoryBytesMax ?? memoryBytesMax)(),
     })
     this.#threads.set(service.name, this.#stack.use(thread))
     return thread
@@ -82,15 +84,8 @@ export class HostedServices implements AsyncDisposable {
   /** Returns the identity of the service's own client. The supervisor cannot sign principals, so its services connect anonymously. */
   #identityOf({ name, owns }: ServiceEntry): OwnIdentity | undefined {
     const principal = owns && servicePrincipal(name, owns)
-    const signed = principal && this.#brokers.signPrincipal?.({ address: THIS_MACHINE[0]!, principal })
+    const signed = principal && this.#brokers.signPrincipal?.({ address: '127.0.0.1', principal })
     return signed ? { cluster: this.#access.clusterForServices, signed } : undefined
-  }
-
-  #callerOf({ remoteAddress: address, principal }: HttpRequest): ForwardedCaller | null {
-    // An anonymous local caller needs no forwarded identity, because the brokers already see this machine's address.
-    if (principal === null && THIS_MACHINE.includes(address)) return null
-    const signed = this.#brokers.signPrincipal?.({ address, principal }) ?? null
-    return signed && { address, principal, signed }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,35 +1,146 @@
 /**
- * The worker thread's side of service-thread.ts. Passes the host's messages to the service, and sends the service's log entries
- * and queries back to the host.
+ * The worker thread's side of service-thread.ts. It serves the requests that the host forwards, and parses the requests of the connections
+ * that the host has handed over. Those for another service or a probe go back to the host.
  */
-import { type Deferred, deferred, freeBuffer } from '@ottla/base'
-import type { HttpReply } from '@ottla/base/http'
+import { type Deferred, deferred } from '@ottla/base'
+import { HttpConnections, type HttpRequest, type HttpResponse } from '@ottla/base/http'
 import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
+import { ConnectionRelay } from '@ottla/base/network'
 import type { BackgroundThreadHost } from '@ottla/base/threads'
-import type { ServiceCall, Traffic } from '@ottla/service/host'
+import type { Timers } from '@ottla/base/time'
+import {
+  type Arrival,
+  originsIn,
+  respondToWebApp,
+  type ServiceRequest,
+  serviceRequestOf,
+  type Traffic,
+} from '@ottla/service/host'
 import type { RuntimePorts, ServiceRuntime } from '@ottla/service/runtime'
-import type { FromThread, ToThread } from './thread-messages.ts'
+import { RequestChannel } from './request-channel.ts'
+import { CONNECTIONS_MAX, type FromThread, type ThreadData, type ToThread } from './thread-messages.ts'
 
 export type Runtime = Pick<ServiceRuntime, 'handle' | 'metrics'>
 
-interface Open {
-  readonly leaving: AbortController
-  stream: AsyncIterator<string | Uint8Array> | null
+export interface ServeOptions {
+  readonly openRuntime: (ports: RuntimePorts) => Promise<Runtime>
+  /** Returns the URL without the path of the service, or null if the URL is not for this service. */
+  readonly ownUrl: (url: string) => string | null
+  readonly timers: Pick<Timers, 'endOfTurn'>
 }
 
-/** A shared abort reason. The default reason would capture a stack trace for each request. */
-const DONE = new DOMException('The response has ended', 'AbortError')
-
-function end({ stream }: Open): void {
-  stream?.return?.().catch(() => {})
+/** Requests wait while the service opens. Resolves once it is open, and rejects as `openRuntime` does. */
+export async function serveRequests(host: BackgroundThreadHost, options: ServeOptions): Promise<void> {
+  const server = new ThreadServer(host, options)
+  host.onMessage = (message) => server.receive(message as ToThread)
+  await server.runtime
 }
 
-/**
- * Frees a request body immediately. Waiting for garbage collection would use too much memory, because unauthenticated callers can send many
- * large bodies, which are rejected only after they have arrived.
- */
-function free({ buffer, byteOffset, length }: Uint8Array): void {
-  freeBuffer(Buffer.from(buffer as ArrayBuffer, byteOffset, length))
+class ThreadServer {
+  readonly runtime: Promise<Runtime>
+  readonly #data: ThreadData
+  readonly #options: ServeOptions
+  readonly #post: (message: FromThread) => void
+  readonly #origins: readonly string[]
+  readonly #channel: RequestChannel
+  readonly #relay: ConnectionRelay
+  #http: Promise<HttpConnections> | null = null
+  #traffic: Deferred<Traffic | null> | null = null
+  /** The requests other than GET and HEAD whose response is not complete. */
+  #changeCount = 0
+  #isRetired = false
+
+  constructor(host: BackgroundThreadHost, options: ServeOptions) {
+    const post = (message: FromThread): void => host.post(message)
+    this.#data = host.data as ThreadData
+    this.#options = options
+    this.#post = post
+    this.#origins = originsIn(this.#data.config.settings['allowed.origins'])
+    this.#channel = new RequestChannel({ post, handle: (request, gone) => this.#handle(request, gone) })
+    this.#relay = new ConnectionRelay({ post: (frames) => post({ kind: 'frames', frames }), timers: options.timers })
+    this.runtime = options.openRuntime({
+      logger: forwardingLogger(post),
+      traffic: () => this.#countTraffic(),
+      call: (request, gone) => this.#channel.send(request, gone),
+    })
+  }
+
+  receive(message: ToThread): void {
+    if (message.kind === 'frames') this.#relay.receive(message.frames)
+    else if (message.kind === 'connection') this.#accept(message)
+    else if (message.kind === 'scrape') this.#sendMetrics()
+    else if (message.kind === 'traffic') {
+      this.#traffic?.resolve(message.traffic)
+      this.#traffic = null
+    } else if (message.kind === 'retire') {
+      this.#isRetired = true
+      this.#reportIfDrained()
+    } else this.#channel.receive(message)
+  }
+
+  #accept({ id, peer, arrival }: ToThread & { kind: 'connection' }): void {
+    const connection = this.#relay.open(id, peer)
+    let isClosed = false
+    connection.pause()
+    connection.handlers = { onData: () => {}, onClose: () => (isClosed = true) }
+    this.#http ??= HttpConnections.open({
+      respond: (request) => this.#respond(request, request.context as Arrival),
+    })
+    void this.#http.then((http) => {
+      if (isClosed) return
+      if (http.count >= CONNECTIONS_MAX && !http.closeIdle()) connection.destroy()
+      else http.take(connection, { begin: null, principal: null, context: arrival, closed: () => {} })
+    })
+  }
+
+  async #respond(request: HttpRequest, arrival: Arrival): Promise<HttpResponse> {
+    const [whole, { gone }] = [serviceRequestOf(request, arrival), request]
+    const url = this.#isRetired ? null : this.#options.ownUrl(request.url)
+    if (url === null) {
+      this.#countIfChange(whole, gone)
+      const response = await this.#channel.send(whole, gone)
+      return this.#isRetired ? { ...response, headers: { ...response.headers, connection: 'close' } } : response
+    }
+    const respond = (): Promise<HttpResponse> => this.#handle({ ...whole, url }, gone)
+    if (this.#data.config.access?.isForWebApps !== true) return await respond()
+    return await respondToWebApp(request, { origins: this.#origins, respond })
+  }
+
+  async #handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
+    this.#countIfChange(request, gone)
+    const response = await (await this.runtime).handle(request, gone)
+    if (!gone.aborted && request.isFromHost !== true) Atomics.add(this.#data.statusCounts, response.status, 1)
+    return response
+  }
+
+  #countIfChange({ method }: ServiceRequest, gone: AbortSignal): void {
+    if (method === 'GET' || method === 'HEAD' || gone.aborted) return
+    this.#changeCount++
+    const complete = (): void => {
+      this.#changeCount--
+      this.#reportIfDrained()
+    }
+    gone.addEventListener('abort', complete, { once: true })
+  }
+
+  #reportIfDrained(): void {
+    if (!this.#isRetired || this.#changeCount > 0) return
+    this.#relay.flush()
+    this.#post({ kind: 'drained' })
+  }
+
+  #sendMetrics(): void {
+    // If the service cannot start, the thread fails.
+    this.runtime.then((runtime) => this.#post({ kind: 'metrics', text: runtime.metrics() })).catch(() => {})
+  }
+
+  #countTraffic(): Promise<Traffic | null> {
+    if (this.#traffic !== null) return this.#traffic.promise
+    const counting = deferred<Traffic | null>()
+    this.#traffic = counting
+    this.#post({ kind: 'count-traffic' })
+    return counting.promise
+  }
 }
 
 function forwardingLogger(send: (message: FromThread) => void, own: LogFields = {}): Logger {
@@ -43,96 +154,4 @@ function forwardingLogger(send: (message: FromThread) => void, own: LogFields = 
   }
   const child = (fields: LogFields): Logger => forwardingLogger(send, { ...own, ...fields })
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), child }
-}
-
-/** Tracks the thread's requests to other services until the host responds. */
-class PendingCalls {
-  readonly #post: (message: FromThread) => void
-  readonly #replies = new Map<number, Deferred<HttpReply>>()
-  #lastId = 0
-
-  constructor(post: (message: FromThread) => void) {
-    this.#post = post
-  }
-
-  send(call: ServiceCall): Promise<HttpReply> {
-    const [id, reply] = [++this.#lastId, deferred<HttpReply>()]
-    this.#replies.set(id, reply)
-    this.#post({ kind: 'call', id, call })
-    return reply.promise
-  }
-
-  resolve(id: number, reply: HttpReply): void {
-    this.#replies.get(id)?.resolve(reply)
-    this.#replies.delete(id)
-  }
-}
-
-/** Requests wait while the service opens. Resolves once it is open, and rejects as `openRuntime` does. */
-export async function serveRequests(
-  host: BackgroundThreadHost,
-  openRuntime: (ports: RuntimePorts) => Promise<Runtime>,
-): Promise<void> {
-  const open = new Map<number, Open>()
-  const send = (message: FromThread): void => host.post(message)
-  let counting: Deferred<Traffic | null> | null = null
-  const traffic = (): Promise<Traffic | null> => {
-    if (counting !== null) return counting.promise
-    counting = deferred()
-    send({ kind: 'count-traffic' })
-    return counting.promise
-  }
-  const calls = new PendingCalls(send)
-  const runtime = openRuntime({ logger: forwardingLogger(send), traffic, call: (call) => calls.send(call) })
-  /** Reports a failed request to the host. The handler's resources are freed later, when the host closes the request. */
-  const failed = (id: number, error: unknown): void => {
-    send({ kind: 'failed', id, message: error instanceof Error ? error.message : String(error) })
-  }
-
-  async function begin({ id, request }: ToThread & { kind: 'request' }): Promise<void> {
-    const one: Open = { leaving: new AbortController(), stream: null }
-    open.set(id, one)
-    const { body, ...head } = await (await runtime)
-      .handle(request, one.leaving.signal)
-      .finally(() => free(request.body))
-    const isWhole = typeof body === 'string' || body instanceof Uint8Array
-    if (!isWhole) one.stream = body[Symbol.asyncIterator]()
-    // If the caller has already disconnected, the host still needs a reply so that it can release the request's memory budget.
-    if (one.leaving.signal.aborted) {
-      end(one)
-      return send({ kind: 'end', id })
-    }
-    send({ kind: 'answer', id, respond: { ...head, body: isWhole ? body : null } })
-  }
-
-  async function next(id: number): Promise<void> {
-    const { done, value } = (await open.get(id)?.stream?.next()) ?? { done: true }
-    send(done === true ? { kind: 'end', id } : { kind: 'part', id, part: value })
-  }
-
-  async function metrics(id: number): Promise<void> {
-    send({ kind: 'part', id, part: (await runtime).metrics() })
-  }
-
-  function done(id: number): void {
-    const one = open.get(id)
-    open.delete(id)
-    one?.leaving.abort(DONE)
-    if (one !== undefined) end(one)
-  }
-
-  host.onMessage = (received) => {
-    const message = received as ToThread
-    if (message.kind === 'traffic') {
-      counting?.resolve(message.traffic)
-      counting = null
-      return
-    }
-    const { id } = message
-    if (message.kind === 'called') return calls.resolve(id, message.reply)
-    if (message.kind === 'done') return done(id)
-    const replying = message.kind === 'request' ? begin(message) : message.kind === 'next' ? next(id) : metrics(id)
-    replying.catch((error) => failed(id, error))
-  }
-  await runtime
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { NodeNetwork } from '@ottla/base/network'
 import { selfSigned, testClientTls } from '@ottla/base/testing/certificates.ts'
@@ -222,6 +223,7 @@ test('with mTLS and SASL, console requests need both a certificate and a passwor
     principal: null,
     gone: new AbortController().signal,
     body: async () => Buffer.alloc(0),
+    chunks: null,
   })
   assert.equal(elsewhere.status, 403)
   assert.match(String(elsewhere.body), /open https:\/\/127\.0\.0\.1:\d+ in a browser that has a client certificate/)
@@ -252,6 +254,7 @@ test('brokers use the console user’s IP address for logging and for ACL checks
       principal: null,
       gone: gone.signal,
       body: async () => body,
+      chunks: Readable.from([body]),
     })
     gone.abort()
     return response.status

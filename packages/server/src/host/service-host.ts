@@ -5,8 +5,16 @@
  */
 import { getOrInsert } from '@ottla/base'
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
-import { configFor, type HttpServices, NO_CONSOLE, type SchemaIds, type StartOptions } from '@ottla/broker/options'
-import type { ServiceEntry } from '../services.ts'
+import {
+  configFor,
+  type HttpOwner,
+  type HttpServices,
+  NO_CONSOLE,
+  type SchemaIds,
+  type StartOptions,
+} from '@ottla/broker/options'
+import type { Arrival, ServiceRequest } from '@ottla/service/host'
+import { type ServiceEntry, serviceAt } from '../services.ts'
 import type { HostedServices, ServingBrokers } from './hosted-services.ts'
 
 const text = (status: number, body: string): HttpResponse => ({ status, contentType: 'text/plain', body })
@@ -29,17 +37,18 @@ const NOT_SERVING: HttpResponse = {
   body: '{"message":"The broker is starting or stopping"}\n',
 }
 
+const THIS_MACHINE = ['127.0.0.1', '::1']
+/** Matches the path in the request line. A connection whose first read does not contain the whole path is parsed by the broker's thread. */
+const REQUEST_PATH = /^[A-Z]+ ([^ ?]+)[ ?]/
+const REQUEST_LINE_BYTES_MAX = 512
+
 export class ServiceHost implements HttpServices, AsyncDisposable {
   readonly schemaIds: SchemaIds | undefined
   readonly #options: StartOptions
-  /**
-   * The services in routing order, longest path first. Among services with the same path, a service that accepts only some requests comes
-   * first.
-   */
   readonly #services: readonly ServiceEntry[]
   #brokers: ServingBrokers | null = null
   #hosted: Promise<HostedServices> | null = null
-  #webApps: Promise<typeof import('@ottla/service/host')> | null = null
+  #library: Promise<typeof import('@ottla/service/host')> | null = null
   /** The allowed origins, keyed by service name. */
   readonly #origins = new Map<string, readonly string[]>()
   /** The schema id validator. It is created lazily, when a topic first requires validation. */
@@ -47,7 +56,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
 
   constructor(options: StartOptions, services: readonly ServiceEntry[]) {
     this.#options = options
-    this.#services = services.toSorted((a, b) => b.path.length - a.path.length || Number(!a.only) - Number(!b.only))
+    this.#services = services
     const registry = services.find(({ name }) => name === 'registry')
     this.schemaIds = registry && {
       check: (use, rules) => {
@@ -70,38 +79,73 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   }
 
   async respond(request: HttpRequest, listener?: string): Promise<HttpResponse> {
-    const page = listener === undefined ? undefined : OPERATIONAL_RESPONSES.get(request.url)
-    if (page !== undefined) return page
-    const found = route(this.#services, request.url)
+    const { serviceRequestOf } = await this.#load()
+    return await this.#dispatch(serviceRequestOf(request, this.#arrivalOf(request, listener)), request.gone)
+  }
+
+  async ownerOf(begin: Buffer, listener: string): Promise<HttpOwner | null> {
+    const path = REQUEST_PATH.exec(begin.toString('latin1', 0, REQUEST_LINE_BYTES_MAX))?.[1]
+    const service = path === undefined ? undefined : serviceAt(this.#services, path)?.service
+    if (service?.isOnDataPath !== true || this.#brokers === null) return null
+    // After a failure the broker's thread serves the connection, and reports the error.
+    const hosted = await this.#open(this.#brokers).catch(() => null)
+    if (hosted === null || this.#brokers === null) return null
+    const thread = hosted.threadOf(service)
+    return ({ principal, ...connection }) =>
+      thread.take(connection, this.#arrivalOf({ remoteAddress: connection.socket.remoteAddress, principal }, listener))
+  }
+
+  #arrivalOf(
+    { remoteAddress: address, principal }: Pick<HttpRequest, 'remoteAddress' | 'principal'>,
+    listener: string | undefined,
+  ): Arrival {
+    // An anonymous local caller needs no forwarded identity, because the brokers already see this machine's address.
+    const isKnown = principal === null && THIS_MACHINE.includes(address)
+    const signed = isKnown ? null : this.#brokers?.signPrincipal?.({ address, principal })
+    // The signature is copied, because a message to a thread would copy the whole pooled buffer.
+    return {
+      ...(listener && { listener }),
+      ...(signed && { caller: { address, principal, signed: new Uint8Array(signed) } }),
+    }
+  }
+
+  async #dispatch(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
+    const page = request.listener && OPERATIONAL_RESPONSES.get(request.url.split('?', 1)[0]!)
+    if (page) return page
+    const found = serviceAt(this.#services, request.url)
     if (found === null) return text(404, NO_CONSOLE)
     const { service, url } = found
-    const respond = (): Promise<HttpResponse> => this.#dispatch(service, { request: { ...request, url }, listener })
+    const respond = (): Promise<HttpResponse> => this.#forward(service, { request: { ...request, url }, gone })
     if (service.access?.isForWebApps !== true) return await respond()
-    this.#webApps ??= import('@ottla/service/host')
-    const { respondToWebApp, originsIn } = await this.#webApps
+    const { respondToWebApp, originsIn } = await this.#load()
     const origins = getOrInsert(this.#origins, service.name, () =>
       originsIn(configFor(this.#options).config.text(`${service.name}.allowed.origins`) ?? ''),
     )
     return await respondToWebApp(request, { origins, respond })
   }
 
-  async #dispatch(
+  async #forward(
     service: ServiceEntry,
-    { request, listener }: { readonly request: HttpRequest; readonly listener: string | undefined },
+    { request, gone }: { readonly request: ServiceRequest; readonly gone: AbortSignal },
   ): Promise<HttpResponse> {
     if (this.#brokers === null) return NOT_SERVING
     try {
       const hosted = await this.#open(this.#brokers)
       if (this.#brokers === null) return NOT_SERVING
-      return await hosted.threadOf(service).respond(request, listener)
+      return await hosted.threadOf(service).respond(request, gone)
     } catch (error) {
-      if (!request.gone.aborted)
+      if (!gone.aborted)
         this.#options.ports?.logger?.error(`The ${service.name} failed to handle a request`, {
           event: 'service.dispatch-failed',
           error,
         })
       throw error
     }
+  }
+
+  #load(): Promise<typeof import('@ottla/service/host')> {
+    this.#library ??= import('@ottla/service/host')
+    return this.#library
   }
 
   async metrics(): Promise<string> {
@@ -118,7 +162,7 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
   #open(brokers: ServingBrokers): Promise<HostedServices> {
     this.#hosted ??= import('./hosted-services.ts')
       .then(({ HostedServices }) =>
-        HostedServices.open(this.#options, { ...brokers, dispatch: this.respond.bind(this) }),
+        HostedServices.open(this.#options, { ...brokers, dispatch: this.#dispatch.bind(this) }),
       )
       .catch((error) => {
         // Discard the failed attempt, so that the next request retries.
@@ -132,17 +176,4 @@ export class ServiceHost implements HttpServices, AsyncDisposable {
     this.#brokers = null
     await (await this.#hosted?.catch(() => null))?.[Symbol.asyncDispose]()
   }
-}
-
-/** Returns the first service whose path is a prefix of the URL, and the rest of the URL, which is not decoded. */
-function route(services: readonly ServiceEntry[], url: string): { service: ServiceEntry; url: string } | null {
-  // Some proxies send an absolute URL.
-  const target = url.replace(/^https?:\/\/[^/?]*/i, '')
-  for (const service of services) {
-    const isRoot = service.path === '/'
-    const rest = isRoot ? target : target.slice(service.path.length)
-    if (!isRoot && !(target.startsWith(service.path) && /^([/?]|$)/.test(rest))) continue
-    if (service.only?.test(rest.split('?', 1)[0]!) !== false) return { service, url: rest.replace(/^\/?/, '/') }
-  }
-  return null
 }

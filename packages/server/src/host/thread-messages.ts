@@ -1,40 +1,39 @@
-/**
- * The messages between the HTTP server and a service's thread. The HTTP server pulls each chunk of a streamed response, so the thread
- * produces no faster than the caller reads.
- */
-
-import type { HttpReply, HttpResponse } from '@ottla/base/http'
+/** The messages between the host and a service's thread. */
 import type { LogFields, LogLevel } from '@ottla/base/logging'
-import type { ServiceCall, ServiceRequest, Traffic } from '@ottla/service/host'
+import type { Peer } from '@ottla/base/network'
+import type { Arrival, ServiceConfig, Traffic } from '@ottla/service/host'
+import type { ChannelMessage } from './request-channel.ts'
 
-/** A message to the thread, which responds with exactly one Reply that has the same id. */
-export type ThreadRequest =
-  | { readonly kind: 'request'; readonly id: number; readonly request: ServiceRequest }
-  /** Requests the next chunk of a streamed response. */
-  | { readonly kind: 'next'; readonly id: number }
-  /** Requests the metrics, which are sent as a chunk. */
-  | { readonly kind: 'metrics'; readonly id: number }
+/** The connections that one thread owns. Above the limit, it closes the connection that has been idle longest. */
+export const CONNECTIONS_MAX = 2_000
 
-export type Reply =
-  | { readonly kind: 'answer'; readonly id: number; readonly respond: PlainResponse }
-  | { readonly kind: 'part'; readonly id: number; readonly part: string | Uint8Array }
-  | { readonly kind: 'end'; readonly id: number }
-  | { readonly kind: 'failed'; readonly id: number; readonly message: string }
+export interface ThreadData {
+  readonly config: ServiceConfig
+  /** The number of responses by status. The memory is shared, so that the counts outlive the thread. */
+  readonly statusCounts: Uint32Array
+}
+
+/** The frames of the connections that the thread owns (ConnectionRelay). */
+interface Frames {
+  readonly kind: 'frames'
+  readonly frames: Uint8Array
+}
 
 export type ToThread =
-  | ThreadRequest
-  /** Signals that the caller has disconnected, or has received the whole response. */
-  | { readonly kind: 'done'; readonly id: number }
+  | ChannelMessage
+  | Frames
+  | { readonly kind: 'connection'; readonly id: number; readonly peer: Peer; readonly arrival: Arrival }
+  /** The thread responds with `metrics`. */
+  | { readonly kind: 'scrape' }
   | { readonly kind: 'traffic'; readonly traffic: Traffic | null }
-  | { readonly kind: 'called'; readonly id: number; readonly reply: HttpReply }
+  /** The thread passes the further requests of its connections to the host, and sends `drained` when no change is in flight. */
+  | { readonly kind: 'retire' }
 
 export type FromThread =
-  | Reply
+  | ChannelMessage
+  | Frames
   | { readonly kind: 'log'; readonly level: LogLevel; readonly message: string; readonly fields: LogFields }
-  /** The host responds with a `traffic` message. */
+  | { readonly kind: 'metrics'; readonly text: string }
+  /** The host responds with `traffic`. */
   | { readonly kind: 'count-traffic' }
-  /** The host responds with a `called` message. The thread assigns the ids of these calls. */
-  | { readonly kind: 'call'; readonly id: number; readonly call: ServiceCall }
-
-/** A null body means that the response is streamed. */
-export type PlainResponse = Omit<HttpResponse, 'body'> & { readonly body: string | Uint8Array | null }
+  | { readonly kind: 'drained' }

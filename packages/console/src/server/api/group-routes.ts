@@ -1,5 +1,6 @@
 /** The routes for consumer groups: list, members and lag, deletion, and offset resets. */
-import { deleteGroups } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import { deleteGroups, describeGroups } from '@ottla/client/admin'
 import { countJobs, groupSettings, retryDeadJobs } from '@ottla/client/queue'
 import { describe, GROUP_MS_MAX, groupStats, lagHistory, STATS_GROUPS_MAX, summaries } from '@ottla/insight/groups'
 import { HttpError, orThrow } from '@ottla/service'
@@ -7,6 +8,8 @@ import { carryOut, moveOf, planMove, plannedChange } from '../offset-moves.ts'
 import { type Route, wholeOf } from './route.ts'
 
 const MINUTES_MAX = 60
+/** Fits the offsets of about 30,000 partitions. */
+const OFFSETS_BYTES_MAX = 4 * 1024 * 1024
 
 export const GROUP_ROUTES: readonly Route[] = [
   {
@@ -84,6 +87,8 @@ export const GROUP_ROUTES: readonly Route[] = [
     path: '/groups/{name}/offsets/plan',
     summary: 'Preview an offset reset. Changes nothing',
     takes: 'OffsetMove',
+    bodyBytesMax: OFFSETS_BYTES_MAX,
+    authorize: authorizeGroup,
     gives: 'OffsetPlan',
     changes: false,
     handle: async ({ part, body }, { client }) => await planMove(client, part('name'), moveOf(body)),
@@ -93,6 +98,8 @@ export const GROUP_ROUTES: readonly Route[] = [
     path: '/groups/{name}/offsets',
     summary: 'Reset the offsets of an empty group. Returns the new offsets',
     takes: 'OffsetChange',
+    bodyBytesMax: OFFSETS_BYTES_MAX,
+    authorize: authorizeGroup,
     gives: 'OffsetPlan',
     handle: async ({ part, body }, { client }) => {
       const plan = await plannedChange(client, part('name'), body)
@@ -101,3 +108,9 @@ export const GROUP_ROUTES: readonly Route[] = [
     },
   },
 ]
+
+/** Rejects unless the caller may describe the group. */
+async function authorizeGroup(group: string, client: Client): Promise<void> {
+  const [described] = await describeGroups(client, [group])
+  if (described?.error?.error === 'GROUP_AUTHORIZATION_FAILED') throw described.error
+}

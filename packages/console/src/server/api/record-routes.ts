@@ -24,7 +24,7 @@ import {
   withReadTimeout,
 } from '@ottla/insight/records'
 import { partitionForKey } from '@ottla/protocol/records'
-import { HttpError, orThrow } from '@ottla/service'
+import { authorizeTopic, HttpError, orThrow } from '@ottla/service'
 import type { RecordLine, RecordPlace, RecordRow, SearchEnd } from '../../api.ts'
 import { type ApiCall, type ApiContext, objectOf, type Route, textIn, wholeIn, wholeOf } from './route.ts'
 
@@ -48,6 +48,11 @@ const SEARCH_QUERY = {
   limit: `The maximum number of records. Default: ${LIMIT_DEFAULT}; at most ${LIMIT_MAX}`,
 }
 
+/** Fits the cursor of a topic with 100,000 partitions. */
+const CURSOR_BYTES_MAX = 4 * 1024 * 1024
+/** Fits the largest record that the producer sends, even if each byte is escaped. */
+const NEW_RECORD_BYTES_MAX = 8 * 1024 * 1024
+
 export const RECORD_ROUTES: readonly Route[] = [
   {
     method: 'GET',
@@ -68,6 +73,8 @@ export const RECORD_ROUTES: readonly Route[] = [
     summary: 'Continue a search from the cursor at the end of a previous response. Changes nothing',
     query: SEARCH_QUERY,
     takes: 'SearchCursor',
+    bodyBytesMax: CURSOR_BYTES_MAX,
+    authorize: (topic, client) => authorizeTopic(client, { topic, operation: 'read' }),
     gives: 'RecordLine',
     changes: false,
     handle: (call, context) => searchLines(call, context, textIn(objectOf(call.body), 'cursor')),
@@ -93,6 +100,8 @@ export const RECORD_ROUTES: readonly Route[] = [
     path: '/topics/{name}/records',
     summary: 'Produce a record',
     takes: 'NewRecord',
+    bodyBytesMax: NEW_RECORD_BYTES_MAX,
+    authorize: (topic, client) => authorizeTopic(client, { topic, operation: 'write' }),
     gives: 'RecordPlace',
     handle: async ({ part, body }, { client }) => await send(client, part('name'), objectOf(body)),
   },

@@ -35,6 +35,10 @@ export interface Route {
   readonly takes?: string
   readonly gives?: string
   readonly query?: Readonly<Record<string, string>>
+  /** The size limit of the request body. Default: 64 KiB. */
+  readonly bodyBytesMax?: number
+  /** Rejects if the caller may not use the route. It runs before the body is read, and is required for a limit above the default. */
+  readonly authorize?: (name: string, client: Client) => Promise<unknown>
   /** Set to false for a POST route that is read-only. */
   readonly changes?: false
   /** Resolves with the value to send as JSON, undefined for no body, or a stream of lines for JSON Lines. */

@@ -22,6 +22,8 @@ export const API = '/api/v1'
  */
 const OPENED_RECORDS_MAX = 8
 
+export const BODY_BYTES_MAX = 64 * 1024
+
 export const ROUTES: readonly Route[] = [
   {
     method: 'GET',
@@ -53,7 +55,10 @@ export function addApi(
       const client = await env.client()
       if (!memories.has(client)) memories.set(client, new ClusterMemory())
       const part = (name: string): string => req.param(name) ?? ''
-      const call = { part, query: new URL(req.url).searchParams, body: jsonOf(await req.text()) }
+      await route.authorize?.(part('name'), client)
+      const limit = { bytesMax: route.bodyBytesMax ?? BODY_BYTES_MAX }
+      const body = route.takes === undefined ? null : ((await env.body.json(limit)) ?? null)
+      const call = { part, query: new URL(req.url).searchParams, body }
       return await respond(route, call, {
         ...shared,
         ...env,
@@ -112,14 +117,5 @@ function checkEncoding(path: string): void {
     } catch {
       throw new HttpError(400, `"${segment}" is not percent-encoded UTF-8`)
     }
-  }
-}
-
-function jsonOf(text: string): unknown {
-  if (text === '') return null
-  try {
-    return JSON.parse(text)
-  } catch (error) {
-    throw new HttpError(400, `The body is not JSON: ${(error as Error).message}`)
   }
 }

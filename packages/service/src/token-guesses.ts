@@ -4,7 +4,7 @@
  */
 import type { Logger } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
-import { blockOf } from '@ottla/service/host'
+import { blockOf } from './address-block.ts'
 
 const WAIT_MS = 1_000
 /** The maximum number of delayed responses pending for one address. */

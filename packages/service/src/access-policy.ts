@@ -1,0 +1,58 @@
+/**
+ * The access policy of an address, for all its services. It turns the operator's settings into the rules that guard.ts enforces:
+ *
+ * - A listener with SASL or client certificates authenticates the callers of every service.
+ * - Otherwise, once any service has a token, no service is anonymous unless `NAME.allow.anonymous` opens it. A proxy makes remote callers
+ *   look local, and a token that closed only one service of a port would protect nothing.
+ * - Without any token, a service admits the callers that its entry names.
+ * - On a loopback address, anonymous callers must use a host name that another site cannot rebind to this machine.
+ * - A plaintext `--http` address serves no service if all listeners use TLS.
+ */
+import type { AccessPolicy, ClusterAddress, ServiceConfig } from './service-config.ts'
+import { originsIn } from './web-apps.ts'
+
+/** The rules that decide who may use a service at one address. */
+export interface AccessRules extends AccessPolicy {
+  /** The name of the service. */
+  readonly name: string
+  /** The token that callers must present, unless the cluster has SASL. If it is null, the `anonymous` policy applies. */
+  readonly token: string | null
+  /** The secret of signed tokens, and the SASL credentials (USER:PASSWORD) with which their holders act. */
+  readonly jwt?: { readonly secret: string; readonly userInfo: string | null }
+  /** The token setting, possibly of another service, because of which this service admits no anonymous caller. */
+  readonly closedBy?: string
+  /** Whether the address serves no service, because it lacks the TLS that all listeners have. */
+  readonly lacksTls?: boolean
+  readonly isLoopback?: boolean
+  /** The host names that anonymous callers may use, besides localhost and IP addresses. */
+  readonly hosts?: readonly string[]
+  /** The origins that are allowed to make cross-origin requests to the service. */
+  readonly origins?: readonly string[]
+  readonly cluster: ClusterAddress
+}
+
+/** Returns the rules for callers on the given Kafka client listener or, if no listener is given, for callers on any other address. */
+export function rulesAt(
+  { name, settings, access, cluster, listeners, policy = {} }: ServiceConfig,
+  listener: string | undefined,
+): AccessRules {
+  const own = listener === undefined ? undefined : listeners?.[listener]
+  // Treat the `--http` address separately, because it may be reachable from networks that cannot reach any client listener.
+  const isForClients = own !== undefined || listeners === undefined
+  const isOpened = settings['allow.anonymous']?.toLowerCase() === 'true'
+  const secret = settings['jwt.secret']
+  const closedBy = secret === undefined ? policy.tokenSetting : `${name}.jwt.secret`
+  return {
+    ...access,
+    name,
+    anonymous: (access?.anonymous === 'clients' || isOpened) && isForClients ? 'clients' : 'local',
+    token: settings['token'] ?? null,
+    ...(secret !== undefined && { jwt: { secret, userInfo: settings['jwt.user.info'] ?? null } }),
+    ...(closedBy !== undefined && !isOpened && { closedBy }),
+    lacksTls: listener === undefined && policy.isHttpWithoutTls === true,
+    isLoopback: policy.loopback?.includes(listener ?? '') === true,
+    hosts: policy.allowedHosts ?? [],
+    origins: originsIn(settings['allowed.origins']),
+    cluster: own ?? cluster,
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Bounds the memory that the requests of one service use. There are three budgets:
+ *
+ * - **Bodies**: the bytes that were received or decompressed. A request that does not fit is rejected at once.
+ * - **Values**: what the bodies become, such as parsed JSON and records. A route estimates this from the bytes, before it builds anything.
+ *   A request waits for its turn, and reserves only once, so waiting requests cannot deadlock.
+ * - **Responses** that callers have not read yet.
+ */
+import { ByteBudget, deferred } from '@ottla/base'
+import type { Timers } from '@ottla/base/time'
+import { HttpError } from './http-error.ts'
+
+const MEBIBYTE = 1024 * 1024
+/** The total size of all request bodies. */
+export const BODIES_BYTES_MAX = 64 * MEBIBYTE
+/** An extra allowance for small requests, so that large records cannot block a configuration change. */
+const SMALL_BYTES_MAX = 64 * 1024
+const SMALL_BODIES_BYTES_MAX = 4 * MEBIBYTE
+/** Limits each caller to a fraction of the budget, so that a slow upload cannot exhaust it. */
+const CALLER_DIVISOR = 2
+/** The memory that all request bodies become. A request that needs more runs alone, and the limits of its route bound it. */
+export const VALUES_BYTES_MAX = 64 * MEBIBYTE
+/** A request that needs less does not wait. The limit on connections bounds the sum of such requests. */
+const UNCOUNTED_BYTES_MAX = 16 * 1024
+export const VALUES_WAIT_MS_MAX = 10_000
+/** A larger response is sent only when no other response is pending. */
+const RESPONSES_LENGTH_MAX = 64 * MEBIBYTE
+
+/** The memory of one request. Disposing of it releases the memory. */
+export interface RequestShare extends Disposable {
+  /** Charges more bytes of the body. Throws HttpError if they do not fit. */
+  addBody(bytes: number): void
+  /** Resolves when the memory is reserved. Rejects with HttpError. May be called once. */
+  reserveValues(bytes: number): Promise<void>
+}
+
+export class RequestMemory {
+  readonly #service: string
+  readonly #timers: Pick<Timers, 'after'>
+  readonly #bodyBytesByCaller = new Map<string, number>()
+  #bodiesBytes = 0
+  readonly #values = new ByteBudget('values of requests', VALUES_BYTES_MAX)
+  readonly #responses = new ByteBudget('responses', RESPONSES_LENGTH_MAX)
+
+  constructor(service: string, timers: Pick<Timers, 'after'>) {
+    this.#service = service
+    this.#timers = timers
+  }
+
+  /** The bytes that the bodies and their values use now. */
+  get usedBytes(): number {
+    return this.#bodiesBytes + this.#values.usedBytes
+  }
+
+  shareOf(caller: string): RequestShare {
+    let [bodyBytes, valueBytes, isDisposed] = [0, 0, false]
+    const requireOpen = (): void => {
+      if (isDisposed) throw new HttpError(503, 'The request has ended')
+    }
+    return {
+      addBody: (bytes) => {
+        requireOpen()
+        this.#requireSpace(caller, { bytes, isSmall: bodyBytes + bytes <= SMALL_BYTES_MAX })
+        this.#chargeBody(caller, bytes)
+        bodyBytes += bytes
+      },
+      reserveValues: async (bytes) => {
+        if (bytes <= UNCOUNTED_BYTES_MAX) return
+        await this.#reserve(bytes)
+        // A route that has timed out may still be running.
+        if (isDisposed) this.#values.give(bytes)
+        requireOpen()
+        valueBytes += bytes
+      },
+      [Symbol.dispose]: () => {
+        isDisposed = true
+        if (bodyBytes > 0) this.#chargeBody(caller, -bodyBytes)
+        this.#values.give(valueBytes)
+      },
+    }
+  }
+
+  /** Charges the response until `gone` aborts. Throws HttpError if it does not fit. */
+  admitResponse({ length }: string | Uint8Array, gone: AbortSignal): void {
+    if (length <= SMALL_BYTES_MAX || gone.aborted) return
+    if (!this.#responses.tryTake(length)) throw this.#busy('responses')
+    gone.addEventListener('abort', () => this.#responses.give(length), { once: true })
+  }
+
+  async #reserve(bytes: number): Promise<void> {
+    const admitted = deferred<void>()
+    const withdraw = this.#values.take(bytes, () => admitted.resolve())
+    if (withdraw === null) return
+    const timeout = this.#timers.after(VALUES_WAIT_MS_MAX, () => {
+      withdraw()
+      admitted.reject(this.#busy('requests'))
+    })
+    await admitted.promise.finally(() => timeout.cancel())
+  }
+
+  #requireSpace(caller: string, { bytes, isSmall }: { bytes: number; isSmall: boolean }): void {
+    const bytesMax = BODIES_BYTES_MAX + (isSmall ? SMALL_BODIES_BYTES_MAX : 0)
+    const callerBytes = this.#bodyBytesByCaller.get(caller) ?? 0
+    if (this.#bodiesBytes + bytes > bytesMax || callerBytes + bytes > bytesMax / CALLER_DIVISOR)
+      throw this.#busy('requests')
+  }
+
+  #chargeBody(caller: string, bytes: number): void {
+    this.#bodiesBytes += bytes
+    const callerBytes = (this.#bodyBytesByCaller.get(caller) ?? 0) + bytes
+    if (callerBytes === 0) this.#bodyBytesByCaller.delete(caller)
+    else this.#bodyBytesByCaller.set(caller, callerBytes)
+  }
+
+  #busy(what: 'requests' | 'responses'): HttpError {
+    const outcome = what === 'requests' ? '. Nothing was written' : ''
+    return new HttpError(503, `The ${this.#service} is busy with other large ${what}${outcome}: try again`)
+  }
+}
