@@ -35,6 +35,8 @@ export interface Disk {
   readFile(path: string): Buffer
   /** Returns the size and modification time of a file or directory, or null if it is missing. */
   stat(path: string): FileStat | null
+  /** Sets the modification time of a file. Throws ENOENT if it is missing. */
+  setModified(path: string, modifiedMs: number): void
   /** Returns the total and usable space of the file system that contains the path. */
   space(path: string): { totalBytes: number; usableBytes: number }
   /**

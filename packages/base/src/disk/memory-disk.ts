@@ -138,6 +138,12 @@ export class MemoryDisk implements BlockingDisk {
     return { size: node instanceof NameDirectory ? 0 : node.size, modifiedMs, modifiedNs }
   }
 
+  setModified(path: string, modifiedMs: number): void {
+    const node = this.#device.perform('stat', path, () => this.#names.find(path))
+    if (node === undefined) throw missing('set the time of', path)
+    node.modifiedMs = modifiedMs
+  }
+
   space(path: string): { totalBytes: number; usableBytes: number } {
     if (!this.exists(path)) throw missing('measure', path)
     const { capacityBytes, usedBytes } = this.#device

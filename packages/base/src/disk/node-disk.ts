@@ -136,6 +136,10 @@ export class NodeDisk implements BlockingDisk {
     return { size: Number(stats.size), modifiedMs: Number(stats.mtimeMs), modifiedNs: stats.mtimeNs }
   }
 
+  setModified(path: string, modifiedMs: number): void {
+    attempt('set the time of', path, () => fs.utimesSync(path, modifiedMs / 1000, modifiedMs / 1000))
+  }
+
   space(path: string): { totalBytes: number; usableBytes: number } {
     const { blocks, bavail, bsize } = attempt('measure', path, () => fs.statfsSync(path))
     return { totalBytes: blocks * bsize, usableBytes: bavail * bsize }

@@ -180,6 +180,15 @@ function names(makeDisk: () => DiskUnderTest): void {
     assert.equal(disk.stat(`${root}/none`), null)
   })
 
+  test('setModified sets the modification time, which a rename preserves', () => {
+    const { disk, root } = makeDisk()
+    disk.replaceFile(`${root}/a`, Buffer.from('abc'))
+    disk.setModified(`${root}/a`, 1_000_000_500)
+    disk.rename(`${root}/a`, `${root}/b`)
+    assert.equal(disk.stat(`${root}/b`)?.modifiedMs, 1_000_000_500)
+    assert.throws(() => disk.setModified(`${root}/a`, 0), isError('ENOENT'))
+  })
+
   test('syncs a directory and reports free space', () => {
     const { disk, root } = makeDisk()
     disk.syncDirectory(root)

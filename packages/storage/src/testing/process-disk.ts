@@ -131,6 +131,10 @@ export class ProcessDisk implements BlockingDisk {
     return this.alive.stat(path)
   }
 
+  setModified(path: string, modifiedMs: number): void {
+    this.alive.setModified(path, modifiedMs)
+  }
+
   space(path: string): { totalBytes: number; usableBytes: number } {
     return this.alive.space(path)
   }
