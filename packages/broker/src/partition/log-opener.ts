@@ -26,6 +26,7 @@ import type { MissingDirectories } from './storage/missing-directories.ts'
 import { OfflineLogs } from './storage/offline-logs.ts'
 import { OpeningProgress } from './storage/opening-progress.ts'
 import { directoryName, type PartitionDirectories } from './storage/partition-directories.ts'
+import { remedyFor } from './storage/storage-failures.ts'
 import type { TopicSettings } from './topic-settings.ts'
 
 /** The metadata of a partition that has a replica on this broker. */
@@ -247,7 +248,7 @@ export class LogOpener implements AsyncDisposable {
     if (this.#host.replicaOf(topic.id, image.index) === null) return this.#host.discardUnopened(topic, [image.index])
     this.#offline.failed(keyOfReplica(replica))
     this.#options.logger.error(
-      "Cannot open a partition's log, so the partition is offline on this broker; retrying. Check the disk",
+      `Cannot open a partition's log, so the partition is offline on this broker; retrying. ${remedyFor(error)}`,
       { event: 'log.open-failed', name: nameOf(replica), error },
     )
   }

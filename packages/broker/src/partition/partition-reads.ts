@@ -16,6 +16,7 @@ import {
 } from '@ottla/storage'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
+import { remedyFor } from './storage/storage-failures.ts'
 
 /**
  * The kind of reader. `committed consumer` is a consumer with `isolation.level=read_committed`, which reads only up to the last stable
@@ -129,7 +130,7 @@ export class PartitionReads {
     if (this.#failureLoggedMs !== null && nowMs - this.#failureLoggedMs < FAILURE_INTERVAL_MS) return
     this.#failureLoggedMs = nowMs
     const { topicName: topic, index: partition } = this.#partition
-    this.#logger.error('Cannot read records from a partition, so its consumers are blocked. Check the disk', {
+    this.#logger.error(`Cannot read records from a partition, so its consumers are blocked. ${remedyFor(error)}`, {
       event: 'partition.read-failed',
       topic,
       partition,

@@ -27,7 +27,7 @@ import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './r
 import { BELOW_RESERVE_MESSAGE, type DiskReserve } from './storage/disk-reserve.ts'
 import { LeadingEpochs, NEVER_FAILED } from './storage/leading-epochs.ts'
 import { RemovedTombstones } from './storage/removed-tombstones.ts'
-import { nullOnStorageFailure } from './storage/storage-failures.ts'
+import { nullOnStorageFailure, remedyFor } from './storage/storage-failures.ts'
 import type { TruncatedRecords } from './storage/truncated-records.ts'
 import type { PartitionRules } from './topic-rules.ts'
 
@@ -578,7 +578,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#cluster.probes?.reach('partition.log-failed')
     this.epochs.logFailed(this.#image)
     this.#logger.error(
-      'A partition is offline on this broker because its log has failed. Check the disk; the log is reopened when the disk and its files are available',
+      `A partition is offline on this broker because its log has failed. ${remedyFor(error)}; the log is reopened when the disk and its files are available`,
       {
         event: 'partition.offline',
         topic: this.topicName,

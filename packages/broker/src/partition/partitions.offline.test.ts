@@ -56,6 +56,8 @@ test('a replica whose log failed to open at startup does not lead in its previou
   one.disk.failNext({ operation: 'open', path: '/data/t-0/00000000000000000000.log', code: 'EMFILE' })
   await one.open([topic])
   assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
+  const { message } = one.logger.lines.find(({ fields }) => fields['event'] === 'log.open-failed')!
+  assert.match(message, /retrying\. The broker has run out of file descriptors: raise its open file limit/)
   await one.time.run(2 * RETRY_MS_MIN)
   assert.deepEqual([one.find('T').isLeader, one.find('T').awaitsNewEpoch], [false, true])
   one.publish([{ ...topic, leaderEpoch: 4 }])

@@ -7,6 +7,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Timer, Timers } from '@ottla/base/time'
 import { type Held, noteOffsets } from '../held-partitions.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
+import { remedyFor } from '../storage/storage-failures.ts'
 
 export interface DirectoryHealthOptions {
   readonly directories: readonly LogDirectory[]
@@ -96,7 +97,7 @@ export class DirectoryHealth implements Disposable {
     const fields = { directory: directory.path, error }
     if (!directory.isOffline)
       this.#options.logger.error(
-        'Log directory is not writable and was taken offline. Check the disk; the broker retries automatically',
+        `Log directory is not writable and was taken offline. ${remedyFor(error)}; the broker retries automatically`,
         { event: 'log-directory.offline', ...fields },
       )
     directory.failed(error)

@@ -19,6 +19,19 @@ export function isStorageFailure(error: unknown): boolean {
   return error instanceof LogOfflineError || error instanceof DiskError
 }
 
+/** Returns the sentence that tells the operator what to do about a failed disk operation, without a final period. */
+export function remedyFor(error: unknown): string {
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if (cause instanceof DiskError && cause.code === 'EMFILE') {
+      return 'The broker has run out of file descriptors: raise its open file limit (ulimit -n, or LimitNOFILE with systemd), or lower max.connections'
+    }
+    if (cause instanceof DiskError && cause.code === 'ENFILE') {
+      return 'The machine has run out of file descriptors: raise fs.file-max'
+    }
+  }
+  return 'Check the disk'
+}
+
 function nullFor(error: unknown): null {
   if (isStorageFailure(error)) return null
   throw error
