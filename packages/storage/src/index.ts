@@ -4,6 +4,7 @@ export type { CompactionLimits } from './compaction/compaction-job.ts'
 export { LogDirectoryCheckpoints, OffsetCheckpoint } from './files/checkpoint-file.ts'
 export { DelayedRemovals } from './files/delayed-removals.ts'
 export {
+  CHECKSUMS_SUFFIX,
   DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   fileName,

@@ -26,6 +26,7 @@ export async function finishLog(
       const snapshot = producers.store(logEndOffset)
       writer.syncWithNextRound(snapshot, () => snapshot.close())
     }
+    writer.afterNextRound(segments.active.takeChecksums())
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
     await writer.whenSynced()

@@ -125,6 +125,7 @@ async function recover(
       wasInterrupted: names !== namesLeft,
       indexIntervalBytes: settings.indexIntervalBytes,
       isTiered: settings.isTiered,
+      hasChecksums: settings.hasChecksums,
     },
     { producers, leaderEpochs, snapshots },
   )

@@ -10,6 +10,14 @@ import type { OpenSegments } from './segment/open-segments.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
 
+/** What the owner knows about the batches of a log. */
+export interface ExpectedBatches {
+  /** The partition's current leader epoch. */
+  readonly leaderEpochMax: number
+  /** Whether offsets may be missing, as in a compacted topic. */
+  readonly hasGaps: boolean
+}
+
 export interface LogOptions {
   readonly disk: Disk
   readonly directory: string
@@ -36,6 +44,8 @@ export interface LogOptions {
   readonly lostSegment?: number | null
   /** Whether another replica has the committed records, so that recovery may truncate the log at any corrupt batch. Default: false. */
   readonly isReplicated?: boolean
+  /** Lets recovery detect corrupt headers that no checksum covers yet. Default: null, for a log whose batches may have any epochs. */
+  readonly expected?: ExpectedBatches | null
   /**
    * The synced offset at the time of a failed write or fsync, if such a failure occurred when this process last had the log open. A file in
    * the directory normally records the same offset, unless that file could not be written; see files/failed-sync-file.ts.

@@ -120,11 +120,17 @@ export class LogSegments {
     assert(sealed.writtenBytes === sealed.bytes, 'A segment must be fully written before it is sealed')
     assert(baseOffset > sealed.baseOffset, 'Segment base offsets must increase')
     if (sealed.bytes === 0) this.#retire(this.#segments.length - 1)
-    else for (const file of sealed.seal()) writer.syncWithNextRound(file, () => file.close())
+    else this.#seal(sealed)
     this.#begin(Segment.create(logFiles, { baseOffset, nowMs }))
     this.#removeLater()
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
+  }
+
+  #seal(segment: Segment): void {
+    const { writer } = this.#options
+    for (const file of segment.seal()) writer.syncWithNextRound(file, () => file.close())
+    writer.afterNextRound(segment.takeChecksums())
   }
 
   /** Indexes a transaction whose abort marker was just appended. The entry becomes durable with the marker. Throws DiskError. */

@@ -93,6 +93,8 @@ export class LogWriter implements JournaledLog {
   /** Null if no caller is waiting for the next round. A leader does not wait, because it observes the log and is notified of each sync. */
   #nextRound: Deferred<void> | null = null
   readonly #unsynced: UnsyncedFiles
+  /** See `afterNextRound`. */
+  #afterRound: (() => void)[] | null = null
   #round: Round | null = null
   /** Resolves at the end of the current round. Null if no caller of `idle` is waiting. */
   #roundOver: Deferred<void> | null = null
@@ -245,6 +247,11 @@ export class LogWriter implements JournaledLog {
   /** Adds `file` to the next sync round. `synced` is called after that round, even if it fails. */
   syncWithNextRound(file: DiskFile, synced: () => void): void {
     this.#unsynced.add({ file, synced })
+  }
+
+  /** Calls `run` once the batches that are written now are durable in the segment files. Does not start a round. */
+  afterNextRound(run: () => void): void {
+    this.#afterRound = [...(this.#afterRound ?? []), run]
   }
 
   /** Writes all batches that are waiting for the end of the event loop iteration. Does not throw: an error is stored in `failure`. */
@@ -450,9 +457,11 @@ export class LogWriter implements JournaledLog {
     if (!this.#isRoundDue) this.#isOwnSyncDue = false
     if (!this.#settings.writeCaching && this.journaling?.beginIncarnation()) this.#unsynced.namesChanged()
     const files = this.#unsynced.take()
+    const after = this.#afterRound ?? []
+    this.#afterRound = null
     try {
       await this.#unsynced.sync(files, this.#flushedOffset)
-      if (this.#state.failure === null) round.mark?.()
+      if (this.#state.failure === null) for (const run of [round.mark, ...after]) run?.()
     } catch (error) {
       this.fail('sync', error)
     }

@@ -324,6 +324,7 @@ test('a cleanly closed log reopens without a scan, and its indexes and producer 
   const names = fixture.disk.list(DIRECTORY).map(({ name }) => name)
   const base = '0'.repeat(20)
   assert.deepEqual(names.sort(), [
+    `${base}.checksums`,
     `${base}.index`,
     `${base}.log`,
     `${base}.timeindex`,

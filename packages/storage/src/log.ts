@@ -101,7 +101,7 @@ export class Log {
     this.leaderEpochs = leaderEpochs
     this.#writer = writer
     this.#segments = segments
-    this.#reads = new SegmentReads(segments, logFiles.openSegments)
+    this.#reads = new SegmentReads(segments, { openSegments: logFiles.openSegments, leaderEpochs })
     const rule = options.marks ?? DEFAULT_CHECKPOINT_RULE
     // Both components share one options object, to save memory in each log.
     const shared = { state, writer, segments, tail, producers, leaderEpochs, logFiles, clock, rule }
@@ -297,8 +297,11 @@ export class Log {
       const aborted = this.producers.applied(chunk.buffer, from, nowMs)
       if (aborted !== null) this.#noteAborted(aborted)
     }
-    chunk.publish(baseOffset, batchSize(chunk.buffer, from))
-    this.#writer.appended(this.#segments.active, chunk, from)
+    const { active } = this.#segments
+    const bytes = batchSize(chunk.buffer, from)
+    if (this.#settings.hasChecksums) active.addChecksum(chunk.buffer, from, active.bytes - bytes)
+    chunk.publish(baseOffset, bytes)
+    this.#writer.appended(active, chunk, from)
   }
 
   #noteAborted(aborted: AbortedTransaction): void {
@@ -486,6 +489,11 @@ export class Log {
   lastStableOffset(highWatermark: number, { isExact }: { isExact: boolean }): number {
     if (!(isExact ? this.#producers.areAny : this.#producers.areInMemory)) return highWatermark
     return Math.max(this.producers.lastStableOffset(highWatermark), Math.min(this.logStartOffset, highWatermark))
+  }
+
+  /** The first offset of the oldest open transaction, or Infinity. Producer state that is not in memory is not considered. */
+  get firstOpenOffset(): number {
+    return this.#producers.areInMemory ? this.producers.firstUnstableOffset : Number.POSITIVE_INFINITY
   }
 
   /** Expires old producer ids, which accumulate with each client restart. See `producer.id.expiration.ms`. */

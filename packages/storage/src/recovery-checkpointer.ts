@@ -54,6 +54,7 @@ export class RecoveryCheckpointer {
       writer.syncWithNextRound(snapshot, () => snapshot.close())
       producers.snapshots.pruneAfterTake((base) => segments.beginsAt(base))
     }
+    writer.afterNextRound(active.takeChecksums())
     writer.unsynced.namesChanged()
     writer.unsynced.requireLeaderEpochs()
     active.checkpointedBytes = active.writtenBytes

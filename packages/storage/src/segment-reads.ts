@@ -4,13 +4,20 @@
  *
  * A reader pins its segment while it waits for the disk, so that the file of a deleted segment remains (log-segments.ts). A read that races
  * with a truncation or a segment replacement is retried.
+ *
+ * A read verifies the header checksums (segment/header-checksums.ts) only if its batches are not the expected ones: if their offsets are
+ * not consecutive, or their leader epochs are not the known ones. Compaction and imports cause that too, so the checksums decide.
  */
+import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
+import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogSegments } from './log-segments.ts'
 import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
+import type { Span } from './segment/batch-search.ts'
+import { RANGE_BYTES } from './segment/header-checksums.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import type { Segment } from './segment/segment.ts'
 import type { SegmentTimestamps } from './segment/segment-indexes.ts'
-import { readSegment } from './segment/segment-read.ts'
+import { BlockLease, readSegment } from './segment/segment-read.ts'
 import {
   findTimestamp,
   largestTimestampFrom,
@@ -23,8 +30,13 @@ import type { ReadRange } from './segment/transaction-indexes.ts'
 export class SegmentReads {
   readonly #segments: LogSegments
   readonly #openSegments: OpenSegments
+  readonly #leaderEpochs: LeaderEpochs
 
-  constructor(segments: LogSegments, openSegments: OpenSegments) {
+  constructor(
+    segments: LogSegments,
+    { openSegments, leaderEpochs }: { openSegments: OpenSegments; leaderEpochs: LeaderEpochs },
+  ) {
+    this.#leaderEpochs = leaderEpochs
     this.#segments = segments
     this.#openSegments = openSegments
   }
@@ -55,12 +67,37 @@ export class SegmentReads {
   async #readOne(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
     const { changes } = this.#segments
     try {
-      return await this.#segments.using(segment, () => readSegment(segment, request, this.#openSegments))
+      return await this.#segments.using(segment, () => this.#readVerified(segment, request))
     } catch (error) {
       // The segment was truncated or replaced during the read. The caller retries.
       if (changes !== this.#segments.changes) return null
       throw error
     }
+  }
+
+  async #readVerified(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
+    const lease = await readSegment(segment, request, this.#openSegments)
+    const doubtful = this.#doubtfulBytes(segment, request, lease)
+    try {
+      if (doubtful !== null) await segment.verifyChecksums(doubtful)
+      return lease
+    } catch (error) {
+      lease?.release()
+      throw error
+    }
+  }
+
+  /** Returns the bytes in which a corrupt header would explain the result of this read, or null if the result is as expected. */
+  #doubtfulBytes(segment: Segment, { offset, minOneBatch }: ReadRequest, lease: ReadLease | null): Span | null {
+    if (lease instanceof BlockLease) {
+      if (areExpected(lease.parts[0]!, offset, this.#leaderEpochs)) return null
+      // The requested batch may have been skipped, so the batch before the result is doubtful too.
+      return { from: Math.max(0, lease.position - 1), to: lease.position + lease.bytes }
+    }
+    const isMissing = lease === null || (lease === EMPTY_LEASE && minOneBatch)
+    if (!isMissing) return null
+    const from = segment.offsetIndex.lookup(offset)
+    return { from, to: from + RANGE_BYTES }
   }
 
   /** Whether the segment is being deleted, and the log start offset is about to advance past it. */
@@ -154,6 +191,21 @@ export class SegmentReads {
       }
     }
   }
+}
+
+/** Whether the batches begin at `offset`, have consecutive offsets, and have the known leader epochs. */
+function areExpected(batches: Buffer, offset: number, leaderEpochs: LeaderEpochs): boolean {
+  let [nextOffset, epoch, epochEndOffset] = [offset, -1, offset]
+  for (let at = 0; at < batches.length; at += batchSize(batches, at)) {
+    if (batchBaseOffset(batches, at) !== nextOffset) return false
+    if (nextOffset >= epochEndOffset) {
+      epoch = leaderEpochs.epochAt(nextOffset)
+      epochEndOffset = leaderEpochs.endOffsetFor(epoch, Infinity)?.endOffset ?? Infinity
+    }
+    if (batchLeaderEpoch(batches, at) !== epoch) return false
+    nextOffset = batchLastOffset(batches, at) + 1
+  }
+  return true
 }
 
 /**

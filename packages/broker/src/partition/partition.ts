@@ -131,7 +131,10 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
 
   static async open(options: PartitionOptions): Promise<Partition> {
-    const log = await Log.open(options.log)
+    const { image, rules } = options
+    // A mirror has the offsets and leader epochs of its source.
+    const expected = rules.isMirror ? null : { leaderEpochMax: image.leaderEpoch, hasGaps: rules.compacted }
+    const log = await Log.open({ ...options.log, expected })
     const partition = new Partition(options, log)
     log.observe({
       written: () => partition.#leader?.written(),

@@ -173,7 +173,8 @@ export class Partitions implements AsyncDisposable {
    */
   publish(image: MetadataImage, config: BrokerConfig): void {
     const before = this.#image
-    const settingsChanged = this.#config !== config
+    const settings = new TopicSettings(config, image.features)
+    const settingsChanged = this.#config !== config || settings.hasChecksums !== this.#topicSettings?.hasChecksums
     if (before === null) {
       this.#directories.scan()
       for (const error of this.directories.flatMap(({ checkpoints }) => checkpoints.damages)) {
@@ -185,7 +186,7 @@ export class Partitions implements AsyncDisposable {
     }
     this.#image = image
     this.#config = config
-    this.#topicSettings = new TopicSettings(config)
+    this.#topicSettings = settings
     const known = before?.topicsById ?? emptyImage.topicsById
     const changed = LayeredMap.changedKeys(known, image.topicsById)
     if (image.isReloaded) this.#opener.metadataReloaded()

@@ -111,7 +111,11 @@ function remoteRules(config: TopicConfig): RemoteRules {
  * Returns the settings of one log. `segmentJitter`, in [0, 1), is the fraction of the topic's maximum jitter that applies to this log. The
  * fraction stays the same when settings change.
  */
-export function logSettings(broker: BrokerConfig, topic: SettingsOf, segmentJitter: number): LogSettings {
+export function logSettings(
+  broker: BrokerConfig,
+  topic: SettingsOf,
+  segmentJitter: number,
+): Omit<LogSettings, 'hasChecksums'> {
   const config = new TopicConfig(broker, topic.configs)
   return {
     segmentBytes: config.segmentBytes,

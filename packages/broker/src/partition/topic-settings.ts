@@ -1,7 +1,7 @@
 /** Computes and caches the partition and log settings of each topic under the broker's configuration. */
 
 import type { BrokerConfig } from '@ottla/config'
-import type { TopicImage } from '@ottla/metadata'
+import { hasHistory, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import type { LogSettings } from '@ottla/storage'
 import { logSettings, type PartitionRules, partitionRules } from './topic-rules.ts'
 
@@ -15,10 +15,13 @@ interface Settings {
 
 export class TopicSettings {
   readonly #config: BrokerConfig
+  /** See `LogSettings`. */
+  readonly hasChecksums: boolean
   /** The cached settings by topic image. A topic gets a new image when its own settings change. */
   readonly #settings = new WeakMap<TopicImage, Settings>()
 
-  constructor(config: BrokerConfig) {
+  constructor(config: BrokerConfig, features: MetadataImage['features']) {
+    this.hasChecksums = hasHistory(features)
     this.#config = config
   }
 
@@ -29,7 +32,11 @@ export class TopicSettings {
   /** Returns the settings of one log. If the topic has no segment jitter, all its logs share the same result. */
   log(topic: TopicImage, segmentJitter: number): LogSettings {
     const { log } = this.#of(topic)
-    return log.segmentJitterMs === 0 ? log : logSettings(this.#config, topic, segmentJitter)
+    return log.segmentJitterMs === 0 ? log : this.#logSettings(topic, segmentJitter)
+  }
+
+  #logSettings(topic: TopicImage, segmentJitter: number): LogSettings {
+    return { ...logSettings(this.#config, topic, segmentJitter), hasChecksums: this.hasChecksums }
   }
 
   #of(topic: TopicImage): Settings {
@@ -37,7 +44,7 @@ export class TopicSettings {
     if (known !== undefined) return known
     const settings = {
       rules: partitionRules(this.#config, topic),
-      log: logSettings(this.#config, topic, WHOLE_JITTER),
+      log: this.#logSettings(topic, WHOLE_JITTER),
     }
     this.#settings.set(topic, settings)
     return settings

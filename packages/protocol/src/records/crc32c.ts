@@ -39,9 +39,12 @@ export function crc32c(buffer: Buffer, start = 0, end = buffer.length): number {
   return native.crc32c(whole ? buffer : buffer.subarray(start, end))
 }
 
-/** Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). */
-export function crc32cPlain(buffer: Buffer, start: number, end: number): number {
-  let crc = -1
+/**
+ * Computes CRC-32C in JavaScript. Handles eight bytes in each step, with one table for each byte ("slicing by 8"). `previous` is the CRC of
+ * the preceding bytes, for a running checksum.
+ */
+export function crc32cPlain(buffer: Buffer, start: number, end: number, previous = 0): number {
+  let crc = ~previous
   let at = start
   for (; at + SLICES <= end; at += SLICES) {
     crc ^= buffer[at]! | (buffer[at + 1]! << 8) | (buffer[at + 2]! << 16) | (buffer[at + 3]! << 24)

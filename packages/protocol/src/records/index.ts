@@ -68,7 +68,7 @@ export {
   decompress,
 } from './compression.ts'
 export { endedMirrorOf, isMirrorEnd, readControlRecord, withoutMirrorEnds } from './control.ts'
-export { crc32c } from './crc32c.ts'
+export { crc32c, crc32cPlain } from './crc32c.ts'
 export { DecompressionError } from './decompression-error.ts'
 export { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
 export { partitionForKey } from './murmur2.ts'

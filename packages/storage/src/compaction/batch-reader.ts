@@ -4,6 +4,7 @@ import type { Disk, DiskFile } from '@ottla/base/disk'
 import type { JobStep } from '@ottla/base/threads'
 import { BATCH_OVERHEAD, batchSize, checkCrc, nextBatchAt } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
+import { type ChecksumCheck, checkOf, describeCorruptRange } from '../segment/header-checksums.ts'
 
 /** Returns false to stop reading. */
 export type BatchVisitor = (batch: Buffer) => boolean
@@ -23,10 +24,11 @@ export class BatchReader {
   *read(path: string, bytes: number, visit: BatchVisitor): Generator<JobStep<never>, boolean> {
     const file = this.#disk.open(path, { readOnly: true })
     try {
+      const headers = checkOf(this.#disk, path)
       let buffer = this.#buffer
       for (let position = 0; position < bytes; ) {
         const piece = readPiece(file, buffer.subarray(0, Math.min(buffer.length, bytes - position)), position)
-        const { used, stopped } = visitBatches(piece, { path, position, bytes }, visit)
+        const { used, stopped } = visitBatches(piece, { path, position, bytes, headers }, visit)
         if (stopped) return false
         this.bytesRead += piece.length
         yield { cost: piece.length }
@@ -51,12 +53,15 @@ interface Piece {
   readonly path: string
   readonly position: number
   readonly bytes: number
+  readonly headers: ChecksumCheck
 }
 
 function visitBatches(piece: Buffer, at: Piece, visit: BatchVisitor): { used: number; stopped: boolean } {
   let used = 0
   for (let next = nextBatchAt(piece, used); next > 0; next = nextBatchAt(piece, used)) {
     if (!checkCrc(piece, used)) throw corrupt(at.path, at.position + used, 'its checksum is wrong')
+    const range = at.headers.add(piece, used, at.position + used)
+    if (range !== null) throw new CorruptLogError(`Cannot compact "${at.path}": ${describeCorruptRange(range)}`)
     if (!visit(piece.subarray(used, next))) return { used, stopped: true }
     used = next
   }

@@ -6,6 +6,7 @@ import { assert } from '@ottla/base'
 import type { BlockingDisk, BlockingDiskFile } from '@ottla/base/disk'
 import type { JobStep } from '@ottla/base/threads'
 import {
+  CHECKSUMS_SUFFIX,
   CLEANED_SUFFIX,
   fileName,
   LOG_SUFFIX,
@@ -13,6 +14,8 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import { SEGMENT_SUFFIXES } from '../segment/deleted-names.ts'
+import { ChecksumBuilder, formatChecksums } from '../segment/header-checksums.ts'
 import { indexedBatch, SegmentIndexes } from '../segment/segment-indexes.ts'
 import { type AbortedTransaction, formatAbortedTransactions } from '../segment/transaction-index.ts'
 
@@ -30,12 +33,14 @@ export interface CleanedFilesOptions {
   readonly writeBytes: number
   /** Whether any source segment has a transaction index. If so, a new index replaces the old one, even if the new index is empty. */
   readonly hasTransactionIndex: boolean
+  readonly hasChecksums: boolean
 }
 
 export class CleanedFiles {
   readonly #options: CleanedFilesOptions
   readonly #file: BlockingDiskFile
   readonly #indexes: SegmentIndexes
+  readonly #checksums = new ChecksumBuilder()
   readonly #aborted: AbortedTransaction[] = []
   readonly #buffer: Buffer
   #buffered = 0
@@ -58,6 +63,7 @@ export class CleanedFiles {
     const position = this.bytes
     assert(position + batch.length <= POSITION_MAX, 'A position in a cleaned segment must fit into an index entry')
     this.#indexes.add(indexedBatch(batch, 0), position, this.#options.indexIntervalBytes)
+    this.#checksums.add(batch, 0, position)
     if (this.#buffered + batch.length > this.#buffer.length) this.#flush()
     if (batch.length > this.#buffer.length) {
       this.#write(batch)
@@ -81,7 +87,7 @@ export class CleanedFiles {
 
   /** Fsyncs and closes all files, yielding between the steps. */
   *finish(): Generator<JobStep<never>> {
-    const { disk, directory, hasTransactionIndex } = this.#options
+    const { disk, directory, hasTransactionIndex, hasChecksums } = this.#options
     this.#flush()
     this.#file.syncNow()
     this.#file.close()
@@ -89,7 +95,8 @@ export class CleanedFiles {
     this.#indexes.seal()
     const paths = { offset: this.#path(OFFSET_INDEX_SUFFIX), time: this.#path(TIME_INDEX_SUFFIX) }
     syncAndClose(this.#indexes.flush(disk, paths))
-    if (hasTransactionIndex) syncAndClose([this.#writeTransactionIndex()])
+    if (hasTransactionIndex) this.#writeWhole(TRANSACTION_INDEX_SUFFIX, formatAbortedTransactions(this.#aborted))
+    if (hasChecksums) this.#writeWhole(CHECKSUMS_SUFFIX, formatChecksums(this.#checksums.ranges))
     // Without this fsync, a crash could undo some of the later renames, and leave an index without its segment.
     disk.syncDirectory(directory)
     yield { cost: 0 }
@@ -99,17 +106,20 @@ export class CleanedFiles {
   abandon(): void {
     this.#file.close()
     const { disk } = this.#options
-    for (const suffix of [LOG_SUFFIX, OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX]) {
+    for (const suffix of SEGMENT_SUFFIXES) {
       if (disk.exists(this.#path(suffix))) disk.remove(this.#path(suffix))
     }
   }
 
-  #writeTransactionIndex(): BlockingDiskFile {
-    const file = this.#options.disk.open(this.#path(TRANSACTION_INDEX_SUFFIX), { create: true })
-    const bytes = formatAbortedTransactions(this.#aborted)
-    file.truncate(0)
-    if (bytes.length > 0) file.write(bytes, 0)
-    return file
+  #writeWhole(suffix: string, bytes: Buffer): void {
+    const file = this.#options.disk.open(this.#path(suffix), { create: true })
+    try {
+      file.truncate(0)
+      if (bytes.length > 0) file.write(bytes, 0)
+      file.syncNow()
+    } finally {
+      file.close()
+    }
   }
 
   #flush(): void {

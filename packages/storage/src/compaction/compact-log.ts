@@ -73,6 +73,7 @@ export async function compactLog(log: Log, options: CompactLogOptions): Promise<
       tombstonesDueMs,
       endOffset: plan.endOffset,
       lastOfProducers: log.producers.lastOfEach(),
+      hasChecksums: log.settings.hasChecksums,
     }
     const stop = AbortSignal.any([signal, overtaken.signal])
     const running = threads.run(compactionJob, input, { onReport, signal: stop, costPerSecondMax: bytesPerSecondMax })

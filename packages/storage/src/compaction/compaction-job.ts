@@ -40,6 +40,8 @@ export interface CompactionInput extends CompactionLimits {
    */
   readonly tombstonesDueMs: number
   readonly lastOfProducers: ReadonlyMap<number, LastOfProducer>
+  /** See `LogSettings`. Default: false. */
+  readonly hasChecksums?: boolean
 }
 
 /**

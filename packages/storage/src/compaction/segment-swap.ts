@@ -15,6 +15,7 @@
  */
 import type { Disk } from '@ottla/base/disk'
 import {
+  CHECKSUMS_SUFFIX,
   CLEANED_SUFFIX,
   fileName,
   LOG_SUFFIX,
@@ -27,7 +28,7 @@ import type { LogFiles } from '../segment/log-files.ts'
 import type { Segment } from '../segment/segment.ts'
 
 /** The `.log` file is renamed last, because recovery can redo the other renames as long as that file has its old name. */
-const SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
+const SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUMS_SUFFIX, LOG_SUFFIX]
 
 export function hasCleanedFiles(disk: Disk, directory: string, baseOffset: number): boolean {
   return disk.exists(`${directory}/${fileName(baseOffset, LOG_SUFFIX)}${CLEANED_SUFFIX}`)

@@ -5,6 +5,7 @@ export const LOG_SUFFIX = '.log'
 export const OFFSET_INDEX_SUFFIX = '.index'
 export const TIME_INDEX_SUFFIX = '.timeindex'
 export const TRANSACTION_INDEX_SUFFIX = '.txnindex'
+export const CHECKSUMS_SUFFIX = '.checksums'
 export const SNAPSHOT_SUFFIX = '.snapshot'
 /** Appended to the name of a file that is about to be removed, and no longer belongs to the log. */
 export const DELETED_SUFFIX = '.deleted'

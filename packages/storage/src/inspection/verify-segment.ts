@@ -19,6 +19,7 @@ import { CorruptLogError } from '../log-errors.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
 import { findBatch } from '../segment/batch-search.ts'
 import { describeReference } from '../segment/diskless-reference.ts'
+import { type ChecksumCheck, checkOf, describeCorruptRange } from '../segment/header-checksums.ts'
 import { OFFSET_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { TIME_ENTRY_BYTES } from '../segment/time-index.ts'
 import { parseAbortedTransactions, TRANSACTION_ENTRY_BYTES } from '../segment/transaction-index.ts'
@@ -71,6 +72,7 @@ class SegmentCheck {
   readonly #options: VerifyOptions
   readonly #offsets: IndexWalk
   readonly #times: IndexWalk
+  readonly #headers: ChecksumCheck
   #endOffset: number
   #batches = 0
 
@@ -82,6 +84,7 @@ class SegmentCheck {
     const hasBatches = file.size() > 0
     const index = (suffix: string, entryBytes: number) =>
       new IndexWalk(file.path.slice(0, -LOG_SUFFIX.length) + suffix, { entryBytes, hasBatches }, options)
+    this.#headers = checkOf(options.disk, file.path)
     this.#offsets = index(OFFSET_INDEX_SUFFIX, OFFSET_ENTRY_BYTES)
     this.#times = index(TIME_INDEX_SUFFIX, TIME_ENTRY_BYTES)
   }
@@ -109,6 +112,8 @@ class SegmentCheck {
     if (!checkCrc(buffer, at)) {
       this.#damage(position, `the batch at offset ${batchBaseOffset(buffer, at)} has an invalid checksum`)
     } else if (this.#options.deep && describeReference(buffer, at) === null) this.#readRecords(buffer, at, position)
+    const corrupt = this.#headers.add(buffer, at, position)
+    if (corrupt !== null) this.#damage(corrupt.from, describeCorruptRange(corrupt))
     this.#checkIndexes(buffer, at, position)
     this.#endOffset = batchLastOffset(buffer, at) + 1
     this.#batches++

@@ -16,6 +16,7 @@ import type { Disk, SyncQueue } from '@ottla/base/disk'
 import { batchLastOffset } from '@ottla/protocol/records'
 import type { DelayedRemovals } from '../files/delayed-removals.ts'
 import {
+  CHECKSUMS_SUFFIX,
   CLEANED_SUFFIX,
   DELETED_SUFFIX,
   fileName,
@@ -30,10 +31,11 @@ import {
 } from '../files/file-names.ts'
 import { scanBatches } from '../segment/batch-scan.ts'
 
+const INDEX_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, CHECKSUMS_SUFFIX]
 /**
  * The `.log` file is handled last, because the next recovery can redo the changes to the index files as long as that file has its old name.
  */
-const SEGMENT_SUFFIXES = [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX, LOG_SUFFIX]
+const SEGMENT_SUFFIXES = [...INDEX_SUFFIXES, LOG_SUFFIX]
 
 interface DirectoryOfLog {
   readonly disk: Disk
@@ -138,7 +140,7 @@ function removeOrphans(disk: Disk, directory: string): void {
 function orphansIn(names: readonly string[]): string[] {
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   return names.filter((name) =>
-    [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX].some((suffix) => {
+    INDEX_SUFFIXES.some((suffix) => {
       const offset = offsetInName(name, suffix)
       return offset !== null && !segments.has(offset)
     }),

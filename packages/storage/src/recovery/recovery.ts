@@ -25,6 +25,8 @@
  *    from another log, and the log must start at the first copied segment.
  * 6. An intact log that ends at its recovery point is already durable, and is not fsynced. If the recovery point lies inside the active
  *    segment, only that segment's file is fsynced. An intact active segment that the journal has just restored is not fsynced either.
+ * 7. A corrupt base offset or leader epoch (corrupt-headers.ts) ends the log like a wrong checksum, if another replica has the records.
+ *    Otherwise it is only reported, for the reason in rule 3.
  */
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
@@ -42,6 +44,7 @@ import { syncOrNote } from '../files/failed-sync-file.ts'
 import { fileName, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
 import { CorruptLogError } from '../log-errors.ts'
+import type { ExpectedBatches } from '../log-options.ts'
 import { type ProducerSnapshots, UNSTORED_BYTES_MAX } from '../producers/producer-snapshots.ts'
 import type { ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
@@ -50,6 +53,7 @@ import { Segment } from '../segment/segment.ts'
 import { indexedBatch } from '../segment/segment-indexes.ts'
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
+import { CorruptHeaders } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
 import { findMissing } from './missing-segments.ts'
 import {
@@ -85,9 +89,12 @@ export interface RecoveryOptions {
   readonly lostSegment?: number | null
   /** See `LogOptions`. */
   readonly isReplicated?: boolean
+  /** See `LogOptions`. */
+  readonly expected?: ExpectedBatches | null
   readonly nowMs: number
-  /** See `LogSettings`. */
+  /** See `LogSettings` for this field and the next. */
   readonly isTiered: boolean
+  readonly hasChecksums: boolean
   /** A progress callback that receives the number of verified bytes. */
   readonly onChecked?: (bytes: number) => void
 }
@@ -97,6 +104,9 @@ interface ScanStart {
   readonly first: number
   readonly mark: RecoveryCheckpoint | null
 }
+
+/** The result of scanning one segment. If the scan has found a corrupt header, it has changed no file, and must be repeated. */
+type Scanned = { readonly endOffset: number; readonly isWhole: boolean } | 'corrupt header'
 
 /** The state derived from the batches. Recovery updates it. */
 export interface DerivedState {
@@ -128,6 +138,10 @@ class Recovery {
   readonly #derived: DerivedState
   readonly #segments: Segment[]
   readonly #damagedFiles: DamagedFiles
+  /** The position at which each segment with a corrupt header ends. */
+  readonly #corruptFrom = new Map<Segment, number>()
+  /** The batches that recovery may assume. The leader epoch checkpoint is read before a scan adds the epochs of the batches. */
+  readonly #expected: ExpectedBatches | null
   #recoveryPoint: number
   /** Whether files were changed, renamed or removed, and are not fsynced yet. */
   #hasUnsyncedChanges = false
@@ -137,6 +151,9 @@ class Recovery {
     this.#recoveryPoint = options.recoveryPoint
     this.#options = options
     this.#derived = derived
+    const { expected = null, isReplicated = false, hasChecksums } = options
+    const leaderEpochMax = Math.max(expected?.leaderEpochMax ?? -1, derived.leaderEpochs.latestEpoch)
+    this.#expected = expected !== null && isReplicated && hasChecksums ? { ...expected, leaderEpochMax } : null
     this.#damagedFiles = new DamagedFiles(options)
     this.#segments = segmentOffsetsIn(names).map((base) => Segment.existing(logFiles, base))
   }
@@ -263,6 +280,7 @@ class Recovery {
       await logFiles.openSegments.acquire(active, indexIntervalBytes)
       active.activate()
       active.unpin()
+      await active.verifyChecksums({ from: active.offsetIndex.lastPosition, to: active.bytes })
     } catch (error) {
       if (error instanceof CorruptLogError) return null
       throw error
@@ -310,6 +328,7 @@ class Recovery {
       }
       if (index > first) await this.#storeProducers(segment.baseOffset)
       const scanned = await this.#scan(segment, index === first ? mark : null)
+      if (scanned === 'corrupt header') return this.#scanWithoutCheckpoint(first)
       logEndOffset = scanned.endOffset
       isWhole = scanned.isWhole
       if (!isWhole) while (this.#segments.length > index + 1) await this.#removeLast(logEndOffset)
@@ -338,15 +357,22 @@ class Recovery {
       { event: 'log.flushed-records-lost', ...fields },
     )
     this.#recoveryPoint = 0
+    return this.#scanWithoutCheckpoint(0)
+  }
+
+  #scanWithoutCheckpoint(first: number): Promise<number> {
     removeRecoveryCheckpoint(this.#options.logFiles)
     this.#hasUnsyncedChanges = true
-    return this.#scanFrom({ first: 0, mark: null })
+    return this.#scanFrom({ first, mark: null })
   }
 
   /** Rebuilds the segment's indexes from its batches, starting at the checkpoint, and truncates the file after the last valid batch. */
-  async #scan(segment: Segment, mark: RecoveryCheckpoint | null): Promise<{ endOffset: number; isWhole: boolean }> {
-    const { indexIntervalBytes, nowMs } = this.#options
+  async #scan(segment: Segment, mark: RecoveryCheckpoint | null): Promise<Scanned> {
+    const { indexIntervalBytes, nowMs, hasChecksums } = this.#options
     const fileBytes = segment.bytes
+    const headers = await this.#headerCheckOf(segment, mark)
+    const corruptFrom = this.#corruptFrom.get(segment) ?? Infinity
+    let foundCorrupt: number | null = null
     if (mark === null) segment.beginIndexes()
     else segment.resumeIndexes(mark.indexes, { areFilesSynced: false })
     // Activate the segment, because OpenSegments may have to unload it before it is sealed.
@@ -360,7 +386,7 @@ class Recovery {
     const checkedOffset = this.#options.isReplicated === true ? 0 : this.#recoveryPoint
     const nextSegmentOffset = this.#segments[this.#segments.indexOf(segment) + 1]?.baseOffset ?? -1
     const position = await segment.scan(range, (buffer, at, batchPosition) => {
-      if (!isNextBatch(buffer, at, { endOffset, checkedOffset })) return false
+      if (batchPosition >= corruptFrom || !isNextBatch(buffer, at, { endOffset, checkedOffset })) return false
       if (batchBaseOffset(buffer, at) > endOffset) {
         const next = batchPosition + batchSize(buffer, at)
         const nextOffset =
@@ -368,6 +394,8 @@ class Recovery {
         const mayBeTorn = next < fileBytes && (next % SECTOR_BYTES) + BASE_OFFSET_BYTES > SECTOR_BYTES
         if (isMisplaced(buffer, at, { endOffset, nextOffset, mayBeTorn })) return false
       }
+      foundCorrupt ??= headers.add(buffer, at, batchPosition)
+      if (hasChecksums && batchPosition >= headers.checkedEnd) segment.addChecksum(buffer, at, batchPosition)
       segment.add(indexedBatch(buffer, at), indexIntervalBytes)
       this.#derived.leaderEpochs.assign(batchLeaderEpoch(buffer, at), batchBaseOffset(buffer, at))
       const ended = this.#derived.producers.applied(buffer, at, nowMs)
@@ -375,12 +403,43 @@ class Recovery {
       endOffset = batchLastOffset(buffer, at) + 1
       return true
     })
+    if (nextSegmentOffset < 0 && corruptFrom === Infinity) foundCorrupt ??= headers.finish()
+    if (this.#endsAtCorruptHeader(segment, foundCorrupt)) {
+      segment.bytes = fileBytes
+      return 'corrupt header'
+    }
+    await segment.truncateChecksums(position)
     if (position < fileBytes) await this.#damagedFiles.keepEnd(segment, { from: position, to: fileBytes }, endOffset)
     if (position < fileBytes) this.#hasUnsyncedChanges = true
     this.#options.onChecked?.(fileBytes - from)
     segment.endAt(position)
     await this.#restoreAborted(segment, { from: mark?.offset ?? segment.baseOffset, aborted })
     return { endOffset, isWhole: position === fileBytes }
+  }
+
+  async #headerCheckOf(segment: Segment, mark: RecoveryCheckpoint | null): Promise<CorruptHeaders> {
+    // Discard the checksums of an earlier scan.
+    segment.takeChecksums()
+    return new CorruptHeaders({
+      stored: await segment.storedChecksums(),
+      expected: this.#expected,
+      endOffset: mark?.offset ?? segment.baseOffset,
+      durableOffset: this.#durableOffset,
+    })
+  }
+
+  /** Applies rule 7 to the corrupt header at this position, if there is one. Returns whether the log must end there. */
+  #endsAtCorruptHeader(segment: Segment, position: number | null): boolean {
+    if (position === null) return false
+    const { isReplicated = false, logger } = this.#options
+    logger.error(
+      isReplicated
+        ? 'The base offset or leader epoch of a batch is corrupt; truncating the log there and fetching the records from another replica. Check the disk'
+        : 'The base offset or leader epoch of a batch is corrupt, and no other replica has the records, so the batch is retained. Check the disk, and inspect the file with ottla log dump',
+      { event: 'log.header-corrupt', file: segment.path(LOG_SUFFIX), position },
+    )
+    if (isReplicated) this.#corruptFrom.set(segment, position)
+    return isReplicated
   }
 
   async #restoreAborted(
@@ -454,6 +513,8 @@ class Recovery {
       } finally {
         for (const file of files) file.close()
       }
+      const storeChecksums = segment.takeChecksums()
+      storeChecksums()
       segment.deactivate()
       segment.unload()
     }

@@ -4,6 +4,7 @@
  */
 import type { Disk } from '@ottla/base/disk'
 import {
+  CHECKSUMS_SUFFIX,
   DELETED_SUFFIX,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
@@ -12,7 +13,13 @@ import {
 } from '../files/file-names.ts'
 
 /** The suffixes in the order in which the files are renamed. Once the `.log` file is gone, recovery removes the other files. */
-export const SEGMENT_SUFFIXES = [LOG_SUFFIX, OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFIX]
+export const SEGMENT_SUFFIXES = [
+  LOG_SUFFIX,
+  OFFSET_INDEX_SUFFIX,
+  TIME_INDEX_SUFFIX,
+  TRANSACTION_INDEX_SUFFIX,
+  CHECKSUMS_SUFFIX,
+]
 
 /** Renames each of the files that exists. If a rename fails, undoes the earlier renames and throws DiskError. */
 export function renameToDeleted(disk: Disk, paths: readonly string[]): void {

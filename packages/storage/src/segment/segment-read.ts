@@ -60,7 +60,9 @@ export async function readSegment(
     })
     if (found.kind === 'batches') {
       readEnds.ended(request.offset, { offset: found.endOffset, position: position + found.to })
-      return new BlockLease(shared, block, into.subarray(found.from, found.to), found.epochMax)
+      const lease = new BlockLease(shared, block, into.subarray(found.from, found.to), found.epochMax)
+      lease.position = position + found.from
+      return lease
     }
     shared.giveBlock(block)
     if (found.kind === 'nothing') return EMPTY_LEASE
@@ -169,6 +171,8 @@ export class BlockLease implements ReadLease {
   readonly bytes: number
   readonly isCounted = true
   readonly epochMax: number | undefined
+  /** The position of the first batch in its segment, or −1 if the batches were assembled from other sources. */
+  position = -1
   readonly #shared: BlockPool
   #block: Buffer | null
 

@@ -12,6 +12,7 @@ import { assert } from '@ottla/base'
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchMaxTimestamp } from '@ottla/protocol/records'
 import {
+  CHECKSUMS_SUFFIX,
   fileName,
   LOG_SUFFIX,
   OFFSET_INDEX_SUFFIX,
@@ -21,7 +22,17 @@ import {
 } from '../files/file-names.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type BatchVisitor, type ScanRange, scanBatches } from './batch-scan.ts'
+import type { Span } from './batch-search.ts'
 import { deletedAmong, renameToDeleted, SEGMENT_SUFFIXES } from './deleted-names.ts'
+import {
+  appendChecksums,
+  ChecksumBuilder,
+  ChecksumCheck,
+  type ChecksumRange,
+  describeCorruptRange,
+  parseChecksums,
+  truncateChecksums,
+} from './header-checksums.ts'
 import { indexesFromBatches } from './index-rebuild.ts'
 import type { LogFiles } from './log-files.ts'
 import type { OffsetIndex } from './offset-index.ts'
@@ -81,6 +92,10 @@ export class Segment {
   #lastChangeMs: number | null = null
   /** The largest timestamp of the first batch; null if it must be read first, −1 if it has none. */
   #firstTimestamp: number | null = null
+  /** The header checksums that are not in their file yet. */
+  #unstoredChecksums: ChecksumBuilder | null = null
+  /** The bytes whose header checksums were last verified. */
+  #verified: Span | null = null
   #closesWhenUnpinned = false
   /**
    * The lifecycle stage. In `swap`, this is a compacted segment whose files do not have their final names yet. In `retired`, its files are
@@ -218,6 +233,50 @@ export class Segment {
     if (this.bytes === 0) this.#firstTimestamp = batch.maxTimestamp
     this.activeIndexes.add(batch, this.bytes, indexIntervalBytes)
     this.bytes += batch.bytes
+  }
+
+  /** Adds the batch at this position of the segment to the header checksums. */
+  addChecksum(buffer: Buffer, at: number, position: number): void {
+    this.#unstoredChecksums ??= new ChecksumBuilder()
+    this.#unstoredChecksums.add(buffer, at, position)
+  }
+
+  /** Returns a function that stores the header checksums so far. The caller calls it once their batches are durable. */
+  takeChecksums(): () => void {
+    const ranges = this.#unstoredChecksums?.ranges ?? []
+    this.#unstoredChecksums = null
+    return () => {
+      if (ranges.length > 0 && !this.isRetired) appendChecksums(this.#logFiles, this.path(CHECKSUMS_SUFFIX), ranges)
+    }
+  }
+
+  async storedChecksums(): Promise<readonly ChecksumRange[]> {
+    return parseChecksums(await this.#logFiles.readWhole(this.path(CHECKSUMS_SUFFIX)))
+  }
+
+  /** Verifies the stored header checksums whose ranges overlap these bytes. Rejects with CorruptLogError or DiskError. */
+  async verifyChecksums({ from, to }: Span): Promise<void> {
+    const isVerified = this.#verified !== null && this.#verified.from <= from && to <= this.#verified.to
+    if (isVerified || this.#logFiles.isClosed) return
+    const stored = await this.storedChecksums()
+    const ranges = stored.filter((range) => range.to > from && range.from < to && range.to <= this.writtenBytes)
+    // The file of a retired segment's name may belong to its replacement.
+    if (ranges.length === 0 || this.isRetired) return
+    const span = { from: ranges[0]!.from, to: ranges.at(-1)!.to }
+    const check = new ChecksumCheck(ranges)
+    await this.scan({ ...span, depth: 'headers' }, (buffer, at, position) => {
+      const corrupt = check.add(buffer, at, position)
+      if (corrupt === null) return true
+      throw new CorruptLogError(`Cannot read "${this.path(LOG_SUFFIX)}": ${describeCorruptRange(corrupt)}`)
+    })
+    this.#verified = span
+  }
+
+  /** Durably removes the header checksums of the batches after `position`, before those are truncated. Rejects with DiskError. */
+  async truncateChecksums(position: number): Promise<void> {
+    this.#unstoredChecksums?.truncateTo(position)
+    this.#verified = null
+    await truncateChecksums(this.#logFiles, this.path(CHECKSUMS_SUFFIX), position)
   }
 
   /** Appends bytes to the file. */
@@ -378,6 +437,7 @@ export class Segment {
     from = await this.scan({ from, to: this.bytes, depth: 'headers' }, (buffer, at) => {
       return batchLastOffset(buffer, at) < offset
     })
+    await this.truncateChecksums(from)
     this.#loadedIndexes().truncateTo(offset)
     this.endAt(from)
     this.checkpointedBytes = 0

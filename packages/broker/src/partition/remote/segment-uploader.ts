@@ -260,6 +260,7 @@ export class SegmentUploader {
  */
 async function assertIntact(segment: Segment): Promise<void> {
   const range = { from: 0, to: segment.writtenBytes, depth: 'whole' } as const
+  await segment.verifyChecksums(range)
   const position = await segment.scan(range, (buffer, at) => checkCrc(buffer, at))
   if (position === range.to) return
   throw new CorruptLogError(

@@ -4,6 +4,7 @@ import { type Random, seededRandom } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { batchesIn, batchLastOffset, batchMaxTimestamp, batchSize, readInt64 } from '@ottla/protocol/records'
 import {
+  CHECKSUMS_SUFFIX,
   DAMAGED_SUFFIX,
   DELETED_SUFFIX,
   fileName,
@@ -158,7 +159,10 @@ function checkNames(disk: Disk, directory: string, { mayDelete }: { mayDelete: b
   const names = disk.list(directory).map(({ name }) => name)
   const segments = new Set(names.map((name) => offsetInName(name, LOG_SUFFIX)))
   for (const name of names) {
-    const index = offsetInName(name, OFFSET_INDEX_SUFFIX) ?? offsetInName(name, TIME_INDEX_SUFFIX)
+    const index =
+      offsetInName(name, OFFSET_INDEX_SUFFIX) ??
+      offsetInName(name, TIME_INDEX_SUFFIX) ??
+      offsetInName(name, CHECKSUMS_SUFFIX)
     const isKnown =
       PLAIN_FILES.includes(name) ||
       // This file identifies the newer directory if the partition has two (partition-directories.ts).
