@@ -75,6 +75,7 @@ export async function startServing(
   lifetime.serves()
   parts.links.publish(parts.current.image)
   lifetime.parts.use(parts.links)
+  lifetime.parts.use(parts.transactions.hanging).start()
   return serving
 }
 

@@ -1,6 +1,7 @@
 /** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
 export { possibleLeaders } from '../cluster/controller/partition-change.ts'
 export { PLAIN_RUNS_MAX } from '../coordinator/share/share-partition-state.ts'
+export { HANGING_ABORTED } from '../coordinator/transaction/hanging-transactions.ts'
 export { decodeTransactionRecord, isPrepared } from '../coordinator/transaction/transaction.ts'
 export { TRANSACTION_TOPIC } from '../coordinator/transaction/transaction-coordinator.ts'
 export type { ServedApi } from '../handlers/request/served-api.ts'

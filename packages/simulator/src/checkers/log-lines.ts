@@ -1,7 +1,7 @@
 /** Scans the brokers' log messages to count events, and reports messages that contain a programming error as anomalies. */
 import { AssertionError } from '@ottla/base'
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
-import { LOST_MARKER } from '@ottla/broker/testing/internals.ts'
+import { HANGING_ABORTED, LOST_MARKER } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { EventName, Events } from './events.ts'
 
@@ -51,7 +51,8 @@ export class LogLines {
     if (event === 'compaction' && recordsKept < recordsRead) this.#events.count('compaction under read')
     // A lost marker is always an anomaly: topics with transactions never have unclean elections, and markers are durable even with
     // `write.caching`.
-    if (line.message === LOST_MARKER) this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
+    if (line.message === LOST_MARKER || line.message === HANGING_ABORTED)
+      this.#anomalies.push(`lost marker: broker ${id}: ${JSON.stringify(line.fields)}`)
     const { topic, partition, path } = line.fields
     // A corrupt base offset or leader epoch looks like a divergence, so a follower saves records that its leader still has.
     const isStrict =

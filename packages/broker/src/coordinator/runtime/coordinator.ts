@@ -153,6 +153,15 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
     return this.read(key, query)
   }
 
+  /** Like `readLatest`, for a whole partition of the topic. */
+  async readLatestAt<Reply>(partitionIndex: number, query: (machine: M) => StateRead<Reply>): Promise<Reply> {
+    const runner = this.#runnerAt(partitionIndex)
+    if (typeof runner === 'string') throw new ProtocolError(runner)
+    const isLatest = (await runner.confirmLeadership()) && this.#runnerAt(partitionIndex) === runner
+    if (!isLatest) throw new ProtocolError('NOT_COORDINATOR')
+    return runner.submit(reading(query))
+  }
+
   /**
    * Reads from all partitions that this broker leads. A partition whose leadership moves during the call is skipped, because the client
    * also queries the new leader. A partition whose log is offline is skipped too, so that its error does not fail the read of the other

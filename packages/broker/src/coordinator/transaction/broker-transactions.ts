@@ -8,21 +8,24 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type MetadataImage, NO_LEADER, transactionVersion } from '@ottla/metadata'
+import { errorName, ProtocolError } from '@ottla/protocol'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
+import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { GroupCoordinator } from '../group/group-coordinator.ts'
 import type { BrokerConnections } from '../runtime/broker-connections.ts'
 import { addPartitionsToTransactions } from './add-partitions.ts'
 import { AddPartitionsManager } from './add-partitions-manager.ts'
+import { HangingTransactions, type HangingTransactionsOptions } from './hanging-transactions.ts'
 import { LeaderTransactions } from './leader-transactions.ts'
 import { TransactionCoordinator, type TransactionCoordinatorOptions } from './transaction-coordinator.ts'
 import { appendMarkers } from './write-markers.ts'
 
 export interface TransactionsOptions extends WithProbes {
   readonly brokerId: number
-  readonly partitions: TransactionCoordinatorOptions['partitions']
+  readonly partitions: TransactionCoordinatorOptions['partitions'] & HangingTransactionsOptions['partitions']
   readonly groups: Pick<GroupCoordinator, 'endTransaction'>
   readonly controller: ControllerClient
   readonly producerIds: Pick<ProducerIds, 'next'>
@@ -38,6 +41,7 @@ export interface TransactionsOptions extends WithProbes {
 export class Transactions {
   readonly coordinator: TransactionCoordinator
   readonly leader: LeaderTransactions
+  readonly hanging: HangingTransactions
 
   constructor(options: TransactionsOptions) {
     const { brokerId, config, image, lines, timers } = options
@@ -56,6 +60,15 @@ export class Transactions {
         id === brokerId
           ? addPartitionsToTransactions({ transactions: this.coordinator, image }, request)
           : lines.send(id, AddPartitionsToTxn, request),
+    })
+    this.hanging = new HangingTransactions({
+      ...options,
+      find: async (id, search) => {
+        if (id === brokerId) return await this.coordinator.find(search)
+        const { errorCode, awaited } = await lines.send(id, FindTransactions, search)
+        if (errorCode !== 0) throw new ProtocolError(errorName(errorCode))
+        return awaited
+      },
     })
     this.leader = new LeaderTransactions({
       addPartitionsManager,

@@ -28,6 +28,19 @@ export interface TransactionCoordinatorOptions extends CoordinatorParts {
   readonly writeMarkers: MarkerDeliveryOptions['write']
 }
 
+export interface TransactionSearch {
+  readonly producerIds: readonly number[]
+  /** The partitions of `__transaction_state` to search. */
+  readonly statePartitions: readonly number[]
+}
+
+/** The partitions of one topic to which a coordinator will send a marker of this producer. */
+export interface AwaitedMarkers {
+  readonly producerId: number
+  readonly topic: string
+  readonly partitions: readonly number[]
+}
+
 /** The maximum time that a response waits for its state to be replicated. */
 const COMMIT_TIMEOUT_MS = 30_000
 /** The maximum time that a new transaction waits for the markers of the previous one. */
@@ -137,6 +150,23 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     if (this.ledPartitions().some((index) => this.isLoading(index)))
       throw new ProtocolError('COORDINATOR_LOAD_IN_PROGRESS')
     return this.readAll(({ transactions }) => stored([...transactions.values()]))
+  }
+
+  /**
+   * Returns the partitions of the producers' unfinished transactions, including all that were added before the call. Rejects unless this
+   * broker coordinates each of the state partitions.
+   */
+  async find({ producerIds, statePartitions }: TransactionSearch): Promise<AwaitedMarkers[]> {
+    const wanted = new Set(producerIds)
+    const query = ({ transactions }: TransactionMachine) =>
+      stored([...transactions.values().filter(({ producerId }) => wanted.has(producerId))])
+    const found = await Promise.all(Array.from(new Set(statePartitions), (index) => this.readLatestAt(index, query)))
+    return found
+      .flat()
+      .filter((transaction) => transaction.state === 'Ongoing' || isPrepared(transaction))
+      .flatMap(({ producerId, partitions }) =>
+        Array.from(partitions, ([topic, indexes]) => ({ producerId, topic, partitions: [...indexes] })),
+      )
   }
 
   /** Fails pending requests with NOT_COORDINATOR. Idempotent. */

@@ -62,6 +62,7 @@ import { DescribeShareRecords } from '@ottla/protocol/apis/10001-describe-share-
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
+import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -228,6 +229,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
       (await import('../10010-describe-task-failures.ts')).describeTaskFailures(parts),
     ),
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
+    lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
   ]
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)
   return served

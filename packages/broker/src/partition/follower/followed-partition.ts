@@ -57,6 +57,8 @@ interface LeaderHistory {
 export interface SharedEnd extends LeaderHistory {
   readonly epoch: number
   readonly endOffset: number
+  /** The leader's start offset. Default: 0. */
+  readonly logStartOffset?: number
 }
 
 export interface LeaderRange extends LeaderHistory {

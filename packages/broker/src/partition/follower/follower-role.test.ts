@@ -340,3 +340,12 @@ test('a batch whose last offset is below its base offset is rejected', async () 
   await assert.rejects(parts.finished(role.appendFetched([reversed], NO_MARKS)), { error: 'CORRUPT_MESSAGE' })
   assert.equal(log.logEndOffset, 4)
 })
+
+test("discards the log and its producer state if the logs share nothing above the leader's start offset", async () => {
+  const { parts, log, role, append } = await fixture()
+  parts.append(log, { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional: true, leaderEpoch: 1 })
+  await append(1, 2, 1)
+  await append(3, 2, 1)
+  await parts.finished(role.truncateToShared({ epoch: 1, endOffset: 3, logStartOffset: 3 }))
+  assert.deepEqual([log.logStartOffset, log.logEndOffset, log.firstOpenOffset], [3, 3, Infinity])
+})

@@ -192,7 +192,7 @@ export class FollowerRole implements FollowingLog {
     this.#host.advanceHighWatermark(Math.min(highWatermark, log.logEndOffset))
   }
 
-  truncateToShared({ epoch, endOffset, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
+  truncateToShared({ epoch, endOffset, logStartOffset = 0, recoveredEpoch = -1 }: SharedEnd): Promise<void> {
     return this.#runExclusive(() => {
       const { log, highWatermark, rules } = this.#host
       // `epoch` is the largest epoch that both logs may share. In this log, that epoch may end earlier than in the leader's log, or the
@@ -200,7 +200,8 @@ export class FollowerRole implements FollowingLog {
       const own = log.leaderEpochs.endOffsetFor(epoch, log.logEndOffset)
       const offset = Math.min(endOffset, own?.endOffset ?? highWatermark, log.logEndOffset)
       // A leader that has replicated a compacted log has no entries for the epochs whose records were all compacted away.
-      return this.#truncate({ offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch })
+      const truncation = { offset, lackedOffset: rules.compacted ? endOffset : offset, recoveredEpoch }
+      return this.#truncate(truncation, { leaderStartOffset: logStartOffset })
     })
   }
 
@@ -308,7 +309,7 @@ export class FollowerRole implements FollowingLog {
     return reason && saveLostRecords(this.#host, { offset: truncation.offset, reason, isWanted })
   }
 
-  async #truncate(truncation: Truncation): Promise<void> {
+  async #truncate(truncation: Truncation, { leaderStartOffset = 0 } = {}): Promise<void> {
     const { log } = this.#host
     const target = truncation.offset
     const saving = this.#saveLost(truncation)
@@ -317,6 +318,9 @@ export class FollowerRole implements FollowingLog {
     // Retention has deleted all records that both logs share. Truncating only to the log start offset would leave a gap below it, so the
     // log is reset.
     if (target < log.logStartOffset) return this.#host.isTiered() ? this.#beginAsNewReplica() : this.#beginAt(target)
+    // The leader has no epochs below its start offset, so the logs may diverge earlier. The producer state of such records could hold a
+    // transaction that never ends.
+    if (target > 0 && target <= leaderStartOffset && !this.#host.isTiered()) return this.#beginAt(target)
     this.#host.probes?.reach('follower.truncating')
     await log.changes.truncateTo(target)
     this.#host.truncated()

@@ -313,7 +313,7 @@ export class ReplicaFetcher implements AsyncDisposable {
     if (response.errorCode !== 0) return this.#handleRejection(followed.partition, response)
     const { followerRole } = followed.partition
     if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) {
-      return followerRole.truncateToShared({ ...divergingEpoch, recoveredEpoch })
+      return followerRole.truncateToShared({ ...divergingEpoch, logStartOffset, recoveredEpoch })
     }
     if (response.records !== null && response.records.length > 0) {
       this.#followed.countThrottled(followed, response.records.length)
