@@ -141,7 +141,7 @@ for (const [name, damage] of Object.entries({
 }
 
 for (const isDamaged of [true, false]) {
-  test(`a follower whose truncation failed ${isDamaged ? 'stays offline if it has lost records' : 'can become leader'}`, async () => {
+  test(`a follower whose truncation failed ${isDamaged ? 'does not lead if it has lost records' : 'can become leader'}`, async () => {
     await using w = await fixture('truncation')
     for (const value of ['a', 'b', 'c']) await w.send(value)
     await w.cluster.stopBroker(3)
@@ -158,7 +158,7 @@ for (const isDamaged of [true, false]) {
     file.close()
     await w.cluster.stopBroker(1)
     await w.cluster.time.run(10_000)
-    assert.equal([...w.cluster.broker(2).partitions()][0]!.isOffline, isDamaged)
+    assert.equal(w.state().leader, isDamaged ? -1 : 2)
     for (const id of [1, 3]) await w.cluster.startBroker(id)
     await w.cluster.time.untilTrue(() => w.state().isr.length === 3)
     assert.deepEqual(await w.contents(), ['a', 'b', 'c'])

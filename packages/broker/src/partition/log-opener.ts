@@ -96,8 +96,8 @@ export class LogOpener implements AsyncDisposable {
   readonly #offline: OfflineLogs
   /** Maps the key of each log that failed to open at startup to its leader epoch at the last shutdown. */
   readonly #stoppedIn = new Map<string, number>()
-  /** The keys of the logs that are offline because they have lost durable records. */
-  readonly #withLostRecords = new Set<string>()
+  /** The logs that are offline because they have lost durable records, by key, and whether any records remain. */
+  readonly #withLostRecords = new Map<string, { readonly areSomeLeft: boolean }>()
   /** Set while the logs are being opened after an unclean shutdown. */
   #progress: OpeningProgress | null = null
   /** Whether every log in the initial metadata image has been opened or has failed to open. */
@@ -125,6 +125,10 @@ export class LogOpener implements AsyncDisposable {
   /** Whether the log is not open because it has lost durable records. */
   hasLostRecords(topicId: Uuid, index: number): boolean {
     return this.#withLostRecords.has(keyOf(topicId, index))
+  }
+
+  isDamaged(topicId: Uuid, index: number): boolean {
+    return this.#withLostRecords.get(keyOf(topicId, index))?.areSomeLeft === true
   }
 
   offlineKeys(): string[] {
@@ -398,7 +402,7 @@ export class LogOpener implements AsyncDisposable {
 
   /**
    * Throws DiskError if the log has lost durable records and the replica could be elected without them. The log goes online once the
-   * controller has recorded the loss, or immediately if no other replica has the records. `requiredOffset` comes from the failed log that
+   * controller has recorded the loss, or immediately if the partition has no other replica. `requiredOffset` comes from the failed log that
    * this log replaces. This offset is needed because the checkpoints may be stale, and an election compares logs only after an unclean
    * shutdown.
    */
@@ -409,8 +413,7 @@ export class LogOpener implements AsyncDisposable {
     this.#withLostRecords.delete(key)
     const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
     if (isWhole || this.#mayStartEmpty(replica)) return
-    if (!this.#hasOtherCandidates(replica) && logEndOffset > logStartOffset) return
-    this.#withLostRecords.add(key)
+    this.#withLostRecords.set(key, { areSomeLeft: logEndOffset > logStartOffset })
     const known =
       durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'past its current end offset according to the journal'
     throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
@@ -429,7 +432,7 @@ export class LogOpener implements AsyncDisposable {
     if (!this.#hasOtherCandidates(replica) || !disk.exists(log.path)) return null
     const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
     if (lost === null || this.#mayStartEmpty(replica)) return lost
-    this.#withLostRecords.add(keyOfReplica(replica))
+    this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: false })
     throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
   }
 

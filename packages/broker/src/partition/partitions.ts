@@ -144,6 +144,11 @@ export class Partitions implements AsyncDisposable {
     return topic !== undefined && this.#directories.misses({ topicName: topic.name, index })
   }
 
+  /** Whether the log is lost, but still has some of its records. */
+  isDamaged(topicId: string, index: number): boolean {
+    return this.#opener.isDamaged(topicId, index)
+  }
+
   get offlineCount(): number {
     return this.#opener.offlineCount
   }

@@ -9,7 +9,8 @@
  *                                                                  controller's epoch, compared by each of its commits;
  *                                                                  listener: the name of its inter-broker listener
  *   brokers/<id>               { v, incarnation, rack, listeners, fenced, epoch, directories?, lostData?,
- *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly? }
+ *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly?,
+ *                                                                    lostPageCache? }
  *                                                                  epoch null: the revision of this document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
  *                                machine?, cordoned? }
@@ -34,7 +35,9 @@
  *                                                                  others]. `last` is its last member, while there is no
  *                                                                  leader, and is also appended to elr: earlier versions
  *                                                                  read only that member, or treat it as eligible. The 1
- *                                                                  makes them remove crashed brokers from this ELR
+ *                                                                  makes them remove crashed brokers from this ELR.
+ *                                                                  With a damaged replica it has no candidates, and continues
+ *                                                                  [… adding, removing, [2, damaged replica]]
  *   configs/<type>/<name>      { v, values: { key: value } }       type: broker, group, client-metrics, link
  *   acls/<entry>               { v }                               one ACL: a JSON list of
  *                                                                  resource type, pattern type, resource name, principal,
@@ -118,6 +121,8 @@ const PARTITIONS_BYTES_LIMIT = 64 * 1024
 export const PARTITION_BYTES_MAX = 1000
 /** The size of a partition's row without its replica lists: an index, two epochs, brackets and commas. */
 const ROW_BYTES_MAX = 64
+/** Marks the row of a partition with a `damagedReplica`. */
+const DAMAGED = 2
 
 export const CLUSTER_KEY = 'cluster'
 export const FEATURES_KEY = 'features'
@@ -225,6 +230,7 @@ export function encodeBroker(broker: BrokerDocument): string {
     ...(lostData && { lostData }),
     ...(intact.length > 0 && { intactLogs: Object.fromEntries(intact) }),
     ...(stoppedUncleanly === true && { stoppedUncleanly }),
+    ...(stoppedUncleanly === true && broker.lostPageCache === true && { lostPageCache: true }),
   }
   return encode({ incarnation, rack, listeners, fenced, epoch, directories, ...past })
 }
@@ -241,6 +247,7 @@ export function decodeBroker(key: string, text: string): BrokerDocument {
     lostData: fields['lostData'] === true,
     ...(fields['intactLogs'] !== undefined && { intactLogs: indexesByTopic(fields['intactLogs']) }),
     ...(fields['stoppedUncleanly'] === true && { stoppedUncleanly: true }),
+    ...(fields['lostPageCache'] === true && { lostPageCache: true }),
   }
 }
 
@@ -352,6 +359,7 @@ function rowOf(partition: PartitionImage): readonly unknown[] {
   const { replicas, isr, leader, leaderEpoch, partitionEpoch, elr, lastKnownElr } = partition
   const row = [replicas, isr, leader, leaderEpoch, partitionEpoch]
   const moving = [partition.addingReplicas ?? [], partition.removingReplicas ?? []]
+  if (partition.damagedReplica !== undefined) return [...row, [], ...moving, [DAMAGED, partition.damagedReplica]]
   if (lastKnownElr !== undefined) {
     const last = leader === NO_LEADER ? lastKnownElr.slice(-1) : []
     const others = lastKnownElr.filter((id) => !last.includes(id))
@@ -463,7 +471,8 @@ export function decodeProducerIds(text: string): number {
 function decodePartition(row: readonly unknown[], index: number): PartitionImage {
   const [replicas, isr, leader, leaderEpoch, partitionEpoch, ...others] = row
   const lists = others.map((list) => arrayOf(list).map(numberOf))
-  const [eligible = [], addingReplicas = [], removingReplicas = [], [, ...last] = [], doubted = []] = lists
+  const [eligible = [], addingReplicas = [], removingReplicas = [], [kind, ...ids] = [], doubted = []] = lists
+  const last = kind === DAMAGED ? [] : ids
   const elr = eligible.filter((id) => !last.includes(id))
   const lastKnownElr = [...doubted, ...last]
   return {
@@ -475,6 +484,7 @@ function decodePartition(row: readonly unknown[], index: number): PartitionImage
     partitionEpoch: numberOf(partitionEpoch),
     ...(elr.length > 0 && { elr }),
     ...(lastKnownElr.length > 0 && { lastKnownElr }),
+    ...(kind === DAMAGED && { damagedReplica: numberOf(ids[0]) }),
     ...(addingReplicas.length > 0 && { addingReplicas }),
     ...(removingReplicas.length > 0 && { removingReplicas }),
   }

@@ -43,6 +43,8 @@ export interface BrokerRegistration {
    * unfenced. Absent means false.
    */
   readonly stoppedUncleanly?: boolean
+  /** Whether the machine may also have rebooted, so that all writes without an fsync may be lost. Cleared with `stoppedUncleanly`. */
+  readonly lostPageCache?: boolean
   /** The document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }
@@ -107,6 +109,11 @@ export interface PartitionImage {
    * have lost the most recent records, so they are elected only after their logs have been compared. Absent means none.
    */
   readonly lastKnownElr?: readonly number[]
+  /**
+   * The last candidate, while the partition has no leader and no candidate because this replica may have lost some of its records. The logs
+   * of all replicas are then compared, and the election is unclean.
+   */
+  readonly damagedReplica?: number
   /** Members of `replicas` that the ongoing reassignment is adding (KIP-455). Absent means none. */
   readonly addingReplicas?: readonly number[]
   /** Members of `replicas` that are removed once all target replicas are in sync. Absent means none. */

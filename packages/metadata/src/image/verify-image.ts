@@ -31,6 +31,11 @@ function verifyPartition({ name }: TopicImage, partition: PartitionImage): void 
   assert(!elr.some((id) => isr.includes(id)), `The ISR and the ELR of ${where} must be disjoint`)
   const isTrusted = (id: number): boolean => isr.includes(id) || elr.includes(id)
   assert(!lastKnownElr.some(isTrusted), `The last known ELR of ${where} must be disjoint from the ISR and the ELR`)
+  const candidates = isr.length + elr.length + lastKnownElr.length
+  assert(
+    partition.damagedReplica === undefined || candidates === 0,
+    `${where} must have no candidates beside its damaged replica`,
+  )
 }
 
 /** Asserts that the revision, partition counts and epochs have not decreased since an earlier image. */

@@ -39,6 +39,8 @@ export interface FailedLog {
   readonly failedEpoch: number
   /** Whether the log has lost files or durable records. If omitted, the reopened log will contain everything that was fsynced. */
   readonly isLost?: boolean
+  /** With `isLost`: whether the log still has some of its records. */
+  readonly isDamaged?: boolean
   /**
    * The partition's leader epoch when the broker sent the report. The controller uses it to detect a stale report, which must not demote a
    * replica that has since recovered and been elected. Earlier versions omit this field, or send it only with `isLost`.

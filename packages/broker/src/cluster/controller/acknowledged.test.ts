@@ -44,6 +44,7 @@ interface Machine {
   /** The length of the log prefix that survives a power failure. */
   synced: number
   stoppedEpoch: number | null
+  boots: number
   /** See `membership/data-generations.ts`. */
   generation: number
   copy: { readonly log: readonly number[]; readonly generation: number } | null
@@ -163,7 +164,13 @@ class Simulation {
     }
     const incarnation = `incarnation-${++this.#incarnations}`
     const generations = new Map([[directoryOf(id), machine.generation]])
-    const broker = { ...plaintext(id), incarnation, stoppedEpoch: machine.stoppedEpoch, generations }
+    const broker = {
+      ...plaintext(id),
+      incarnation,
+      stoppedEpoch: machine.stoppedEpoch,
+      generations,
+      machine: `${id}/${machine.boots}`,
+    }
     this.#write([planRegisterBroker(this.image, broker, { newClusterId: () => 'cluster' })])
     // Log recovery ends with an fsync.
     Object.assign(machine, { stoppedEpoch: null, synced: machine.log.length, state: 'starting' })
@@ -195,7 +202,10 @@ class Simulation {
     const machine = this.#machine(id)
     machine.state = 'off'
     if (how === 'stop') machine.stoppedEpoch = this.image.brokers.get(id)!.epoch
-    if (how === 'power failure') machine.log.length = machine.synced
+    if (how === 'power failure') {
+      machine.log.length = machine.synced
+      machine.boots++
+    }
     this.#put(sessionKey(id), null)
     this.#applyLivenessPlans()
   }
@@ -328,7 +338,7 @@ class Simulation {
 }
 
 function newMachine(): Machine {
-  return { log: [], synced: 0, stoppedEpoch: null, generation: 0, copy: null, state: 'off' }
+  return { log: [], synced: 0, stoppedEpoch: null, boots: 0, generation: 0, copy: null, state: 'off' }
 }
 
 function directoryOf(id: number): string {

@@ -11,6 +11,7 @@ import {
   encodeSupports,
   FEATURES_KEY,
   featureRanges,
+  hasHistory,
   type MetadataImage,
   PRODUCER_IDS_KEY,
   type SupportedFeature,
@@ -58,7 +59,8 @@ export function planRegisterBroker(
   const lostData = before?.lostData === true || isAnyMissing || outdatedDirectories(image, command).length > 0
   const stoppedUncleanly = before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch
   const past = { lostData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
-  const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, ...past }
+  const cache = hasLostPageCache(image, command) && { lostPageCache: true }
+  const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, ...past, ...cache }
   const ranges = featureRanges(features)
   const supports = {
     incarnation,
@@ -82,6 +84,14 @@ export function planRegisterBroker(
     ],
     deletes: [],
   }
+}
+
+/** Whether the broker crashed and its machine may have rebooted since. The machine id is the boot id, if the system has one. */
+function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: RegisterBroker): boolean {
+  const before = image.brokers.get(id)
+  if (before === undefined || !hasHistory(image.features)) return false
+  const isSameBoot = typeof machine === 'string' && machine === image.supports.get(id)?.machine
+  return before.lostPageCache === true || (stoppedEpoch !== before.epoch && !isSameBoot)
 }
 
 /**

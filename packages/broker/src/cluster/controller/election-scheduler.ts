@@ -35,6 +35,13 @@ const REPORT_WAIT_MS = 5000
 /** The maximum number of partitions that one log message lists. */
 const NAMED_MAX = 10
 
+const WAITING = {
+  doubted:
+    'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start the unavailable brokers. If they stay unavailable, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
+  damaged:
+    'Partitions have no leader because no replica is known to have all committed records. Start the unavailable brokers, or run "ottla cluster elect-leaders --unclean". Otherwise the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
+} as const
+
 export class ElectionScheduler implements AsyncDisposable {
   readonly #due: () => readonly DueElection[]
   readonly #options: ElectionSchedulerOptions
@@ -72,7 +79,9 @@ export class ElectionScheduler implements AsyncDisposable {
     const nextMs = waiting.reduce((least, one) => Math.min(least, leftMs(one)), timeoutMs)
     this.#timer = timers.after(Math.ceil(nextMs), () => this.schedule())
     const added = waiting.filter((one) => !known.has(keyOf(one)))
-    if (added.length > 0) this.#logWaiting(added, timeoutMs)
+    for (const [kind, own] of Map.groupBy(added, ({ isDamaged }) => (isDamaged ? 'damaged' : 'doubted'))) {
+      this.#logWaiting(own, { message: WAITING[kind], timeoutMs })
+    }
   }
 
   /** Must be called after the term has ended. */
@@ -132,17 +141,14 @@ export class ElectionScheduler implements AsyncDisposable {
     )
   }
 
-  #logWaiting(waiting: readonly DueElection[], timeoutMs: number): void {
-    this.#options.logger.warn(
-      'Partitions have no leader because their live replicas had an unclean shutdown and other candidates are unavailable. Start the unavailable brokers. If they stay unavailable, the live replica with the most complete log is elected after unclean.recovery.timeout.ms',
-      {
-        event: 'election.awaiting-candidates',
-        brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],
-        timeoutMs,
-        count: waiting.length,
-        partitions: waiting.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
-      },
-    )
+  #logWaiting(waiting: readonly DueElection[], { message, timeoutMs }: { message: string; timeoutMs: number }): void {
+    this.#options.logger.warn(message, {
+      event: 'election.awaiting-candidates',
+      brokers: [...new Set(waiting.flatMap(({ awaited }) => awaited))],
+      timeoutMs,
+      count: waiting.length,
+      partitions: waiting.slice(0, NAMED_MAX).map(({ topic, index }) => `${topic}-${index}`),
+    })
   }
 }
 

@@ -124,3 +124,13 @@ test('importing a log raises the leader epoch above the log’s epochs, and leav
     'a leader epoch must fit into 32 bits',
   )
 })
+
+test('a sole candidate whose log is damaged is no candidate, and is recorded if all brokers can read that', () => {
+  for (const level of [4, 5]) {
+    const plain = clusterImage([{ isr: [1] }])
+    const image = { ...plain, features: { ...plain.features, levels: new Map([['ottla.metadata', level]]) } }
+    const failed = { brokerId: 1, brokerEpoch: 11, logs: [log({ isLost: true, isDamaged: true })] }
+    const { leader, isr, damagedReplica } = partitionIn(written(image, planFailedLogs(image, failed, CONFIG).sets))
+    assert.deepEqual([leader, isr, damagedReplica], [NO_LEADER, [], level === 5 ? 1 : undefined])
+  }
+})

@@ -12,7 +12,7 @@
  */
 
 import type { BrokerConfig } from '@ottla/config'
-import { type MetadataImage, NO_LEADER, type PartitionImage } from '@ottla/metadata'
+import { hasHistory, type MetadataImage, NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Outcome } from '../commands/controller-client.ts'
 import type { FailedLog, FailedLogs } from '../commands/partition-commands.ts'
@@ -48,7 +48,11 @@ export function planFailedLogs(
       continue
     }
     if (partition.replicas.length === 1) continue
-    changes.set(topicId, withoutLog(partition, { brokerId, ...log }, rulesOf(topic)))
+    const isDamaged = log.isLost === true && log.isDamaged === true
+    const next = withoutLog(partition, { brokerId, ...log, isDamaged }, rulesOf(topic))
+    // Earlier versions cannot read a damaged replica. Without it, the partition waits for an operator.
+    const { damagedReplica, ...plain } = next
+    changes.set(topicId, damagedReplica === undefined || hasHistory(image.features) ? next : plain)
   }
   return { sets: changes.sets(), success: null }
 }
@@ -68,8 +72,9 @@ function withoutLog(
     brokerId,
     failedEpoch,
     isLost = false,
+    isDamaged = false,
     knownEpoch,
-  }: { brokerId: number } & Pick<FailedLog, 'failedEpoch' | 'isLost' | 'knownEpoch'>,
+  }: { brokerId: number } & Pick<FailedLog, 'failedEpoch' | 'isLost' | 'isDamaged' | 'knownEpoch'>,
   rules: TopicRules,
 ): PartitionImage {
   const { isr, leader, leaderEpoch } = before
@@ -85,10 +90,11 @@ function withoutLog(
   // reporting replica from the ELR.
   const successors = (rules.allowsUnclean ? before.replicas : possibleLeaders(before)).filter(isEligible)
   const doubted = leader === brokerId && others.length === 0 && successors.length > 1 ? [brokerId] : []
-  const after = changePartition(before, { isr: others, lost, doubted }, { ...rules, isEligible })
+  const damaged = isDamaged ? brokerId : undefined
+  const after = changePartition(before, { isr: others, lost, damaged, doubted }, { ...rules, isEligible })
   if (after.leader !== NO_LEADER || leader !== brokerId) return after
-  // The files of a log that was open in this process may be restored. If the log was never open, its records are permanently lost.
-  if (isLost && failedEpoch < 0) return after
+  // The files of a log that was open in this process may be restored. If the log was never open, or is damaged, the loss is permanent.
+  if (isDamaged || (isLost && failedEpoch < 0)) return after
   // The log may still be offline in a later epoch than the one in which it failed, because the first report bumped the epoch.
   const isLaterEpoch = failedEpoch >= 0 && leaderEpoch > (knownEpoch ?? failedEpoch)
   if (!isLaterEpoch && lastKnownElrOf(after).some(isEligible)) {

@@ -18,10 +18,11 @@ import type { ErrorName } from '@ottla/protocol'
 import type { ElectedPartition, ElectLeaders } from '../commands/controller-client.ts'
 import { type LivenessOptions, mayRejoinSoon } from './liveness-plans.ts'
 import { changePartition, type ElectionRules, lastKnownElrOf, possibleLeaders } from './partition-change.ts'
-import { editPartitions, electionRules, PartitionChanges } from './partition-writes.ts'
+import { editPartitions, electionRules, PartitionChanges, type TopicRules } from './partition-writes.ts'
 import type { Plan } from './plan.ts'
 import type { ReplicaQuery } from './replica-log-queries.ts'
 import {
+  contenders,
   describeReplicas,
   type KnownReplicas,
   mostComplete,
@@ -35,7 +36,7 @@ type RequestedPartitions = NonNullable<ElectLeaders['partitions']>
 
 /**
  * The recovery mode, which determines the replica that may be elected after the replica logs are compared:
- * - `complete`: the best candidate, when all candidates have reported;
+ * - `complete`: the best candidate, when all candidates have reported. A damaged partition compares all its replicas instead;
  * - `timeout`: the best candidate that has reported, because `unclean.recovery.timeout.ms` has passed;
  * - `unclean`: as `complete`, and otherwise the best of all live replicas.
  */
@@ -49,8 +50,10 @@ export interface DueElection {
   readonly leaderEpoch: number
   /** Whether an unclean election is allowed now. */
   readonly isUnclean: boolean
-  /** The candidates whose brokers are unavailable. */
+  /** The replicas to compare whose brokers are unavailable. */
   readonly awaited: readonly number[]
+  /** Whether the partition has a `damagedReplica`. */
+  readonly isDamaged?: true
   /** True if no candidate is left and unclean elections are disabled, so that only an operator can start the election. */
   readonly needsOperator?: true
 }
@@ -155,6 +158,8 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
     return leaderless.flatMap((partition) => {
       const rules = rulesOf(topic)
       const { index, leaderEpoch, replicas } = partition
+      if (partition.damagedReplica !== undefined)
+        return needsUnclean(partition, rules) ? [dueOfDamaged(topic, partition, rules)] : []
       const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayRejoinSoon(image, id, options))
       const needsOperator = !rules.allowsUnclean && possibleLeaders(partition).length === 0
       const isDue = isUnclean || needsOperator || lastKnownElrOf(partition).some(rules.isEligible)
@@ -175,6 +180,20 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
   })
 }
 
+function dueOfDamaged({ id, name }: TopicImage, partition: PartitionImage, rules: TopicRules): DueElection {
+  const { index, leaderEpoch } = partition
+  const awaited = comparedReplicas(partition, rules).filter((one) => !rules.isEligible(one))
+  return { topicId: id, topic: name, index, leaderEpoch, isUnclean: false, awaited, isDamaged: true }
+}
+
+/**
+ * The replicas whose logs a damaged partition waits for. Even a topic that allows unclean elections waits for its live replicas, because
+ * the damaged log may be the most complete one, and is reopened only after its loss is recorded.
+ */
+function comparedReplicas({ replicas }: PartitionImage, rules: TopicRules): readonly number[] {
+  return rules.allowsUnclean ? replicas.filter(rules.isEligible) : replicas
+}
+
 const NO_LEADER_ERRORS = {
   preferred: 'PREFERRED_LEADER_NOT_AVAILABLE',
   unclean: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
@@ -193,7 +212,7 @@ function needsUnclean(partition: PartitionImage, rules: ElectionRules): boolean 
 function electedBy(
   election: Election,
   partition: PartitionImage,
-  { rules, states, recovery }: { rules: ElectionRules; states: ReplicaStates | undefined; recovery: Recovery },
+  { rules, states, recovery }: { rules: TopicRules; states: ReplicaStates | undefined; recovery: Recovery },
 ): { next: PartitionImage; replicas?: string } {
   if (election === 'preferred') return { next: changePartition(partition, { leader: 'preferred' }, rules) }
   const clean = changePartition(partition, {}, rules)
@@ -204,7 +223,12 @@ function electedBy(
     const next = changePartition(partition, { recoveredLeader: best.leader }, rules)
     return best.isComplete ? { next } : { next, replicas: describeReplicas(states, best.leader) }
   }
-  const uncleanLeader = recovery === 'unclean' ? mostComplete({ ...partition, replicas: live }, states) : undefined
+  const hasReported = (id: number): boolean => live.includes(id) && typeof states.states.get(id) === 'object'
+  const isCompared = recovery === 'timeout' || comparedReplicas(partition, rules).every(hasReported)
+  const isUnclean = recovery === 'unclean' || (partition.damagedReplica !== undefined && isCompared)
+  const uncleanLeader = isUnclean
+    ? mostComplete({ ...partition, replicas: contenders(partition, { live, states }) }, states)
+    : undefined
   const replicas = describeReplicas(states, uncleanLeader)
   if (uncleanLeader === undefined) return { next: partition, replicas }
   return { next: changePartition(partition, { uncleanLeader }, rules), replicas }

@@ -221,6 +221,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const brokers = [...image.brokers.values()]
   const withLosses = brokers.filter((broker) => broker.lostData)
   const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
+  const rebooted = brokers.filter((broker) => broker.lostPageCache).map((broker) => broker.id)
   return (partition, topic) => {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
@@ -230,7 +231,11 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
     const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
-    return changePartition(partition, { isr, lost: lost.map(({ id }) => id), doubted }, rulesOf(topic))
+    const next = changePartition(partition, { isr, lost: lost.map(({ id }) => id), doubted }, rulesOf(topic))
+    // No other candidate can reveal whether a sole candidate has lost acknowledged records with its page cache.
+    const candidates = possibleLeaders(next)
+    const isDamaged = candidates.length === 1 && rebooted.includes(candidates[0]!) && rulesOf(topic).cachesWrites
+    return isDamaged ? changePartition(next, { lost: candidates, damaged: candidates[0] }, rulesOf(topic)) : next
   }
 }
 

@@ -10,6 +10,7 @@
  * - Only brokers with a session count toward that minimum, because the ISR still lists dead brokers after a crash of the whole cluster.
  * - A replica that may have lost records in a crash is "in doubt". It moves to the last known ELR, and stays there for as long as it would
  *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
+ * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
  */
@@ -42,6 +43,8 @@ export interface PartitionChange {
   readonly isr?: readonly number[]
   /** The replicas that have lost their data. They are removed from the ISR, the ELR and the last known ELR. */
   readonly lost?: readonly number[]
+  /** The one of `lost` that still has some of its records. See `PartitionImage.damagedReplica`. */
+  readonly damaged?: number | undefined
   /** Replicas that may lack acknowledged records. They move from the ISR and the ELR to the last known ELR. */
   readonly doubted?: readonly number[]
   /**
@@ -94,6 +97,8 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     'Each ISR member must be a replica',
   )
   assert(!elr.some((id) => isr.includes(id)), 'A replica must not be in both the ISR and the ELR')
+  const isStranded = isr.length + elr.length + lastKnownElr.length === 0
+  const damagedReplica = before.damagedReplica ?? possibleLeaders(before).find((id) => id === change.damaged)
   return {
     index: before.index,
     replicas: assignment.replicas,
@@ -103,6 +108,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     partitionEpoch: before.partitionEpoch + 1,
     ...(elr.length > 0 && { elr }),
     ...(lastKnownElr.length > 0 && { lastKnownElr }),
+    ...(isStranded && damagedReplica !== undefined && { damagedReplica }),
     ...(assignment.adding.length > 0 && { addingReplicas: assignment.adding }),
     ...(assignment.removing.length > 0 && { removingReplicas: assignment.removing }),
   }

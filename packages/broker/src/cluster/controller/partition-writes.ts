@@ -84,6 +84,8 @@ export interface TopicRules extends ElectionRules {
    * The value of `unclean.leader.election.enable`, which allows a replica that lacks acknowledged records to lead if no other replica can.
    */
   readonly allowsUnclean: boolean
+  /** The value of `write.caching`, with which a replica acknowledges records before it has fsynced them. */
+  readonly cachesWrites: boolean
 }
 
 /** Returns a function that computes and caches the election rules of each topic in this image. */
@@ -103,6 +105,7 @@ export function electionRules(
         hasSession: (id) => image.sessions.has(id),
         minInSyncReplicas: settings.number('min.insync.replicas'),
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
+        cachesWrites: settings.boolean('write.caching'),
         usesElr,
       }
       known.set(topic.id, rules)

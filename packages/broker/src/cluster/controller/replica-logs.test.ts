@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
-import { mostComplete, type ReplicaState, recovered } from './replica-logs.ts'
+import { contenders, mostComplete, type ReplicaState, recovered } from './replica-logs.ts'
 
 const log = (endOffset: number, lastEpoch: number | null = 5, startOffset = 0): ReplicaState => {
   return { startOffset, endOffset, lastEpoch }
@@ -98,3 +98,12 @@ for (const [promise, responses, expected] of RECOVERIES) {
     assert.deepEqual(best && [best.leader, best.isComplete], expected)
   })
 }
+
+test('only a longer log competes with that of a damaged replica', () => {
+  const live = [1, 2, 3, 4]
+  const partition = { index: 0, replicas: live, isr: [], leader: -1, leaderEpoch: 6, partitionEpoch: 1 }
+  const states = new Map([log(7, 4), log(7, 5), log(8, 4), 'silent' as const].map((state, i) => [i + 1, state]))
+  const known = { live, states: { leaderEpoch: 6, states } }
+  assert.deepEqual(contenders({ ...partition, damagedReplica: 1 }, known), [1, 3])
+  assert.deepEqual(contenders(partition, known), live)
+})

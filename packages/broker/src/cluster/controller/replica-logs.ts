@@ -77,6 +77,22 @@ function continues(log: ReplicaLog | undefined, shorter: ReplicaLog): boolean {
 }
 
 /**
+ * Returns the live replicas that may win an unclean election. A damaged replica has a prefix of the committed records, so only a longer log
+ * can have more of them. A higher epoch alone may belong to records that were never committed.
+ */
+export function contenders(
+  { damagedReplica = -1 }: PartitionImage,
+  { live, states: { states } }: { readonly live: readonly number[]; readonly states: ReplicaStates },
+): readonly number[] {
+  const damaged = states.get(damagedReplica)
+  if (typeof damaged !== 'object' || !live.includes(damagedReplica)) return live
+  return live.filter((id) => {
+    const state = states.get(id)
+    return id === damagedReplica || (typeof state === 'object' && state.endOffset > damaged.endOffset)
+  })
+}
+
+/**
  * Returns the leader for an unclean election; undefined if no replica can lead. If a broker came back online after the replica logs were
  * queried, its replica is treated as unresponsive.
  */

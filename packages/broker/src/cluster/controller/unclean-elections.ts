@@ -105,6 +105,8 @@ function nameOf({ topic, index }: { readonly topic: string; readonly index: numb
 }
 
 const RISKS = {
+  complete:
+    'Unclean leader election: the last replica that had all committed records may have lost some, so the most complete replica was elected. Compare the offsets that each replica reported',
   timeout:
     'Elected leaders that had an unclean shutdown, because unclean.recovery.timeout.ms expired before all candidates reported their log end offsets. The new leaders may lack acknowledged records. Start the missing brokers, and check their logs for truncation',
   unclean:
@@ -121,7 +123,7 @@ function report(outcomes: readonly ElectedPartition[], { recovery, counters, log
       event: 'election.recovery-completed',
       partitions: complete,
     })
-  if (recovery === 'complete' || risky.length === 0) return
+  if (risky.length === 0) return
   counters.uncleanElections.add(risky.length)
   if (recovery === 'timeout') counters.uncleanRecoveries.timeout.add(risky.length)
   const named = risky.slice(0, NAMED_MAX).map(({ topic, index, replicas }) => `${topic}-${index}: ${replicas}`)

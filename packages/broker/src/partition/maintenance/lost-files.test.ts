@@ -142,14 +142,15 @@ test('a replica that has lost fsynced records stays offline after a restart whil
     await one.open([{ id: 'T', replicas: [1, 2] }])
     assert.equal(one.partitions.find(idOf('T'), 0), undefined)
     await one.time.run(RETRY_MS_MAX)
-    assert.deepEqual(reported[0], { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 })
+    const lost = { topicId: idOf('T'), index: 0, failedEpoch: -1, isLost: true, knownEpoch: 0 }
+    assert.deepEqual(reported[0], isEmpty ? lost : { ...lost, isDamaged: true })
     one.publish([{ id: 'T', replicas: [2, 1], isr: [2], leaderEpoch: 1 }])
     await one.time.run(RETRY_MS_MAX)
     assert.equal(one.find('T').logEndOffset, isEmpty ? 0 : 2)
   }
 })
 
-test('a log that recovery truncated because of corruption comes online immediately if no other replica has more records', async () => {
+test('a log that recovery truncated because of corruption comes online immediately only if there is no other replica', async () => {
   const one = await open([{ id: 'T' }])
   for (let i = 0; i < 2; i++) await one.append(one.find('T'), { count: 2 })
   await one.until(one.partitions.health.checkpoint())
@@ -157,6 +158,9 @@ test('a log that recovery truncated because of corruption comes online immediate
   const path = `/data/t-0/${SEGMENT}`
   one.disk.replaceFile(path, one.disk.readFile(path).subarray(0, -1))
   await one.open([{ id: 'T', replicas: [1, 2], isr: [1] }])
+  assert.equal(one.partitions.isDamaged(idOf('T'), 0), true)
+  await one.stop()
+  await one.open([{ id: 'T' }])
   assert.equal(one.find('T').logEndOffset, 2)
 })
 

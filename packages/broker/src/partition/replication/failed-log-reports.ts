@@ -127,11 +127,16 @@ export class FailedLogReports implements Disposable {
 /** Yields the offline logs, given their keys, and the open logs that need a new leader epoch or lack disk space. */
 export function* failedLogs(
   offlineKeys: Iterable<string>,
-  partitions: { find(topicId: Uuid, index: number): Partition | undefined; all(): Iterable<Partition> },
+  partitions: {
+    find(topicId: Uuid, index: number): Partition | undefined
+    all(): Iterable<Partition>
+    isDamaged(topicId: Uuid, index: number): boolean
+  },
 ): Generator<FailedLog> {
   for (const key of offlineKeys) {
     const [topicId, index] = topicAndIndexOf(key)
-    yield { topicId, index, failedEpoch: partitions.find(topicId, index)?.epochs.failed ?? NEVER_FAILED }
+    const failedEpoch = partitions.find(topicId, index)?.epochs.failed ?? NEVER_FAILED
+    yield { topicId, index, failedEpoch, ...(partitions.isDamaged(topicId, index) && { isDamaged: true }) }
   }
   for (const { topicId, index, epochs, isBelowImportedEpoch, awaitsNewEpoch, isOutOfSpace } of partitions.all()) {
     if (isBelowImportedEpoch) yield { topicId, index, failedEpoch: epochs.copied, isCopied: true }
