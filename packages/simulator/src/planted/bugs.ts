@@ -11,6 +11,7 @@ import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
+import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
 import { STREAMS_BUGS } from './streams-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
 
@@ -989,5 +990,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...JOURNAL_BUGS,
   ...LINK_BUGS,
   ...QUEUE_BUGS,
+  ...SAFEGUARD_BUGS,
   ...TIERED_BUGS,
 ]

@@ -5,6 +5,7 @@ import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
+import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
 import { SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
@@ -16,6 +17,7 @@ export const SCENARIOS: readonly Scenario[] = [
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   COPY_SCENARIO,
+  SAFEGUARDS_SCENARIO,
   RESTORE_SCENARIO,
   CONSUMER_SCENARIO,
   STREAMS_SCENARIO,

@@ -1,0 +1,77 @@
+/** Planted bugs that each remove one of the mechanisms of the `safeguards` scenario. See bugs.ts. */
+import type { PlantedBug } from './plant.ts'
+
+const MAINTENANCE = 'broker/src/partition/maintenance'
+const HANGING = 'broker/src/coordinator/transaction/hanging-transactions.ts'
+
+export const SAFEGUARD_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'retention-on-stale-settings',
+    focus: 'safeguards',
+    what: 'A broker that is cut off from the metadata store applies a retention limit that has since been raised',
+    edits: [
+      {
+        file: `${MAINTENANCE}/log-retention.ts`,
+        from: '(await partition.mayDelete(sinceMs))',
+        to: '((await partition.mayDelete(sinceMs)) || true)',
+      },
+    ],
+  },
+  {
+    name: 'compaction-on-stale-settings',
+    focus: 'safeguards',
+    what: 'A broker that is cut off from the metadata store compacts a topic that is no longer compacted',
+    edits: [{ file: `${MAINTENANCE}/log-cleaner.ts`, from: '!(await partition.mayDelete(sinceMs)) || ', to: '' }],
+  },
+  {
+    name: 'damaged-sole-candidate-leads',
+    focus: 'safeguards',
+    what: 'A sole candidate that has lost fsynced records is elected at once',
+    edits: [
+      {
+        file: 'broker/src/partition/log-opener.ts',
+        from: 'if (isWhole || this.#mayStartEmpty(replica)) return',
+        to: 'if (isWhole || this.#mayStartEmpty(replica) || !this.#hasOtherCandidates(replica)) return',
+      },
+    ],
+  },
+  {
+    name: 'rebooted-sole-candidate-leads',
+    focus: 'safeguards',
+    what: 'With write.caching, a sole candidate is elected at once after a power failure',
+    edits: [
+      { file: 'broker/src/cluster/controller/liveness-plans.ts', from: 'rulesOf(topic).cachesWrites', to: 'false' },
+    ],
+  },
+  {
+    name: 'header-checksums-ignored',
+    focus: 'safeguards',
+    what: 'No checksum covers base offsets and leader epochs',
+    edits: [
+      { file: 'storage/src/segment/header-checksums.ts', from: 'return isCorrupt ? stored : null', to: 'return null' },
+    ],
+  },
+  {
+    name: 'header-order-ignored',
+    focus: 'safeguards',
+    what: 'Recovery accepts any offset and leader epoch in the batches after the last checksum',
+    edits: [
+      { file: 'storage/src/recovery/corrupt-headers.ts', from: 'this.#options.expected !== null &&', to: 'false &&' },
+    ],
+  },
+  {
+    name: 'hanging-transaction-kept',
+    focus: 'safeguards',
+    what: 'A transaction that no coordinator knows stays open',
+    edits: [{ file: HANGING, from: 'if (overdue.length === 0) return', to: 'return' }],
+  },
+  {
+    name: 'unavailable-coordinator-knows-nothing',
+    focus: 'safeguards',
+    what: 'A committed transaction is aborted while its coordinator is unavailable',
+    edits: [
+      { file: HANGING, from: 'const awaited = await', to: 'let awaited = await' },
+      { file: HANGING, from: 'if (awaited === null || this.#isOver) return', to: 'awaited ??= []' },
+    ],
+  },
+]
