@@ -108,6 +108,23 @@ function sourceOf(name: string, specifier: string): string {
   return JSON.stringify(found === undefined ? entry : join(dirname(entry), found[2]!))
 }
 
+/** Embeds the WebAssembly of the portable LZ4 codec, which its package reads from a file that an application's bundler would not copy. */
+const embeddedWasm: Rolldown.Plugin = {
+  name: 'embedded-wasm',
+  transform: {
+    filter: { id: /lz4_wasm_nodejs\.js$/ },
+    handler(code, id) {
+      const wasm = readFileSync(id.replace(/\.js$/, '_bg.wasm'), 'base64')
+      const embedded = code
+        .replace(/^const \{ TextDecoder \} = .*$/m, '')
+        .replace(/^const path = .*\nconst bytes = .*$/m, `const bytes = Buffer.from('${wasm}', 'base64');`)
+      if (embedded.includes('require('))
+        throw new Error(`Cannot embed the WebAssembly of ${id}: its loader has changed`)
+      return { code: embedded, map: null }
+    },
+  },
+}
+
 /**
  * These Node modules are loaded lazily, because they are slow to load and a client needs neither. Node 22 also prints a warning for
  * `node:sqlite`.
@@ -323,7 +340,7 @@ async function main(): Promise<void> {
     ...COMMON,
     entry: { ...PUBLIC, ...COMMAND, 'code-cache': join(SOURCES, 'ottla/src/code-cache.ts') },
     dts: false,
-    plugins: [directImports, threadModules, nodeModules, importsOnce, smallPackages, licenses],
+    plugins: [directImports, threadModules, embeddedWasm, nodeModules, importsOnce, smallPackages, licenses],
     deps: { onlyBundle: false },
     outputOptions: {
       comments: false,

@@ -8,7 +8,7 @@ const PROGRAM = `
   import { registerHooks } from 'node:module'
   registerHooks({
     resolve(specifier, context, next) {
-      if (['snappy', 'lz4-napi'].includes(specifier)) throw new Error('not installed')
+      if (['snappy', 'lz4-napi', '@node-rs/crc32'].includes(specifier)) throw new Error('not installed')
       return next(specifier, context)
     },
   })
@@ -19,18 +19,16 @@ const PROGRAM = `
   await using broker = await Broker.start({ storage: 'memory', port: 0 })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   await createTopics(client, [{ name: 't', configs: { 'compression.type': 'lz4' } }])
-  try {
-    new Producer(client, { compression: 'snappy' })
-  } catch (error) {
-    console.log(error.name, error.message)
-  }
-  await using producer = new Producer(client)
-  await producer.send('t', { value: 'x'.repeat(1000) }).catch((error) => console.log(error.code ?? error.name, error.message))
+  const { AssignedConsumer } = await import('@ottla/client/consumer')
+  await using producer = new Producer(client, { compression: 'snappy' })
+  for (const size of [1000, 200_000]) await producer.send('t', { value: 'x'.repeat(size) })
+  const assignments = [{ topic: 't', partition: 0, from: 0, until: 2 }]
+  await using reader = await AssignedConsumer.open(client, { assignments })
+  for await (const { value } of reader.records()) console.log(value.length, /^x+$/.test(value))
 `
 
-test('a missing native codec module is reported, and the application continues', async () => {
+test('a client and a broker use snappy and lz4 without their native modules', async () => {
   const args = ['--input-type=module', '--eval', PROGRAM]
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: import.meta.dirname })
-  assert.match(stdout, /MissingModuleError Cannot load the module "snappy": reinstall the packages/)
-  assert.match(stdout, /UNSUPPORTED_COMPRESSION_TYPE/)
+  assert.equal(stdout, '1000 true\n200000 true\n')
 })

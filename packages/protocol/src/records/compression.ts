@@ -50,7 +50,7 @@ export function compressionNumber(codec: Codec): number {
 
 /**
  * Compresses the input. `level` is −1 to 9 for gzip, and −131072 to 22 for zstd; the other codecs ignore it. It defaults to the codec's own
- * default. Throws MissingModuleError.
+ * default.
  */
 export function compress(codec: Codec, input: Buffer, level?: number): Buffer {
   if (codec === 'none') return input
@@ -100,8 +100,8 @@ export interface DecompressOptions {
 }
 
 /**
- * Throws DecompressionError; its kind is 'too-large' if the result would exceed maxBytes. Throws MissingModuleError if the native
- * module of the codec is missing. The input may be changed during the call, but is restored before it returns.
+ * Throws DecompressionError; its kind is 'too-large' if the result would exceed maxBytes. The input may be changed during the
+ * call, but is restored before it returns.
  */
 export function decompress(codec: Codec, input: Buffer, options: DecompressOptions): Buffer {
   const { maxBytes, scratch } = options

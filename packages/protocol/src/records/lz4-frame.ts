@@ -1,5 +1,5 @@
 /**
- * Reads and writes LZ4 frames, the format of lz4-compressed records. The native module compresses and decompresses the blocks.
+ * Reads and writes LZ4 frames, the format of lz4-compressed records. A library compresses and decompresses the blocks.
  *
  * | bytes  | field                                                                                              |
  * | ------ | -------------------------------------------------------------------------------------------------- |
@@ -19,6 +19,7 @@
 import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { checkSizeLimit, DecompressionError } from './decompression-error.ts'
+import { PORTABLE_LZ4 } from './portable-blocks.ts'
 
 const PRIME_1 = 0x9e3779b1 | 0
 const PRIME_2 = 0x85ebca77 | 0
@@ -70,7 +71,7 @@ interface FrameHeader {
 
 /** Writes one frame with independent 64 KiB blocks and no checksums, like the Java client. Returns consecutive chunks. */
 export function compressLz4(input: Buffer): Buffer[] {
-  const lz4 = lz4Module.load()
+  const lz4 = blockCodec()
   const blocks = blocksToWrite(input)
   return frameOf(
     blocks,
@@ -80,7 +81,7 @@ export function compressLz4(input: Buffer): Buffer[] {
 
 /** Like `compressLz4`, but runs in Node's thread pool. */
 export async function compressLz4InPool(input: Buffer): Promise<Buffer[]> {
-  const lz4 = lz4Module.load()
+  const lz4 = blockCodec()
   const blocks = blocksToWrite(input)
   return frameOf(blocks, await Promise.all(blocks.map((block) => lz4.compress(block))))
 }
@@ -223,7 +224,7 @@ function checkBlock(input: Buffer, start: number, end: number): void {
  */
 function uncompressBlock(input: Buffer, at: number, { end, bytesMax }: { end: number; bytesMax: number }): Buffer {
   const word = input.readUInt32LE(at)
-  const lz4 = lz4Module.load()
+  const lz4 = blockCodec()
   input.writeUInt32LE(Math.min(bytesMax, (end - at - WORD_BYTES) * EXPANSION_MAX), at)
   try {
     return lz4.uncompressSync(input.subarray(at, end))
@@ -232,6 +233,10 @@ function uncompressBlock(input: Buffer, at: number, { end, bytesMax }: { end: nu
   } finally {
     input.writeUInt32LE(word, at)
   }
+}
+
+function blockCodec(): Lz4Module {
+  return lz4Module.loadIfPresent() ?? PORTABLE_LZ4
 }
 
 function corrupt(reason: string, cause?: unknown): DecompressionError {

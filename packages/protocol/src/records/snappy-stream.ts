@@ -16,6 +16,7 @@
 import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { checkSizeLimit, DecompressionError } from './decompression-error.ts'
+import { PORTABLE_SNAPPY } from './portable-blocks.ts'
 
 interface SnappyModule {
   compressSync(block: Buffer, options: { readonly copyOutputData: boolean }): Buffer
@@ -43,13 +44,13 @@ const EXPANSION_MAX = 22
 
 /** Writes a xerial stream with 32 KiB blocks, like the Java client. Returns consecutive chunks. */
 export function compressSnappy(input: Buffer): Buffer[] {
-  const snappy = snappyModule.load()
+  const snappy = blockCodec()
   return streamOf(blocksToWrite(input).map((block) => snappy.compressSync(block, NATIVE_OPTIONS)))
 }
 
 /** Like `compressSnappy`, but runs in Node's thread pool. */
 export async function compressSnappyInPool(input: Buffer): Promise<Buffer[]> {
-  const snappy = snappyModule.load()
+  const snappy = blockCodec()
   return streamOf(await Promise.all(blocksToWrite(input).map((block) => snappy.compress(block, NATIVE_OPTIONS))))
 }
 
@@ -142,12 +143,16 @@ function checkExpansion(block: Buffer): void {
 }
 
 function uncompressBlock(block: Buffer): Buffer {
-  const snappy = snappyModule.load()
+  const snappy = blockCodec()
   try {
     return snappy.uncompressSync(block, NATIVE_OPTIONS)
   } catch (cause) {
     throw corrupt('a block is malformed', cause)
   }
+}
+
+function blockCodec(): SnappyModule {
+  return snappyModule.loadIfPresent() ?? PORTABLE_SNAPPY
 }
 
 function corrupt(reason: string, cause?: unknown): DecompressionError {
