@@ -6,6 +6,7 @@
  * moved to another member. The offsets cover exactly the records that were processed at the time of the call. If that set of records is
  * unknown, or can no longer be committed, the call rejects.
  */
+import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
 import { UsageError } from '../../errors.ts'
@@ -174,7 +175,8 @@ export class TransactionOffsets {
         if (reason === 'UNKNOWN_TOPIC_OR_PARTITION' || reason === 'UNKNOWN_TOPIC_ID') hasAllTopics = false
         else if (reason !== 'ILLEGAL_GENERATION' && reason !== 'STALE_MEMBER_EPOCH') throw error
         if (failures === STALE_COMMITS_MAX) throw error
-        await ports.timers.sleep(backoffMs(failures, { backoff, random: ports.random }), { signal })
+        // If the member leaves meanwhile, the next attempt reports the lost partitions, as any commit after `leave` does.
+        await pause(backoffMs(failures, { backoff, random: ports.random }), { timers: ports.timers, signal })
       }
     }
   }
