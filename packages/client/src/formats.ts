@@ -1,5 +1,6 @@
 /** Serialization of record keys and values: text, JSON or a custom format, optionally validated by a schema. */
 import type { NewRecordHeader, RecordBytes, RecordHeader } from '@ottla/protocol/records'
+import { jsonText } from './json-text.ts'
 
 /**
  * A serializer and deserializer. `In` is the type that the application sends, and `Out` the type that it receives. They differ if a schema
@@ -67,19 +68,16 @@ const bytes: Format<RecordBytes, Buffer> = { encode: (value) => value, decode: (
 const text: Format<string> = { encode: (value) => value, decode: (value) => UTF8.decode(value) }
 
 /**
- * JSON. With a schema, values are validated when they are sent and when they are read. Without a schema, the type is not checked. The
- * schema must validate synchronously.
+ * JSON. With a schema, a value is sent only if a reader will accept it, and without the fields that the schema strips. Without a schema,
+ * the type is not checked. A Map, a Set, NaN and Infinity are rejected, because JSON would lose them. The schema must validate
+ * synchronously.
  */
 function json<T = unknown>(): Format<T>
 function json<In, Out>(schema: StandardSchema<In, Out>): Format<In, Out>
 function json(schema?: StandardSchema): Format<unknown> {
+  const validate = schema === undefined ? null : (value: unknown) => validated(schema, value)
   return {
-    encode: (value) => {
-      if (schema !== undefined) validated(schema, value)
-      const encoded = JSON.stringify(value)
-      if (encoded === undefined) throw new TypeError(`Cannot encode a value of type ${typeof value} as JSON`)
-      return encoded
-    },
+    encode: (value) => jsonText(value, validate),
     decode: (encoded) => {
       const value: unknown = JSON.parse(UTF8.decode(encoded))
       return schema === undefined ? value : validated(schema, value)
