@@ -14,7 +14,7 @@ import {
 } from '@ottla/client/admin'
 import { AssignedConsumer, GroupConsumer, ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
-import { Queue } from '@ottla/client/queue'
+import { type ActiveJob, Queue, QueueHost } from '@ottla/client/queue'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import type { Page, Route } from 'playwright-core'
 import { needs } from '../support/debian.ts'
@@ -525,12 +525,18 @@ describe('the console', available, () => {
   })
 
   test('the queue page lists dead-lettered jobs and can requeue them', async () => {
-    await using producer = new Producer(console.client)
-    const host = { parts: async () => ({ client: console.client, producer }), closing: new AbortController().signal }
-    const queue = new Queue(host, 'letters', { value: formats.text })
+    const { client } = console
+    const host = new QueueHost({
+      client: async () => client,
+      timers: client.ports.timers,
+      producer: {},
+      closing: new AbortController().signal,
+    })
+    const queue = new Queue(host, 'letters', { value: formats.text, result: formats.json() })
     await queue.add('bad')
     const stopping = new AbortController()
-    const fail = (): never => {
+    const fail = async ({ progress }: ActiveJob<string>): Promise<never> => {
+      await progress({ percent: 40 })
       stopping.abort()
       throw new Error('No such mailbox')
     }
@@ -538,6 +544,7 @@ describe('the console', available, () => {
     const page = await console.open('/groups/letters')
     const button = page.getByRole('button', { name: 'Retry dead jobs' })
     await button.waitFor()
+    await page.locator('.job-reports').getByText('{"percent":40}').waitFor()
     assert.deepEqual(await page.locator('.jobs dd').allTextContents(), ['0', '0', '–', '1'])
     await button.click()
     await page.getByRole('dialog').getByRole('button', { name: 'Retry dead jobs' }).click()

@@ -304,18 +304,23 @@ test('a queue does not overwrite group configs set by an operator, and rejects i
   await assert.rejects(it.queue.add('late', { delayMs: 31 * DAY_MS }), /retention\.ms/)
   assert.match(await it.ottla('group', 'settings', 'mails'), /name +dlq\.own +group[\s\S]*limit +3 +group/)
   await assert.rejects(it.queue.add('x', { delay: 5 } as object), /did you mean "delayMs"/)
-  await assert.rejects(it.queue.add('x', { priority: 1 } as object), /no option "priority"/)
+  await assert.rejects(it.queue.add('x', { priority: 1 } as object), /Invalid priority 1: choose 'high'/)
   await assert.rejects(it.queue.add('x', { at: new Date('soon') }), RangeError)
-  await assert.rejects(
-    it.queue.work(() => {}, { attempts: 11 }),
-    /share\.delivery\.count\.limit/,
-  )
   await assert.rejects(
     it.queue.work(() => {}, { backoff: 5 } as object),
     RangeError,
   )
   assert.throws(() => it.kafka.queue('a:b', { value: formats.text }), RangeError)
   assert.match(await it.ottla('queue', 'describe', 'missing'), /^exit code/)
+})
+
+test('the command line pauses and resumes a queue', async () => {
+  await using it = await fixture()
+  await it.queue.counts()
+  assert.equal(await it.ottla('queue', 'resume', 'mails'), 'Resumed mails\n')
+  assert.equal(await it.ottla('queue', 'pause', 'mails'), 'Paused mails\n')
+  assert.match(await it.ottla('queue', 'describe', 'mails'), /^mails is paused$/m)
+  assert.match(await it.ottla('queue', 'pause', 'missing'), /is not a queue/)
 })
 
 test('reset-offsets --share creates a share group', async () => {

@@ -3,7 +3,11 @@ import type { Command } from 'commander'
 import { brokerCommand, brokerGroup, type Runner, wholeUpTo } from './command-options.ts'
 
 export function addQueue(program: Command, run: Runner): void {
-  const queue = brokerGroup(program, 'queue', 'count the jobs of queues and share groups; show and retry dead jobs')
+  const queue = brokerGroup(
+    program,
+    'queue',
+    'count the jobs of queues and share groups; show and retry dead jobs; pause',
+  )
   const load = () => import('./commands/queue.ts')
   const count = wholeUpTo(Number.MAX_SAFE_INTEGER, 1)
   brokerCommand(queue, 'describe <queue...>', 'show how many jobs are waiting, active, delayed and dead')
@@ -17,4 +21,10 @@ export function addQueue(program: Command, run: Runner): void {
     .option('-n, --count <count>', 'maximum number of jobs to retry, oldest first', count)
     .option('--json', 'print JSON')
     .action((name, options) => run(async (context) => (await load()).retry(context, name, options)))
+  brokerCommand(queue, 'pause <queue>', 'stop the workers of a queue from starting jobs').action((name, options) =>
+    run(async (context) => (await load()).pauseOrResume(context, name, { ...options, isPaused: true })),
+  )
+  brokerCommand(queue, 'resume <queue>', 'let the workers of a paused queue continue').action((name, options) =>
+    run(async (context) => (await load()).pauseOrResume(context, name, { ...options, isPaused: false })),
+  )
 }

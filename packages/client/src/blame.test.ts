@@ -4,11 +4,11 @@ import { ProtocolError } from '@ottla/protocol'
 import { blameOf } from './blame.ts'
 import * as errors from './errors.ts'
 
-test('RecordTooLargeError is the only client error that is classified as a record error', () => {
+test('only errors that a record or a job causes are classified as record errors', () => {
   const ofRecord = Object.entries(errors).filter(([, Class]) => blameOf(Reflect.construct(Class, ['why'])) === 'record')
   assert.deepEqual(
     ofRecord.map(([name]) => name),
-    ['RecordTooLargeError'],
+    ['JobFailedError', 'RecordTooLargeError', 'UnrecoverableError'],
   )
 })
 

@@ -3,7 +3,7 @@
 import { MissingModuleError } from '@ottla/base'
 import { NetworkError } from '@ottla/base/network'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import type { Blame } from './errors.ts'
+import { type Blame, UnrecoverableError } from './errors.ts'
 
 /** The maximum depth to which a cause chain is examined, because the chain may contain a cycle. */
 const CAUSES_MAX = 16
@@ -39,6 +39,11 @@ const OF_PROTOCOL: Partial<Record<ErrorName, Blame>> = {
   UNKNOWN_TOPIC_ID: 'environment',
   FENCED_INSTANCE_ID: 'fatal',
   PRODUCER_FENCED: 'fatal',
+}
+
+/** Whether a handler has asked for no further attempts. The name also matches BullMQ's class, and another copy of this package. */
+export function isUnrecoverable(error: unknown): boolean {
+  return error instanceof UnrecoverableError || (error instanceof Error && error.name === 'UnrecoverableError')
 }
 
 /**

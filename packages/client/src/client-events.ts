@@ -11,6 +11,9 @@ import type { FetchedBatch } from './consumer/fetched-batch.ts'
 /** Subscribers to this `node:diagnostics_channel` channel receive the events of all clients, tagged with the clientId. */
 const CHANNEL = channel('ottla:client')
 
+/** These events mean that work was not done, and no call rejects. If nothing listens for events, they become process warnings. */
+const NEVER_SILENT: readonly string[] = ['job-dead', 'queue-failed'] satisfies EventName[]
+
 /** Duplicated from consumer/group/membership.ts to avoid a circular dependency. */
 interface GroupPartition {
   readonly topic: string
@@ -77,6 +80,8 @@ export type ClientEventData =
       readonly offset: number
       readonly error: Error
     }
+  /** A queue cannot do something in the background, such as adding the job of a schedule. `task` says what. */
+  | { readonly type: 'queue-failed'; readonly queue: string; readonly task: string; readonly error: Error }
   /** A share consumer lacks the Read ACL on a topic. It keeps consuming its other topics, and resumes this topic once authorized. */
   | { readonly type: 'topic-denied'; readonly group: string; readonly topic: string }
   /** The consumer has left its group because of an error. */
@@ -133,6 +138,7 @@ export class ClientEvents {
     'commit-failed': 0,
     'record-released': 0,
     'job-dead': 0,
+    'queue-failed': 0,
     'topic-denied': 0,
     'consumer-failed': 0,
   }
@@ -149,7 +155,10 @@ export class ClientEvents {
 
   #emit(data: ClientEventData): void {
     this.#counts[data.type]++
-    if (this.#listener === null && !CHANNEL.hasSubscribers) return
+    if (this.#listener === null && !CHANNEL.hasSubscribers) {
+      if (NEVER_SILENT.includes(data.type)) process.emitWarning(messageOf(data), 'OttlaWarning')
+      return
+    }
     const event = { ...data, level: levelOf(data), message: messageOf(data) }
     void Promise.resolve().then(() => {
       CHANNEL.publish({ clientId: this.#clientId, ...event })
@@ -187,6 +196,7 @@ function levelOf(data: ClientEventData): ClientEvent['level'] {
       return 'info'
     case 'connection-lost':
       return data.requestCount > 0 ? 'warn' : 'info'
+    case 'queue-failed':
     case 'topic-denied':
     case 'consumer-failed':
       return 'error'
@@ -233,6 +243,8 @@ function messageOf(data: ClientEventData): string {
       const { queue, partition, offset, error } = data
       return `Queue "${queue}": the job at offset ${offset} of partition ${partition} has failed permanently: ${error.message}`
     }
+    case 'queue-failed':
+      return `Queue "${data.queue}": cannot ${data.task}: ${data.error.message}`
     case 'topic-denied':
       return `Group "${data.group}": this member needs the Read ACL on topic "${data.topic}"`
     case 'consumer-failed':

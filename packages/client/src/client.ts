@@ -17,6 +17,7 @@ import type { NewCompress } from './producer/compressor.ts'
 import { type Backoff, DEFAULT_BACKOFF, retryRequest } from './retry.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
+import type { Tracing } from './tracing.ts'
 
 export interface ClientOptions {
   /** `host:port[,host:port…]`, IPv6 in brackets. Default: `127.0.0.1:9092`. */
@@ -42,6 +43,8 @@ export interface ClientOptions {
    * console[level](message)`.
    */
   readonly onEvent?: (event: ClientEvent) => void
+  /** Creates an OpenTelemetry span for every send, handler call and job: `new Tracing(api)`. Default: no spans. */
+  readonly tracing?: Tracing<unknown>
   /** The metadata age, in ms, after which it is refreshed. Default: 300,000. */
   readonly metadataAgeMsMax?: number
   /** The retry backoff. Default: 100 ms, doubling up to 1,000 ms. */
@@ -70,6 +73,8 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   checkOptions('openClient', options)
   if (typeof ssl === 'object') checkOptions('ssl', ssl)
   if (sasl !== undefined) checkOptions('sasl', sasl)
+  if (options.tracing !== undefined && typeof options.tracing.startSends !== 'function')
+    throw new TypeError("Invalid tracing: pass new Tracing(api), where api is the module '@opentelemetry/api'")
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
   try {
     await retryRequest(client, () => client.metadata.refresh(abort), {
@@ -86,6 +91,8 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
 /** A producer or group member that uses this client. */
 export interface ClientPart extends AsyncDisposable {
   readonly bufferedBytes?: number
+  /** Disposes the part, and waits for its running handlers until the deadline aborts, instead of for its default time. */
+  closeBy?(deadline: AbortSignal): Promise<void>
 }
 
 /** Holds the connections to a cluster and its cached metadata. Returned by `openClient` and `kafka.client()`. */
@@ -99,13 +106,16 @@ export class Client {
   readonly metadata: Metadata
   /** @internal */
   readonly events: ClientEvents
-  /** The open producers and group members, for `Kafka.close`. @internal */
+  /** @internal */
+  readonly tracing: Tracing | null
+  /** The group members, and the producers that have something to finish, for `Kafka.close`. @internal */
   readonly parts = new Set<ClientPart>()
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
     const { connectTimeoutMs, requestTimeoutMs, metadataAgeMsMax, sasl, caller, clientId = 'ottla-client' } = options
     this.ports = ports
+    this.tracing = options.tracing ?? null
     this.backoff = options.backoff ?? DEFAULT_BACKOFF
     this.events = new ClientEvents(clientId, options.onEvent)
     this.connections = new Connections({

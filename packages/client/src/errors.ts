@@ -102,6 +102,20 @@ export class ProcessingTimeoutError extends Error {
   readonly blame?: Blame = 'transient'
 }
 
+/** A handler throws this error if another attempt cannot succeed. The job or record becomes a dead letter at once. */
+export class UnrecoverableError extends Error {
+  override name = 'UnrecoverableError'
+  /** Always `record`. */
+  readonly blame?: Blame = 'record'
+}
+
+/** The job whose result was awaited is dead. The message includes the job's error. */
+export class JobFailedError extends Error {
+  override name = 'JobFailedError'
+  /** Always `record`. */
+  readonly blame?: Blame = 'record'
+}
+
 /** The client, producer or consumer was disposed during the call. */
 export class DisposedError extends Error {
   override name = 'DisposedError'

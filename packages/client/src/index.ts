@@ -1,4 +1,5 @@
 /** The core of the client: connections, metadata, authentication, retries and errors. */
+export type { WaitOptions } from './abort.ts'
 export { blameOf } from './blame.ts'
 export { AddressError, parseBootstrap } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
@@ -24,6 +25,7 @@ export {
   type Decoded,
   type DecodedRecord,
   DecodingError,
+  type NewTypedRecord,
   type Sender,
   type Sends,
   type TopicFormats,

@@ -120,3 +120,23 @@ test('a client can be configured to wait for brokers that are still starting', a
   await startLate(network)
   await settled(time, opening, 1500)
 })
+
+test('the client holds on to a producer only while it has records', async () => {
+  const { time, kafka } = await fixture()
+  const [client, producer] = await settled(time, Promise.all([kafka.client(), kafka.producer()]))
+  const sending = producer.send('t', { value: 'x' })
+  assert.equal(client.parts.size, 1)
+  await settled(time, sending)
+  assert.equal(client.parts.size, 0)
+  await settled(time, kafka.close())
+  await assert.rejects(producer.send('t', { value: 'x' }), DisposedError)
+})
+
+test('records for a partition that no longer exists fail long before their delivery timeout', async () => {
+  const { time, kafka, broker } = await fixture()
+  await settled(time, kafka.send('t', { value: 'x' }))
+  const partitionResponses = [{ index: 0, errorCode: 3, baseOffset: -1 }]
+  broker.on(Produce, () => ({ responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses }] }))
+  broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'UNKNOWN_TOPIC_OR_PARTITION' }))
+  await assert.rejects(settled(time, kafka.send('t', { value: 'x' }), 8_000), /"t-0": the topic no longer exists/)
+})

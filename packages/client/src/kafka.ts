@@ -1,23 +1,34 @@
 /** The `Kafka` class, a facade that shares one client across an application and shuts its components down in the right order. */
+import { aborted } from '@ottla/base'
+import { pause, systemTimers, type Timers } from '@ottla/base/time'
+import { checkTimeout, type WaitOptions, withinLimits } from './abort.ts'
 import * as operations from './admin.ts'
 import { parseBootstrap } from './bootstrap.ts'
-import { type Client, type ClientOptions, openClient } from './client.ts'
+import { type Client, type ClientOptions, type ClientPart, openClient } from './client.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
 import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
 import { checkOptions } from './option-names.ts'
+import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
-import { Queue, type QueueOptions, type QueueParts } from './queue/queue.ts'
+import { copyOf, type NewRecord, type ProducerRecord, withHeaderLists } from './producer/producer-record.ts'
+import { Queue, type QueueOptions } from './queue/queue.ts'
+import { QueueHost } from './queue/queue-host.ts'
 import type { RegistryAddress } from './registry/registry-connection.ts'
 import type { SchemaRegistry, SchemaRegistryOptions } from './registry/schema-registry.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. */
   readonly brokers: string | readonly string[]
+  /** The options of the shared producers, which `send` and the queues use. Queues always wait for all in-sync replicas. */
+  readonly producer?: Omit<ProducerOptions, 'transactionalId' | 'transactionTimeoutMs'>
 }
+
+/** How long `close` continues after its deadline, to hand back unfinished work and to flush, in ms. */
+const AFTER_DEADLINE_MS_MAX = 2_000
 
 type Operations = typeof operations
 type OnClient<F> = F extends (client: Client, ...rest: infer R) => infer T ? (...rest: R) => T : never
@@ -28,18 +39,29 @@ export type Admin = { readonly [Name in keyof Operations]: OnClient<Operations[N
 /** An application's entry point to a cluster. Everything created from one `Kafka` shares its connections, and is closed by `close`. */
 export class Kafka {
   readonly #options: ClientOptions
+  readonly #producerOptions: ProducerOptions
+  readonly #queues: QueueHost
+  /** Aborts when `close` is called. No consumer or worker starts after that. */
   readonly #closing = new AbortController()
+  /** Aborts when `close` no longer waits for handlers, which may use the client until then. */
+  readonly #closed = new AbortController()
   #opening: Promise<Client> | null = null
   #opened: Client | null = null
-  #queueParts: QueueParts | null = null
+  #producer: Producer | null = null
 
   /** Connects lazily, on the first method call. Throws TypeError for unknown options. */
   constructor(options: KafkaOptions) {
     checkOptions('Kafka', options)
-    const { brokers, ...others } = options
+    const { brokers, producer = {}, ...others } = options
     if (brokers === undefined || brokers.length === 0)
       throw new TypeError("Kafka requires at least one bootstrap broker: brokers: ['HOST:PORT']")
     this.#options = { ...others, bootstrap: typeof brokers === 'string' ? brokers : brokers.join(',') }
+    checkOptions('Producer', producer)
+    if ('transactionalId' in producer)
+      throw new TypeError('The shared producer has no transactionalId: use kafka.producer({ transactionalId })')
+    this.#producerOptions = producer
+    const client = (): Promise<Client> => this.client()
+    this.#queues = new QueueHost({ client, timers: this.#timers, producer, closing: this.#closing.signal })
   }
 
   /**
@@ -47,7 +69,7 @@ export class Kafka {
    * do all other methods. The next call retries.
    */
   async client(): Promise<Client> {
-    const { signal } = this.#closing
+    const { signal } = this.#closed
     signal.throwIfAborted()
     this.#opening ??= openClient(this.#options, { signal }).catch((error) => {
       this.#opening = null
@@ -57,14 +79,38 @@ export class Kafka {
     return this.#opened
   }
 
-  /** Creates a producer. Throws MissingModuleError if the module for its `compression` is not installed. */
+  /**
+   * Sends a record with the shared producer, which batches the records of all callers: see `producer.send`. Use it in web routes.
+   * `options` also limits the wait for the first connection.
+   */
+  send(topic: string, record: NewRecord, options?: WaitOptions): Promise<RecordMetadata> {
+    if (this.#producer !== null) return this.#producer.send(topic, record, options)
+    const copied = async (): Promise<ProducerRecord> => copyOf(withHeaderLists([record])[0]!)
+    return this.sendSoon(topic, copied(), options)
+  }
+
+  /** Like `send`, for a record that is still being encoded. @internal */
+  async sendSoon(topic: string, coming: Promise<ProducerRecord>, options: WaitOptions = {}): Promise<RecordMetadata> {
+    if (this.#producer !== null) return await this.#producer.sendSoon(topic, coming, options)
+    coming.catch(() => {})
+    checkOptions('send', options)
+    const what = 'an acknowledgement; the record may still be stored'
+    return await withinLimits({ ...options, timers: this.#timers, what }, async (signal) => {
+      const client = await this.client()
+      signal?.throwIfAborted()
+      this.#producer ??= new Producer(client, this.#producerOptions)
+      return await this.#producer.sendSoon(topic, coming)
+    })
+  }
+
+  /** Creates a producer with its own buffer and options. Throws RangeError for an unknown codec or level. */
   async producer(options: ProducerOptions = {}): Promise<Producer> {
     return new Producer(await this.client(), options)
   }
 
   /** Joins a group: see GroupConsumer.join. */
   async consumer(options: GroupConsumerOptions, abort: { signal?: AbortSignal } = {}): Promise<GroupConsumer> {
-    return await GroupConsumer.join(await this.client(), options, abort)
+    return await GroupConsumer.join(await this.#clientToConsume(), options, abort)
   }
 
   /**
@@ -72,14 +118,17 @@ export class Kafka {
    * initialized, so that no record sent afterwards is missed. Waits at most 15 seconds, and does not wait for leaderless partitions.
    */
   async shareConsumer(options: ShareConsumerOptions): Promise<ShareConsumer> {
-    const consumer = ShareConsumer.join(await this.client(), options)
+    const consumer = ShareConsumer.join(await this.#clientToConsume(), options)
     await consumer.started()
     return consumer
   }
 
   /** Returns a job queue, which connects on first use: see Queue. Throws if the name is invalid or the format is missing. */
-  queue<In, Out = In>(name: string, options: QueueOptions<In, Out>): Queue<In, Out> {
-    return new Queue({ parts: () => this.#openQueueParts(), closing: this.#closing.signal }, name, options)
+  queue<In, Out = In, ResultIn = unknown, ResultOut = ResultIn>(
+    name: string,
+    options: QueueOptions<In, Out, ResultIn, ResultOut>,
+  ): Queue<In, Out, ResultIn, ResultOut> {
+    return new Queue(this.#queues, name, options)
   }
 
   /**
@@ -117,17 +166,24 @@ export class Kafka {
   }
 
   /**
-   * Shuts down gracefully: consumers leave their groups, then producers flush, then the connections are closed. Takes at most as long as
-   * one consumer's `leave` plus one producer's `close`. Idempotent.
+   * Shuts down gracefully: the signals of running handlers abort, consumers and workers wait for those handlers and leave their groups,
+   * producers flush, and the connections close. Handlers can use the client until they end. Idempotent.
+   *
+   * By default, a consumer waits 5 s for its handlers, and a queue 20 s. With `timeoutMs` or `signal`, both wait until that deadline, and
+   * the call resolves at most 2 s after it. Records that are not delivered by then fail with DisposedError.
    */
-  async close(): Promise<void> {
+  async close(options: WaitOptions = {}): Promise<void> {
+    // `process.once('SIGTERM', kafka.close.bind(kafka))` passes the signal's name.
+    const limits = typeof options === 'object' && options !== null ? options : {}
+    const { signal, timeoutMs } = limits
+    checkTimeout(timeoutMs)
     this.#closing.abort(new DisposedError('client'))
-    const client = await this.#opening?.catch(() => null)
+    if (this.#opened === null) this.#closed.abort(this.#closing.signal.reason)
+    const client = this.#opened ?? (await this.#opening?.catch(() => null))
     if (client == null) return
-    const parts = [...client.parts]
-    const isProducer = (part: AsyncDisposable): boolean => part instanceof Producer
-    await disposeAll(parts.filter((part) => !isProducer(part)))
-    await disposeAll(parts.filter(isProducer))
+    if (signal === undefined && timeoutMs === undefined) await this.#closeParts(client, null)
+    else await this.#closePartsWithin(client, limits)
+    this.#closed.abort(this.#closing.signal.reason)
     await client[Symbol.asyncDispose]()
   }
 
@@ -136,17 +192,37 @@ export class Kafka {
     await this.close()
   }
 
-  /**
-   * Opens the resources that queues share. They stay available during `close`, because the handlers that `close` waits for may add jobs to
-   * any queue.
-   */
-  async #openQueueParts(): Promise<QueueParts> {
-    const client = this.#queueParts?.client ?? (await this.client())
-    this.#queueParts ??= { client, producer: new Producer(client, { autoCreateTopics: false }) }
-    return this.#queueParts
+  get #timers(): Timers {
+    return this.#options.ports?.timers ?? systemTimers
   }
-}
 
-async function disposeAll(parts: readonly AsyncDisposable[]): Promise<void> {
-  await Promise.all(parts.map((part) => part[Symbol.asyncDispose]()))
+  async #clientToConsume(): Promise<Client> {
+    const client = await this.client()
+    this.#closing.signal.throwIfAborted()
+    return client
+  }
+
+  async #closePartsWithin(client: Client, { signal, timeoutMs }: WaitOptions): Promise<void> {
+    const timeout = new AbortController()
+    const done = new AbortController()
+    const timer = timeoutMs === undefined ? null : this.#timers.after(timeoutMs, () => timeout.abort())
+    const deadline = AbortSignal.any([timeout.signal, done.signal, ...(signal === undefined ? [] : [signal])])
+    const late = aborted(deadline).then(() =>
+      pause(AFTER_DEADLINE_MS_MAX, { timers: this.#timers, signal: done.signal }),
+    )
+    await Promise.race([this.#closeParts(client, deadline), late]).finally(() => {
+      timer?.cancel()
+      done.abort()
+    })
+  }
+
+  async #closeParts(client: Client, deadline: AbortSignal | null): Promise<void> {
+    const close = (part: ClientPart) => (deadline && part.closeBy?.(deadline)) ?? part[Symbol.asyncDispose]()
+    const consumers = [...client.parts].filter((part) => !(part instanceof Producer))
+    if (consumers.length > 0) await Promise.all(consumers.map(close))
+    this.#closed.abort(this.#closing.signal.reason)
+    await this.#queues.close()
+    // The parts are listed again, because the handlers may have used further producers.
+    await Promise.all([...client.parts].filter((part) => part instanceof Producer).map(close))
+  }
 }

@@ -15,12 +15,14 @@ const CLIENT = {
   ssl: true,
   sasl: true,
   onEvent: true,
+  tracing: true,
   caller: true,
   ports: true,
 }
 
 const { bootstrap: _byAnotherName, ...KAFKA_CLIENT } = CLIENT
-const KAFKA = { ...KAFKA_CLIENT, brokers: true }
+const KAFKA = { ...KAFKA_CLIENT, brokers: true, producer: true }
+const WAIT = { signal: true, timeoutMs: true }
 
 const SSL = { ca: true, cert: true, key: true, passphrase: true, checkHostName: true }
 
@@ -50,6 +52,8 @@ const PRODUCER = {
   transactionalId: true,
   transactionTimeoutMs: true,
   partitioner: true,
+  isRelay: true,
+  onTopicMissing: true,
 }
 
 const FETCH = {
@@ -103,15 +107,26 @@ const FOR_EACH = {
   deadLetters: true,
 }
 
-const QUEUE = { value: true, partitions: true }
-const QUEUE_ADD = { delayMs: true, at: true, headers: true, transaction: true }
+const QUEUE = { value: true, result: true, priorities: true, idWindowMs: true, partitions: true }
+const QUEUE_ADD = { ...WAIT, delayMs: true, at: true, id: true, priority: true, headers: true, transaction: true }
+const QUEUE_SCHEDULE = {
+  name: true,
+  cron: true,
+  timeZone: true,
+  everyMs: true,
+  catchUpMs: true,
+  priority: true,
+  headers: true,
+}
 const QUEUE_WORK = {
   concurrency: true,
   attempts: true,
   backoff: true,
   timeoutMs: true,
+  rateLimit: true,
   signal: true,
 }
+const QUEUE_RESULT = { ...WAIT, onProgress: true }
 const QUEUE_RETRY_DEAD = { countMax: true, signal: true }
 
 /** The valid option names. A type check in wrong-use.test.ts verifies that they match the keys of the option types. */
@@ -121,6 +136,7 @@ export const OPTION_NAMES = {
   ssl: SSL,
   sasl: SASL,
   Producer: PRODUCER,
+  send: WAIT,
   'AssignedConsumer.open': ASSIGNED,
   'GroupConsumer.join': GROUP,
   forEach: FOR_EACH,
@@ -128,12 +144,14 @@ export const OPTION_NAMES = {
   'ShareConsumer.forEach': SHARE_FOR_EACH,
   Queue: QUEUE,
   'Queue.add': QUEUE_ADD,
+  'Queue.schedule': QUEUE_SCHEDULE,
+  'Queue.result': QUEUE_RESULT,
   'Queue.work': QUEUE_WORK,
   'Queue.retryDead': QUEUE_RETRY_DEAD,
 } as const
 
 /** Options that only Ottla's own tools and tests use. */
-const INTERNAL: readonly string[] = ['caller', 'ports']
+const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTopicMissing']
 
 /** The names that other libraries, `Kafka` and `openClient` use for the broker list option. */
 const BROKERS = ['brokers', 'bootstrap', 'bootstrapservers']
@@ -153,6 +171,10 @@ const FOREIGN_OPTION_HINTS: ReadonlyMap<string, string> = new Map([
   ['oauthbearerprovider', 'write token: () => TOKEN'],
   ['createpartitioner', 'write partitioner'],
   ['partitionsconsumedconcurrently', 'write concurrency'],
+  ['jobid', 'use the "id" option'],
+  ['limiter', 'write rateLimit: { max, perMs }'],
+  ['repeat', 'call queue.schedule(job, { name, cron })'],
+  ['tz', 'write timeZone'],
 ])
 
 /**

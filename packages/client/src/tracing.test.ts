@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
+import { Kafka } from './kafka.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
+import { fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
 /** A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active context. */
@@ -91,4 +94,25 @@ test('a failure is recorded in the span, and is also propagated to the applicati
   await assert.rejects(sending, RangeError)
   const [{ exception, status, ended, 'error.type': type } = {}] = spans
   assert.deepEqual([exception, status, ended, type], ['refused', { code: 2, message: 'refused' }, true, 'RangeError'])
+})
+
+test('a client with tracing traces every kind of send once, and a relay only continues traces', async () => {
+  const { api, spans } = fakeApi()
+  const { broker, time, ports } = await fakeCluster()
+  const partitionResponses = [{ index: 0, errorCode: 0, baseOffset: 7 }]
+  broker.on(Produce, () => ({ responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses }] }))
+  const tracing = new Tracing(api)
+  const kafka = new Kafka({ brokers: 'broker:9092', ports, tracing })
+  const [plain, relay] = await settled(time, Promise.all([kafka.producer(), kafka.producer({ isRelay: true })]))
+  const sends = [
+    () => kafka.send('t', { key: 'shared', value: '' }),
+    () => plain.sendBatch('t', [{ key: 'batch', value: '' }]),
+    () => tracing.send(plain, 't', { key: 'deprecated', value: '' }),
+    () => relay.send('t', { key: 'untraced', value: '' }),
+    () => relay.send('t', { key: 'relayed', value: '', headers: { traceparent: 'upstream' } }),
+  ]
+  for (const send of sends) await settled<unknown>(time, send())
+  const seen = spans.map((span) => `${span['messaging.kafka.message.key']} ${span['parent']} ${span['ended']}`)
+  assert.deepEqual(seen, ['shared none true', 'batch span 1 true', 'deprecated span 2 true', 'relayed upstream true'])
+  await settled(time, kafka.close())
 })

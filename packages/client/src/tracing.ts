@@ -3,13 +3,17 @@
  * record headers by the application's propagator: W3C `traceparent` by default. The application passes its own copy of
  * `@opentelemetry/api`, so this package does not depend on it.
  */
-import type { ConsumerRecord } from './consumer/fetched-batch.ts'
+import type { NewRecordHeader } from '@ottla/protocol/records'
+import type { ConsumerRecord, FetchedBatch } from './consumer/fetched-batch.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
-import type { Sender } from './typed-topic.ts'
 
 type Attributes = Record<string, string | number | boolean>
 type Carrier = Record<string, string>
+type Headers = readonly NewRecordHeader[]
+type Send = (topic: string, record: ProducerRecord) => Promise<RecordMetadata>
+/** The fields of a record or a job that its span describes. */
+type Processed = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'headers'> & { readonly key?: Buffer | null }
 
 interface Span {
   setAttributes(attributes: Attributes): unknown
@@ -40,10 +44,15 @@ export interface OpenTelemetryApi<Context> {
   readonly SpanStatusCode: { readonly ERROR: number }
 }
 
-/** Creates OpenTelemetry spans for sent and processed records. The trace context is propagated in the record headers. */
+/** The maximum number of traces that a batch's span links to. It is the default limit of OpenTelemetry's SDK. */
+const LINKS_MAX = 128
+
+/** Creates OpenTelemetry spans for sent and processed records. Pass it to `Kafka` as the option `tracing`. */
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>
+  /** The records and handlers that already have a span, so that the deprecated methods do not add a second one. */
+  readonly #traced = new WeakSet<object>()
 
   /** Takes the OpenTelemetry module: `import * as api from '@opentelemetry/api'`, then `new Tracing(api)`. */
   constructor(api: OpenTelemetryApi<Context>) {
@@ -51,61 +60,167 @@ export class Tracing<Context = unknown> {
     this.#tracer = api.trace.getTracer('ottla')
   }
 
-  /** Like `to.send(topic, record)`, but within a span whose trace context is added to the record's headers. */
-  async send(to: Sender, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
-    const { context, propagation, SpanKind } = this.#api
-    const attributes = { ...operation('send', topic), ...keyAttribute(record.key) }
-    const options = { kind: SpanKind.PRODUCER, attributes }
-    return await this.#tracer.startActiveSpan(`send ${topic}`, options, context.active(), async (span) => {
-      const carrier: Carrier = {}
-      propagation.inject(context.active(), carrier)
-      // A forwarded record still has the headers of its previous trace.
-      const fields = new Set(propagation.fields())
-      const others = (record.headers ?? []).filter(({ key }) => !fields.has(key))
-      const headers = [...others, ...Object.entries(carrier).map(([key, value]) => ({ key, value }))]
+  /**
+   * Like `to.send(topic, record)`, but within a span whose trace context is added to the record's headers.
+   * @deprecated Pass `tracing` to `Kafka`.
+   */
+  async send(to: { send: Send }, topic: string, record: ProducerRecord): Promise<RecordMetadata> {
+    return await this.#startSend({ topic, record, parent: this.#api.context.active() }, async (span, traced) => {
+      this.#traced.add(traced)
       return await this.#within(span, async () => {
-        const stored = await to.send(topic, { ...record, headers })
+        const stored = await to.send(topic, traced)
         span.setAttributes(partitionAttributes(stored))
         return stored
       })
     })
   }
 
-  /** Wraps a `forEach` handler so that it runs in a span that continues the record's trace. */
-  process<R extends ConsumerRecord, Rest extends unknown[] = []>(
+  /**
+   * Wraps a `forEach` handler so that it runs in a span that continues the record's trace. The option `tracing` of `Kafka` does this for
+   * every handler, so call it only for the body of a `for await` loop.
+   */
+  process<R extends Processed = ConsumerRecord, Rest extends unknown[] = []>(
     group: string,
     handler: (record: R, ...rest: Rest) => unknown,
   ): (record: R, ...rest: Rest) => Promise<void> {
-    const { context, propagation, SpanKind } = this.#api
-    return async (record, ...rest) => {
-      const { topic, key, headers } = record
-      const carrier = Object.fromEntries(headers.map((header) => [header.key, String(header.value)]))
-      const attributes = {
-        ...operation('process', topic),
-        ...keyAttribute(key),
-        ...partitionAttributes(record),
-        'messaging.consumer.group.name': group,
-      }
-      const options = { kind: SpanKind.CONSUMER, attributes }
-      const parent = propagation.extract(context.active(), carrier)
-      await this.#tracer.startActiveSpan(`process ${topic}`, options, parent, async (span) => {
-        await this.#within(span, async () => await handler(record, ...rest))
-      })
+    return this.handler(group, handler) as (record: R, ...rest: Rest) => Promise<void>
+  }
+
+  /** Like `process`, but keeps the handler's result. A reader has no group. @internal */
+  handler<R extends Processed, Rest extends unknown[]>(
+    group: string | null,
+    handler: (record: R, ...rest: Rest) => unknown,
+  ): (record: R, ...rest: Rest) => unknown {
+    if (this.#traced.has(handler)) return handler
+    const traced = async (record: R, ...rest: Rest): Promise<unknown> => {
+      const attributes = { ...keyAttribute(record.key), ...partitionAttributes(record) }
+      const parent = this.#contextIn(record.headers)
+      return await this.#process({ topic: record.topic, group, attributes, parent }, () => handler(record, ...rest))
     }
+    this.#traced.add(traced)
+    return traced
+  }
+
+  /** Wraps a `forEachBatch` handler. A span has one parent, so the batch's span links to the traces of its records. @internal */
+  batchHandler<Rest extends unknown[]>(
+    group: string | null,
+    handler: (batch: FetchedBatch, ...rest: Rest) => unknown,
+  ): (batch: FetchedBatch, ...rest: Rest) => unknown {
+    const { trace, context } = this.#api
+    const { getSpanContext } = trace as { getSpanContext?: (context: Context) => object | undefined }
+    return async (batch, ...rest) => {
+      const records = batch.records()
+      const traced = records.filter(({ headers }) => this.#hasContext(headers)).slice(0, LINKS_MAX)
+      const links = traced.flatMap(({ headers }) => getSpanContext?.(this.#contextIn(headers)) ?? [])
+      const attributes = {
+        'messaging.destination.partition.id': String(batch.partition),
+        'messaging.batch.message_count': records.length,
+      }
+      const span = { topic: batch.topic, group, attributes, parent: context.active(), links }
+      return await this.#process(span, () => handler(batch, ...rest))
+    }
+  }
+
+  /**
+   * Starts a span for each record, and returns the records with their trace headers. `end` ends the spans. With `isRelayed`, the caller
+   * sends on behalf of others: each record continues the trace in its own headers, or gets no span. @internal
+   */
+  startSends(topic: string, { records, isRelayed }: { records: readonly ProducerRecord[]; isRelayed: boolean }) {
+    const spans: Span[] = []
+    const traced = records.map((record) => {
+      const { headers = [] } = record
+      if (this.#traced.has(record) || (isRelayed && !this.#hasContext(headers))) return record
+      const parent = isRelayed ? this.#contextIn(headers) : this.#api.context.active()
+      return this.#startSend({ topic, record, parent }, (span, withContext) => {
+        spans.push(span)
+        return withContext
+      })
+    })
+    const end = (outcome: { readonly stored: RecordMetadata | null } | { readonly error: unknown }): void => {
+      for (const span of spans) {
+        if ('error' in outcome) this.#fail(span, outcome.error)
+        else if (outcome.stored !== null) span.setAttributes(partitionAttributes(outcome.stored))
+        span.end()
+      }
+    }
+    return { records: traced, end }
+  }
+
+  /** Returns the headers with the active trace context, if there is one. It replaces the context of a forwarded record. @internal */
+  withActiveContext(headers: Headers): Headers {
+    const { context, propagation } = this.#api
+    const carrier: Carrier = {}
+    propagation.inject(context.active(), carrier)
+    const added = Object.entries(carrier).map(([key, value]) => ({ key, value }))
+    if (added.length === 0) return headers
+    const fields = propagation.fields()
+    return [...headers.filter(({ key }) => !fields.includes(key)), ...added]
+  }
+
+  #startSend<T>(
+    { topic, record, parent }: { topic: string; record: ProducerRecord; parent: Context },
+    act: (span: Span, traced: ProducerRecord) => T,
+  ): T {
+    // The fields are listed explicitly, because a spread omits the getters of a class.
+    const { partition, key, value, headers = [], timestampMs } = record
+    const options = {
+      kind: this.#api.SpanKind.PRODUCER,
+      attributes: { ...operation('send', topic), ...keyAttribute(key) },
+    }
+    return this.#tracer.startActiveSpan(`send ${topic}`, options, parent, (span) =>
+      act(span, {
+        ...(partition !== undefined && { partition }),
+        ...(key !== undefined && { key }),
+        ...(timestampMs !== undefined && { timestampMs }),
+        value,
+        headers: this.withActiveContext(headers),
+      }),
+    )
+  }
+
+  async #process(
+    of: { topic: string; group: string | null; attributes: Attributes; parent: Context; links?: readonly object[] },
+    act: () => unknown,
+  ): Promise<unknown> {
+    const { topic, group, parent, links = [] } = of
+    const attributes = {
+      ...operation('process', topic),
+      ...of.attributes,
+      ...(group !== null && { 'messaging.consumer.group.name': group }),
+    }
+    const options = { kind: this.#api.SpanKind.CONSUMER, attributes, links: links.map((context) => ({ context })) }
+    return await this.#tracer.startActiveSpan(`process ${topic}`, options, parent, (span) =>
+      this.#within(span, async () => await act()),
+    )
+  }
+
+  #hasContext(headers: Headers): boolean {
+    const fields = this.#api.propagation.fields()
+    return headers.some(({ key }) => fields.includes(key))
+  }
+
+  #contextIn(headers: Headers): Context {
+    const { context, propagation } = this.#api
+    const carrier = Object.fromEntries(headers.map(({ key, value }) => [key, String(value)]))
+    return propagation.extract(context.active(), carrier)
   }
 
   async #within<T>(span: Span, act: () => Promise<T>): Promise<T> {
     try {
       return await act()
     } catch (error) {
-      const reason = error instanceof Error ? error : new Error(String(error))
-      span.recordException(reason)
-      span.setAttributes({ 'error.type': reason.name })
-      span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: reason.message })
+      this.#fail(span, error)
       throw error
     } finally {
       span.end()
     }
+  }
+
+  #fail(span: Span, error: unknown): void {
+    const reason = error instanceof Error ? error : new Error(String(error))
+    span.recordException(reason)
+    span.setAttributes({ 'error.type': reason.name })
+    span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: reason.message })
   }
 }
 

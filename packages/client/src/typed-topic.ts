@@ -3,17 +3,18 @@
  * failure is returned as a result, and never stops a consumer.
  */
 import type { RecordBytes } from '@ottla/protocol/records'
+import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
-import { copyOf, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
+import { copyOf, headerList, type NewRecord, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
 
-/** A Producer or a Transaction. */
+/** A Kafka, a Producer or a Transaction. */
 export interface Sender {
-  send(topic: string, record: ProducerRecord): Promise<RecordMetadata>
+  send(topic: string, record: ProducerRecord, options?: WaitOptions): Promise<RecordMetadata>
   /** Like `send`, for a record that is still being encoded. @internal */
-  sendSoon?(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata>
+  sendSoon?(topic: string, coming: Promise<ProducerRecord>, options?: WaitOptions): Promise<RecordMetadata>
 }
 
 /** @deprecated Use Sender. */
@@ -24,6 +25,9 @@ export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'>
   /** The record value. A null value is a tombstone, which deletes the key from a compacted topic. */
   readonly value: V | null
 }
+
+/** A typed record whose headers may also be an object. */
+export type NewTypedRecord<K, V> = Omit<TypedRecord<K, V>, 'headers'> & Pick<NewRecord, 'headers'>
 
 /** The result of decoding a record. If `error` is set, the key and value are the record's raw bytes. */
 export type DecodedRecord<K, V> =
@@ -88,22 +92,23 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
 
   /**
    * Encodes a record and sends it with the producer or transaction, in call order. Besides send errors, rejects if the key or value does
-   * not match the topic's format, and with SchemaRegistryError if a registry request fails.
+   * not match the topic's format, and with SchemaRegistryError if a registry request fails. `options` is as for `producer.send`, and does
+   * not apply in a transaction.
    */
-  send(to: Sender, record: TypedRecord<KIn, VIn>): Promise<RecordMetadata> {
+  send(to: Sender, record: NewTypedRecord<KIn, VIn>, options?: WaitOptions): Promise<RecordMetadata> {
     let encoded: Encoded
     try {
       encoded = this.#encoded(record)
     } catch (error) {
       encoded = Promise.reject(error)
     }
-    if (!isPromise(encoded) && this.#earlier === null) return to.send(this.name, encoded)
+    if (!isPromise(encoded) && this.#earlier === null) return to.send(this.name, encoded, options)
     const coming = this.#afterEarlier(isPromise(encoded) ? encoded : copyOf(encoded))
-    return to.sendSoon?.(this.name, coming) ?? coming.then((ready) => to.send(this.name, ready))
+    return to.sendSoon?.(this.name, coming, options) ?? coming.then((ready) => to.send(this.name, ready, options))
   }
 
   /** Encodes a record for `send` or `sendBatch`. Throws or rejects if the key or value does not match the topic's format. */
-  encode(record: TypedRecord<KIn, VIn>): Decoded<KOut, VOut, ProducerRecord> {
+  encode(record: NewTypedRecord<KIn, VIn>): Decoded<KOut, VOut, ProducerRecord> {
     const encoded = this.#isAsync ? this.#later(record) : this.#encoded(record)
     return encoded as Decoded<KOut, VOut, ProducerRecord>
   }
@@ -117,11 +122,13 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
     return decoded as Decoded<KOut, VOut, DecodedRecord<Awaited<KOut>, Awaited<VOut>>>
   }
 
-  async #later(record: TypedRecord<KIn, VIn>): Promise<ProducerRecord> {
+  async #later(record: NewTypedRecord<KIn, VIn>): Promise<ProducerRecord> {
     return await this.#encoded(record)
   }
 
-  #encoded({ key = null, value, ...rest }: TypedRecord<KIn, VIn>): Encoded {
+  #encoded({ key = null, value, ...given }: NewTypedRecord<KIn, VIn>): Encoded {
+    const rest = given as Omit<ProducerRecord, 'key' | 'value'>
+    if (given.headers !== undefined) given.headers = headerList(given.headers)
     const headers = this.#isAsync
       ? (rest.headers ?? []).map((one) => ({ key: one.key, value: ownBytes(one.value) }))
       : []

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { NetworkError } from '@ottla/base/network'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
+import type { WaitOptions } from './abort.ts'
 import { alterGroupOffsets, createTopics, deleteTopics, listGroups, listOffsets } from './admin.ts'
 import { type ClientOptions, openClient } from './client.ts'
 import type { AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
@@ -18,9 +19,10 @@ import { checkOptions, OPTION_NAMES } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
 import type { ProducerOptions } from './producer/producer-options.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
-import type { AddOptions, QueueOptions } from './queue/queue.ts'
+import type { AddOptions, QueueOptions, ResultOptions } from './queue/queue.ts'
 import type { RetryDeadOptions } from './queue/retry-dead-jobs.ts'
-import type { WorkOptions } from './queue/worker.ts'
+import type { ScheduleOptions } from './queue/schedule.ts'
+import type { WorkOptions } from './queue/work-options.ts'
 import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 import { fakeCluster, metadataResponse, settled } from './testing/fake-broker.ts'
@@ -80,6 +82,7 @@ interface OptionTypes {
   ssl: SslOptions
   sasl: Omit<SaslOptions, 'mechanism'> & SaslTokenOptions
   Producer: ProducerOptions
+  send: WaitOptions
   'AssignedConsumer.open': AssignedConsumerOptions
   'GroupConsumer.join': GroupConsumerOptions
   forEach: ForEachOptions
@@ -87,6 +90,8 @@ interface OptionTypes {
   'ShareConsumer.forEach': ShareForEachOptions
   Queue: QueueOptions<unknown, unknown>
   'Queue.add': AddOptions
+  'Queue.schedule': ScheduleOptions
+  'Queue.result': ResultOptions
   'Queue.work': WorkOptions
   'Queue.retryDead': RetryDeadOptions
 }
@@ -107,7 +112,7 @@ test('unknown producer and SASL options are ignored, but unknown options of the 
 test('malformed headers are rejected with an error that shows the expected format', async () => {
   const { time, open } = await fakeCluster()
   const producer = new Producer(await open())
-  for (const headers of [{ trace: '1' }, [{ key: 'n', value: 5 }], [['trace', '1']], [null]]) {
+  for (const headers of [{ trace: 1 }, new Map([['trace', '1']]), [{ key: 'n', value: 5 }], [['trace', '1']], [null]]) {
     const sending = producer.send('t', { value: 'x', headers: headers as never })
     await assert.rejects(
       settled(time, sending),

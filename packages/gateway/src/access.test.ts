@@ -6,7 +6,7 @@ import { type Acl, createAcls, deleteAcls } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { type GatewayTokenOptions, gatewayToken } from '@ottla/client/gateway-token'
 import { Producer } from '@ottla/client/producer'
-import { Queue } from '@ottla/client/queue'
+import { Queue, QueueHost } from '@ottla/client/queue'
 import { gatewayFixture } from './testing/gateway-fixture.ts'
 
 const URL = '/topics/t/records'
@@ -67,7 +67,12 @@ function overKafka(client: Client): Promise<string> {
   })
   const work = allows(async () => {
     const closing = new AbortController()
-    const host = { parts: async () => ({ client, producer }), closing: closing.signal }
+    const host = new QueueHost({
+      client: async () => client,
+      timers: client.ports.timers,
+      producer: {},
+      closing: closing.signal,
+    })
     const working = new Queue(host, 't', { value: formats.bytes }).work(() => closing.abort(), {
       signal: closing.signal,
     })

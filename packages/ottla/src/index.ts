@@ -20,6 +20,7 @@ export type {
   SaslOptions,
   SaslTokenOptions,
   SslOptions,
+  WaitOptions,
 } from '@ottla/client'
 export {
   AddressError,
@@ -34,6 +35,7 @@ export {
   formats,
   type LateFormat,
   type NewRecordPart,
+  type NewTypedRecord,
   type OpenTelemetryApi,
   openClient,
   type RecordPart,
@@ -78,12 +80,14 @@ export {
   ConnectionClosedError,
   DeliveryTimeoutError,
   DisposedError,
+  JobFailedError,
   OverloadError,
   ProcessingTimeoutError,
   ProducerFencedError,
   RecordTooLargeError,
   RequestTimeoutError,
   SchemaRegistryError,
+  UnrecoverableError,
   UnsupportedVersionError,
 } from '@ottla/client/errors'
 export { type GatewayTokenOptions, gatewayToken } from '@ottla/client/gateway-token'
@@ -91,6 +95,8 @@ export { type Admin, Kafka, type KafkaOptions } from '@ottla/client/kafka'
 export type {
   BatchResult,
   ChoosePartition,
+  HeaderValues,
+  NewRecord,
   PartitionerOption,
   ProducerOptions,
   ProducerRecord,
@@ -100,13 +106,20 @@ export type {
 } from '@ottla/client/producer'
 export { Producer } from '@ottla/client/producer'
 export type {
+  ActiveJob,
+  AddedJob,
   AddOptions,
   Job,
   JobCounts,
+  Priority,
   Queue,
   QueueOptions,
+  RateLimit,
+  ResultOptions,
   RetriedJobs,
   RetryDeadOptions,
+  Schedule,
+  ScheduleOptions,
   WorkOptions,
 } from '@ottla/client/queue'
 export { type ErrorName, ProtocolError } from '@ottla/protocol'

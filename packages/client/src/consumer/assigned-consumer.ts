@@ -33,7 +33,7 @@ const CHECK_INTERVAL_MS = 5_000
 export class AssignedConsumer {
   readonly #fetcher: Fetcher
   readonly #disposing = new AbortController()
-  readonly #clientDisposed: AbortSignal
+  readonly #client: Client
   #isIterated = false
 
   /** Resolves the start and end positions. Rejects with ProtocolError, RangeError, or if the brokers are unreachable. */
@@ -49,13 +49,13 @@ export class AssignedConsumer {
     const positions = await resolvePositions(client, assignments, { isolation, ...abort })
     const fetcher = new Fetcher(client, settings)
     fetcher.add(positions)
-    const consumer = new AssignedConsumer(fetcher, client.connections.disposed)
+    const consumer = new AssignedConsumer(fetcher, client)
     if (addedPartitionsOf.length > 0) void consumer.#readAdded(client, addedPartitionsOf, isolation)
     return consumer
   }
 
-  private constructor(fetcher: Fetcher, clientDisposed: AbortSignal) {
-    this.#clientDisposed = clientDisposed
+  private constructor(fetcher: Fetcher, client: Client) {
+    this.#client = client
     this.#fetcher = fetcher
   }
 
@@ -75,10 +75,11 @@ export class AssignedConsumer {
    * errors are the same as for `batches`. The signal is checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
+    const traced = this.#client.tracing?.handler(null, handler) ?? handler
     for await (const read of this.#reads(options)) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
         try {
-          const waiting = handler(record)
+          const waiting = traced(record)
           // Await only if necessary, because the overhead of an await is comparable to processing a record.
           if (waiting !== undefined) await waiting
         } catch (error) {
@@ -93,9 +94,10 @@ export class AssignedConsumer {
 
   /** Like `forEach`, with whole batches. A batch whose handler throws is redelivered as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
+    const traced = this.#client.tracing?.batchHandler(null, handler) ?? handler
     for await (const batch of this.batches(options)) {
       try {
-        await handler(batch)
+        await traced(batch)
       } catch (error) {
         this.#fetcher.putBack(batch)
         throw error
@@ -127,7 +129,7 @@ export class AssignedConsumer {
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
     assert(!this.#isIterated, 'A consumer supports only one reader at a time')
     this.#isIterated = true
-    const wasOpen = !this.#disposing.signal.aborted && !this.#clientDisposed.aborted
+    const wasOpen = !this.#disposing.signal.aborted && !this.#client.connections.disposed.aborted
     try {
       for (;;) {
         const batch = await this.#fetcher.next({ ends: true, ...options })
@@ -186,9 +188,14 @@ export class AssignedConsumer {
   }
 
   /** Stops fetching. An active read ends, with DisposedError if every partition has an `until`. Idempotent. */
-  async [Symbol.asyncDispose](): Promise<void> {
+  async close(): Promise<void> {
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()
+  }
+
+  /** Like `close`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close()
   }
 }
 

@@ -135,13 +135,14 @@ export class GroupConsumer {
     options: ForEachOptions = {},
   ): Promise<void> {
     const keys = keysOf(options)
+    const traced = this.#client.tracing?.handler(this.#joining.options.group, handler) ?? handler
     await this.#process(options, {
       // With concurrency by key, batches are merged, because the slowest record of a batch blocks the next batch.
       recordsMax: () => (keys === null ? 0 : Math.max(KEYED_BATCH_RECORDS, keys)),
       process: (delivery, handlers) =>
         keys === null
-          ? handlers.records(delivery, handler)
-          : new KeyedHandling(delivery, { handlers, handler, recordsMax: keys }).run(),
+          ? handlers.records(delivery, traced)
+          : new KeyedHandling(delivery, { handlers, handler: traced, recordsMax: keys }).run(),
     })
   }
 
@@ -155,11 +156,12 @@ export class GroupConsumer {
   ): Promise<void> {
     if (keysOf(options) !== null)
       throw new RangeError('Per-key concurrency is not supported for batches: use forEach with concurrency { keys }')
+    const traced = this.#client.tracing?.batchHandler(this.#joining.options.group, handler) ?? handler
     await this.#process(options, {
       recordsMax: () => this.#batchSize.recordsMax,
       process: async (delivery, handlers) => {
         const beganMs = this.#nowMs
-        const hasSucceeded = await handlers.batch(delivery, handler)
+        const hasSucceeded = await handlers.batch(delivery, traced)
         if (hasSucceeded) this.#batchSize.learn(delivery.batch.recordCount, this.#nowMs - beganMs)
         const turn = this.#share.next()
         if (turn !== null) await turn
@@ -265,6 +267,11 @@ export class GroupConsumer {
   async leave(): Promise<void> {
     this.#hasLeft = true
     await this.#member.leave()
+  }
+
+  /** Like `leave`. */
+  async close(): Promise<void> {
+    await this.leave()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

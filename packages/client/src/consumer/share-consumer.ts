@@ -15,6 +15,7 @@ import { ReadyRecords } from './share/ready-records.ts'
 import { type SharedPartition, ShareMembership } from './share/share-membership.ts'
 import type { ShareRecord } from './share/share-record.ts'
 import { type Delivery, ShareSession } from './share/share-session.ts'
+import { TopicPriorities } from './share/topic-priorities.ts'
 
 export interface ShareConsumerOptions {
   readonly group: string
@@ -64,8 +65,12 @@ export class ShareConsumer {
   readonly #stopping = new AbortController()
   readonly #cutting = new AbortController()
   readonly #ready: ReadyRecords
+  readonly #priorities: TopicPriorities | null
   /** The failed records that are in retry backoff. Each is released when its backoff expires. */
-  readonly #backingOff = new Map<Delivery, { readonly timer: Timer; readonly isRepeated: boolean }>()
+  readonly #backingOff = new Map<
+    Delivery,
+    { readonly timer: Timer; readonly endMs: number; readonly isRepeated: boolean }
+  >()
   /** The number of times that each delivery was retried after an error that the record did not cause. */
   readonly #retries = new WeakMap<Delivery, number>()
   /** The topics for which `topic-denied` has been emitted. A topic is removed when the consumer receives records from it. */
@@ -75,6 +80,7 @@ export class ShareConsumer {
   #partitions = new Map<number, SharedPartition[]>()
   #leaving: Promise<void> | null = null
   #isRefreshing = false
+  #isPaused = false
   /** The number of `forEach` calls in progress. Locks are renewed only while at least one call is in progress. */
   #forEachCount = 0
 
@@ -91,7 +97,7 @@ export class ShareConsumer {
 
   /**
    * @internal Joins as a queue worker. `forEach` then rejects if the member may not read a topic, and an error counts as a delivery attempt
-   * only if it is caused by the record.
+   * only if it is caused by the record. The topics are in the order of their priority. `backoffMs` gets the record as a second argument.
    */
   static joinAsWorker(client: Client, options: ShareConsumerOptions): ShareConsumer {
     return new ShareConsumer(client, options, { isWorker: true })
@@ -103,6 +109,8 @@ export class ShareConsumer {
     this.#options = options
     const { recordsMax = RECORDS_MAX } = options
     this.#ready = new ReadyRecords({ ...client.ports, recordsMax, onWanted: () => this.#wakeSessions() })
+    const hasPriorities = isWorker && options.topics.length > 1
+    this.#priorities = hasPriorities ? new TopicPriorities(options.topics, () => this.#wakeSessions()) : null
     this.#membership = new ShareMembership({
       client,
       coordinator: new Coordinator(client, options.group),
@@ -166,8 +174,10 @@ export class ShareConsumer {
     if (typeof backoffMs !== 'function')
       throw new TypeError('backoffMs must be a function of the delivery count, such as () => 1000')
     const wasLeaving = this.#leaving !== null
+    // A queue's worker traces its own handler, because it does not pass on every error.
+    const traced = (this.#isWorker ? null : this.#client.tracing)?.handler(this.#options.group, handler) ?? handler
     const workers = Array.from({ length: concurrency }, async () => {
-      for (;;) await this.#handle(await this.#ready.next(signal), { handler, backoffMs })
+      for (;;) await this.#handle(await this.#ready.next(signal), { handler: traced, backoffMs })
     })
     this.#forEachCount++
     const [outcome] = await Promise.allSettled(workers)
@@ -217,8 +227,29 @@ export class ShareConsumer {
     await this.#leaving
   }
 
+  /** Like `leave`. */
+  async close(): Promise<void> {
+    await this.leave()
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.leave()
+  }
+
+  /** @internal Stops or resumes fetching. Records that are already on their way are still delivered. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused
+    this.#wakeSessions()
+  }
+
+  /** @internal Ends the backoffs of failed attempts, and leaves their records for the caller to acknowledge. */
+  takeBackoffs(): { readonly record: ShareRecord; readonly leftMs: number }[] {
+    return Array.from(this.#backingOff).flatMap(([delivery, { timer, endMs, isRepeated }]) => {
+      if (isRepeated || delivery.record.signal.aborted) return []
+      timer.cancel()
+      this.#backingOff.delete(delivery)
+      return [{ record: delivery.record, leftMs: endMs - this.#nowMs }]
+    })
   }
 
   async #tryToStart(signal: AbortSignal): Promise<boolean> {
@@ -297,7 +328,8 @@ export class ShareConsumer {
       groupId: this.#options.group,
       memberId: this.#membership.memberId,
       partitions: () => this.#partitions.get(nodeId) ?? [],
-      wantedCount: (requester) => this.#ready.wantedCount(requester),
+      priorities: this.#priorities,
+      wantedCount: (requester) => (this.#isPaused ? 0 : this.#ready.wantedCount(requester)),
       onRecords: (deliveries) => {
         if (this.#denied.size > 0) for (const { record } of deliveries) this.#denied.delete(record.topic)
         this.#ready.add(deliveries)
@@ -359,7 +391,7 @@ export class ShareConsumer {
       // A retry always waits for a timer, because a handler that keeps failing would otherwise block the event loop.
       if (delayMs > 0 || (isRepeated && !this.#stopping.signal.aborted)) {
         const timer = this.#client.ports.timers.after(delayMs, () => this.#endBackoff(delivery))
-        this.#backingOff.set(delivery, { timer, isRepeated })
+        this.#backingOff.set(delivery, { timer, endMs: this.#nowMs + delayMs, isRepeated })
       } else record.release()
     } finally {
       this.#ready.prefetch.handled(this.#nowMs - startMs)
@@ -372,13 +404,14 @@ export class ShareConsumer {
    */
   #pauseMsOf(
     delivery: Delivery,
-    { backoffMs, isRepeated }: { backoffMs: (deliveryCount: number) => number; isRepeated: boolean },
+    { backoffMs, isRepeated }: { backoffMs: (count: number, record?: ShareRecord) => number; isRepeated: boolean },
   ): number {
     const { record, held, session } = delivery
     const isLast = !isRepeated && record.deliveryCount >= (session.deliveriesMax ?? Number.POSITIVE_INFINITY)
     if (isLast || held.isSettled || held.isLost || this.#stopping.signal.aborted) return 0
     try {
-      return backoffMs(isRepeated ? this.#retries.get(delivery)! : record.deliveryCount)
+      if (isRepeated) return backoffMs(this.#retries.get(delivery)!)
+      return this.#isWorker ? backoffMs(record.deliveryCount, record) : backoffMs(record.deliveryCount)
     } catch (error) {
       this.#fail(error as Error)
       return 0

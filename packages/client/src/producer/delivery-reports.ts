@@ -28,12 +28,17 @@ export interface BatchResult {
 /** The delivery report of one send call. `outcome` is the promise returned to the caller. */
 export interface Report<T> extends Delivery {
   readonly outcome: Promise<T>
+  /** Receives the outcome without subscribing to the promise. */
+  observer: Observer | null
 }
+
+type Observer = (outcome: { readonly stored: RecordMetadata | null } | { readonly error: unknown }) => void
 
 /** A completion callback that receives the first error of a send, or null. If a callback is given, the returned promise can be ignored. */
 export type OnSettled = (error: Error | null) => void
 
 export class RecordReport implements Report<RecordMetadata> {
+  observer: Observer | null = null
   readonly #outcome = deferred<RecordMetadata>()
   readonly #onSettled: OnSettled | null
 
@@ -47,16 +52,20 @@ export class RecordReport implements Report<RecordMetadata> {
 
   stored({ topic, partition, baseOffset, logAppendTimeMs }: Stored, firstIndex: number): void {
     const offset = baseOffset < 0 ? -1 : baseOffset + firstIndex
-    this.#outcome.resolve({ topic, partition, offset, logAppendTimeMs })
+    const stored = { topic, partition, offset, logAppendTimeMs }
+    this.observer?.({ stored })
+    this.#outcome.resolve(stored)
     this.#onSettled?.(null)
   }
 
   failed(error: Error): void {
+    this.observer?.({ error })
     rejectOutcome(this.#outcome, error, this.#onSettled)
   }
 }
 
 export class BatchReport implements Report<BatchResult> {
+  observer: Observer | null = null
   readonly #outcome = deferred<BatchResult>()
   readonly #onSettled: OnSettled | null
   readonly #recordCount: number
@@ -92,6 +101,7 @@ export class BatchReport implements Report<BatchResult> {
   }
 
   #finish(): void {
+    this.observer?.(this.#error === null ? { stored: null } : { error: this.#error })
     if (this.#error !== null) return rejectOutcome(this.#outcome, this.#error, this.#onSettled)
     this.#outcome.resolve({ recordCount: this.#recordCount, ranges: this.#ranges })
     this.#onSettled?.(null)

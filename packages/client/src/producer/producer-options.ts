@@ -1,5 +1,5 @@
 /** Defines the options of a producer and their defaults. */
-import { CODECS, type Codec, compress, MissingModuleError } from '@ottla/protocol/records'
+import { CODECS, type Codec, compress } from '@ottla/protocol/records'
 import type { PartitionerOption } from './chosen-partitions.ts'
 
 export interface ProducerOptions {
@@ -30,7 +30,7 @@ export interface ProducerOptions {
   readonly deliveryTimeoutMs?: number
   /** How long to wait for a batch's acknowledgement before retrying it, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
-  /** How long to wait for a topic that does not exist yet, in ms. Default: 5,000. */
+  /** How long to wait for a topic that does not exist yet, or no longer, in ms. Default: 5,000. */
   readonly topicTimeoutMs?: number
   /** Lets the broker create a missing topic, if its settings allow that. Default: true, as in Kafka. */
   readonly autoCreateTopics?: boolean
@@ -46,9 +46,13 @@ export interface ProducerOptions {
    * default, keys are hashed as in the Java client, and records without a key are spread evenly.
    */
   readonly partitioner?: PartitionerOption
+  /** Whether the producer sends on behalf of others, so that each record continues the trace in its own headers. @internal */
+  readonly isRelay?: boolean
+  /** Creates a topic that was deleted while records for it are buffered. It replaces `autoCreateTopics` for this case. @internal */
+  readonly onTopicMissing?: (topic: string) => Promise<unknown>
 }
 
-type Optional = 'compressionLevel' | 'recordBytesMax' | 'transactionalId' | 'partitioner'
+type Optional = 'compressionLevel' | 'recordBytesMax' | 'transactionalId' | 'partitioner' | 'isRelay' | 'onTopicMissing'
 /** The options with defaults applied. */
 export type ProducerSettings = Required<Omit<ProducerOptions, Optional>> & Pick<ProducerOptions, Optional>
 
@@ -68,8 +72,7 @@ export const PRODUCER_DEFAULTS: ProducerSettings = {
 }
 
 /**
- * Compresses one byte, so that a configuration error surfaces before the first send. Throws MissingModuleError if the codec's native module
- * is missing, and RangeError for an unknown codec or level.
+ * Compresses one byte, so that a configuration error surfaces before the first send. Throws RangeError for an unknown codec or level.
  */
 export function checkCompression({ compression, compressionLevel }: ProducerSettings): void {
   if (!CODECS.includes(compression)) {
@@ -78,7 +81,6 @@ export function checkCompression({ compression, compressionLevel }: ProducerSett
   try {
     compress(compression, Buffer.alloc(1), compressionLevel)
   } catch (cause) {
-    if (cause instanceof MissingModuleError) throw cause
     const reason = (cause as Error).message
     throw new RangeError(`Cannot compress with ${compression} at compressionLevel ${compressionLevel}: ${reason}`, {
       cause,

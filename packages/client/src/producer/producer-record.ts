@@ -11,8 +11,38 @@ export interface ProducerRecord {
   readonly timestampMs?: number
 }
 
+/** Headers by name, as in kafkajs. An array repeats the header, and `undefined` omits it. */
+export type HeaderValues = Readonly<Record<string, RecordBytes | readonly RecordBytes[] | null | undefined>>
+
+/** A record as `send` accepts it: its headers may also be an object, such as `{ tenant: 'a' }`. */
+export interface NewRecord extends Omit<ProducerRecord, 'headers'> {
+  readonly headers?: readonly NewRecordHeader[] | HeaderValues
+}
+
 /** The maximum overhead of a record beyond its key, value and headers, including the batch header. */
 const RECORD_OVERHEAD_BYTES = 100
+
+/** Converts headers that are given as an object. Any other value is returned unchanged, for `checkTypes` to judge. */
+export function headerList(headers: NonNullable<NewRecord['headers']>): readonly NewRecordHeader[] {
+  if (!isHeaderObject(headers)) return headers
+  return Object.entries(headers).flatMap(([key, values]) =>
+    values === undefined ? [] : [values].flat().map((value) => ({ key, value })),
+  )
+}
+
+/** Returns the records with their headers as lists. The array is copied only if necessary. */
+export function withHeaderLists(records: readonly NewRecord[]): readonly ProducerRecord[] {
+  if (!records.some(({ headers }) => isHeaderObject(headers))) return records as readonly ProducerRecord[]
+  return records.map((record) => {
+    const copy = copyOf(record as ProducerRecord)
+    return record.headers === undefined ? copy : { ...copy, headers: headerList(record.headers) }
+  })
+}
+
+/** A Map or a `Headers` object is iterable. It is not accepted, because it would be read as an object without fields. */
+function isHeaderObject(headers: unknown): headers is HeaderValues {
+  return typeof headers === 'object' && headers !== null && !(Symbol.iterator in headers)
+}
 
 /** Returns an upper bound on the size of a batch that contains only this record, in bytes. */
 export function sizeOf(record: ProducerRecord): number {
@@ -58,7 +88,8 @@ export function notAnArray(topic: string): TypeError {
 
 function checkHeaders(topic: string, headers: readonly NewRecordHeader[]): void {
   if (Array.isArray(headers) && headers.every(isHeader)) return
-  const advice = "headers must be an array of { key: 'NAME', value }, where the value is a string, bytes or null"
+  const advice =
+    "headers must be an array of { key: 'NAME', value } or an object { NAME: value }, where a value is a string, bytes or null"
   throw new TypeError(`Invalid headers in a record for "${topic}": ${advice}`)
 }
 

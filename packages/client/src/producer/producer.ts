@@ -4,7 +4,7 @@
  *
  * Records of one topic are accepted in call order, even while the topic's metadata is missing or the buffer is full.
  */
-import { unlessAborted } from '../abort.ts'
+import { unlessAborted, type WaitOptions, withinLimits } from '../abort.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError, OverloadError, UsageError } from '../errors.ts'
@@ -12,7 +12,7 @@ import { checkOptions, withDefaults } from '../option-names.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import type { Delivery } from './producer-batch.ts'
 import { checkCompression, PRODUCER_DEFAULTS, type ProducerOptions, type ProducerSettings } from './producer-options.ts'
-import { checkTypes, notAnArray, type ProducerRecord } from './producer-record.ts'
+import { checkTypes, type NewRecord, notAnArray, type ProducerRecord, withHeaderLists } from './producer-record.ts'
 import { RecordAccumulator } from './record-accumulator.ts'
 import { Sender } from './sender.ts'
 import type { Transaction } from './transaction.ts'
@@ -42,12 +42,15 @@ export class Producer {
   #waitingBytes = 0
   /** The send results of records that are still being encoded. */
   readonly #encodingSends = new Set<Promise<RecordMetadata>>()
+  /** The deleted topics that are being created again. */
+  readonly #recreating = new Set<string>()
+  #isRegistered = false
   /** Aborts when the producer stops accepting records. */
   readonly #closing = new AbortController()
   /** Aborts when the producer stops sending records. */
   readonly #disposing = new AbortController()
 
-  /** Throws MissingModuleError if the native module of the codec is missing, and RangeError for an unknown codec or level. */
+  /** Throws RangeError for an unknown codec or level. */
   constructor(client: Client, options: ProducerOptions = {}) {
     checkOptions('Producer', options)
     this.#client = client
@@ -74,16 +77,17 @@ export class Producer {
       requestBytesMax,
       requestTimeoutMs,
       deliveryTimeoutMs,
+      topicTimeoutMs: this.#options.topicTimeoutMs,
       isFull: () => accumulator.isFull,
-      onSettled: (batch) => accumulator.settled(batch),
+      onTopicMissing: (topic) => this.#recreate(topic),
+      onSettled: (batch) => {
+        accumulator.settled(batch)
+        this.#unregisterIfIdle()
+      },
       split: (batch) => accumulator.split(batch),
     })
     this.#transactions = this.#transactionProtocol && this.#newTransactions(this.#transactionProtocol)
-    // Once the client is disposed, records can no longer be delivered, so their calls fail immediately rather than after deliveryTimeoutMs.
-    const { disposed } = client.connections
-    client.parts.add(this)
-    if (disposed.aborted) this.#endWithClient()
-    else disposed.addEventListener('abort', this.#endWithClient, { once: true })
+    if (this.#transactions !== null) this.#register()
   }
 
   /** The uncompressed bytes of records that are not yet acknowledged or failed, including calls that wait for buffer space or metadata. */
@@ -104,14 +108,19 @@ export class Producer {
   /**
    * Sends a record, and resolves when it is acknowledged according to `acks`. The record and its bytes may be reused as soon as the call
    * returns. Rejects with ProtocolError, DeliveryTimeoutError, RecordTooLargeError, OverloadError, DisposedError, or with RangeError for an
-   * invalid partition or timestamp.
+   * invalid partition or timestamp. `options` ends the wait, but not the delivery: the record may still be stored.
    */
-  send(topic: string, record: ProducerRecord): Promise<RecordMetadata> {
+  send(topic: string, record: NewRecord, options?: WaitOptions): Promise<RecordMetadata> {
+    if (options !== undefined) return this.#within(options, () => this.send(topic, record))
     return this.#deliver(topic, [record], new RecordReport())
   }
 
   /** Like `send`, for a record that is still being encoded. `flush` and `close` wait for it. @internal */
-  sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
+  sendSoon(topic: string, coming: Promise<ProducerRecord>, options?: WaitOptions): Promise<RecordMetadata> {
+    if (options !== undefined) {
+      coming.catch(() => {})
+      return this.#within(options, () => this.sendSoon(topic, coming))
+    }
     const { waitingSendsMax } = this.#options
     const isFull = this.#encodingSends.size >= waitingSendsMax
     const outcome = coming.then((record) => {
@@ -122,7 +131,11 @@ export class Producer {
       return this.#deliver(topic, [record], new RecordReport(), this.#disposing.signal)
     })
     if (isFull) return outcome
-    const forget = (): void => void this.#encodingSends.delete(outcome)
+    const forget = (): void => {
+      this.#encodingSends.delete(outcome)
+      this.#unregisterIfIdle()
+    }
+    this.#register()
     this.#encodingSends.add(outcome)
     outcome.then(forget, forget)
     return outcome
@@ -132,7 +145,8 @@ export class Producer {
    * Sends many records with one promise, which resolves when all records are acknowledged. On failure, rejects with the first error once
    * every record has succeeded or failed. To bound memory use, await each call, or await `writable` between calls.
    */
-  sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
+  sendBatch(topic: string, records: readonly NewRecord[], options?: WaitOptions): Promise<BatchResult> {
+    if (options !== undefined) return this.#within(options, () => this.sendBatch(topic, records))
     if (!Array.isArray(records)) return Promise.reject(notAnArray(topic))
     return this.#deliver(topic, records, new BatchReport(records.length))
   }
@@ -225,7 +239,7 @@ export class Producer {
 
   #newTransactions(protocol: TransactionProtocol): Transactions {
     const records = {
-      take: (topic: string, some: readonly ProducerRecord[], delivery: Delivery) => {
+      take: (topic: string, some: readonly NewRecord[], delivery: Report<unknown>) => {
         this.#closing.signal.throwIfAborted()
         this.#take(topic, some, delivery)
       },
@@ -238,23 +252,47 @@ export class Producer {
   /** Deliberately not declared async, to avoid allocating an extra promise per record. */
   #deliver<T>(
     topic: string,
-    records: readonly ProducerRecord[],
+    records: readonly NewRecord[],
     report: Report<T>,
     ended: AbortSignal = this.#closing.signal,
   ): Promise<T> {
     try {
       if (this.#transactions !== null) throw outsideOfTransaction(topic)
       if (records.length === 0) return report.outcome
+      this.#register()
       ended.throwIfAborted()
       this.#take(topic, records, report)
       return report.outcome
     } catch (error) {
       return Promise.reject(error)
+    } finally {
+      this.#unregisterIfIdle()
     }
   }
 
-  #take(name: string, records: readonly ProducerRecord[], delivery: Delivery): void {
+  async #within<T>(options: WaitOptions, send: () => Promise<T>): Promise<T> {
+    checkOptions('send', options)
+    const what = 'an acknowledgement; the records may still be stored'
+    return await withinLimits({ ...options, timers: this.#client.ports.timers, what }, send)
+  }
+
+  #take(name: string, given: readonly NewRecord[], delivery: Report<unknown>): void {
+    const records = withHeaderLists(given)
     for (const record of records) checkTypes(name, record)
+    const { tracing } = this.#client
+    if (tracing === null) return this.#append(name, records, delivery)
+    const sends = tracing.startSends(name, { records, isRelayed: this.#options.isRelay === true })
+    // The spans do not subscribe to the promise, because a caller that ignores a failed send must still get an unhandled rejection.
+    delivery.observer = sends.end
+    try {
+      this.#append(name, sends.records, delivery)
+    } catch (error) {
+      sends.end({ error })
+      throw error
+    }
+  }
+
+  #append(name: string, records: readonly ProducerRecord[], delivery: Delivery): void {
     const call = { records, delivery, taken: 0, sinceMs: null, hasRefreshed: false }
     const waiting = this.#waiting.get(name)
     const isFirst = waiting === undefined || waiting.isEmpty
@@ -272,6 +310,7 @@ export class Producer {
       accumulator: this.#accumulator,
       onBytes: (change) => {
         this.#waitingBytes += change
+        this.#unregisterIfIdle()
       },
       signal: this.#disposing.signal,
     })
@@ -284,11 +323,46 @@ export class Producer {
     await this.#sender.abandon(error)
   }
 
+  /** Creates a deleted topic again, as the first send to it would have. If that fails, the sender calls again after its backoff. */
+  #recreate(topic: string): void {
+    const { onTopicMissing, autoCreateTopics } = this.#options
+    if (this.#recreating.has(topic) || (onTopicMissing === undefined && !autoCreateTopics)) return
+    this.#recreating.add(topic)
+    const { signal } = this.#disposing
+    const creating =
+      onTopicMissing?.(topic) ?? this.#client.metadata.find(topic, { timeoutMs: 0, autoCreate: true, signal })
+    const done = (): void => void this.#recreating.delete(topic)
+    creating.then(done, done)
+  }
+
+  /**
+   * The client refers to a producer only while the producer has records or may have a transaction, so a producer that the application
+   * drops is garbage collected. Once the client is disposed, calls fail immediately rather than after deliveryTimeoutMs.
+   */
+  #register(): void {
+    if (this.#isRegistered || this.#disposing.signal.aborted) return
+    const { disposed } = this.#client.connections
+    if (disposed.aborted) return this.#endWithClient()
+    this.#isRegistered = true
+    this.#client.parts.add(this)
+    disposed.addEventListener('abort', this.#endWithClient, { once: true })
+  }
+
+  #unregisterIfIdle(): void {
+    if (this.bufferedBytes === 0 && this.#encodingSends.size === 0 && this.#transactions === null) this.#unregister()
+  }
+
+  #unregister(): void {
+    if (!this.#isRegistered) return
+    this.#isRegistered = false
+    this.#client.parts.delete(this)
+    this.#client.connections.disposed.removeEventListener('abort', this.#endWithClient)
+  }
+
   readonly #endWithClient = (): void => this.#end(this.#client.connections.disposed.reason)
 
   #end(error: Error): void {
-    this.#client.parts.delete(this)
-    this.#client.connections.disposed.removeEventListener('abort', this.#endWithClient)
+    this.#unregister()
     this.#closing.abort(error)
     this.#disposing.abort(error)
     this.#sender.dispose(error)

@@ -46,8 +46,11 @@ export interface SenderOptions {
   readonly requestBytesMax: number
   readonly requestTimeoutMs: number
   readonly deliveryTimeoutMs: number
+  readonly topicTimeoutMs: number
   /** Whether callers are waiting for buffer space. */
   readonly isFull: () => boolean
+  /** Called repeatedly while a topic with buffered records does not exist. */
+  readonly onTopicMissing: (topic: string) => void
   /** Called for each batch that is acknowledged or has failed. */
   readonly onSettled: (batch: ProducerBatch) => void
   /** Splits a batch that is too large for its topic. */
@@ -84,6 +87,8 @@ export class Sender {
   readonly #connecting = new Set<number>()
   /** The last connection error, by broker. */
   readonly #unreachable = new Map<number, Error>()
+  /** Since when the metadata has lacked a queue's topic or partition, in monotonic ms. */
+  readonly #missingSinceMs = new WeakMap<PartitionQueue, number>()
   readonly #disposing = new AbortController()
   #isScheduled = false
   #isObtaining = false
@@ -188,13 +193,18 @@ export class Sender {
   #leaderOf(queue: PartitionQueue): number | null {
     if (queue.isEmpty) {
       this.#active.delete(queue)
+      this.#missingSinceMs.delete(queue)
       return null
     }
     const { transactions } = this.#options
     if (transactions !== null && !transactions.admits(queue)) return null
     if (queue.needsIdentity) this.#provideIdentity(queue)
     const leader = this.#client.metadata.leader(queue.topic, queue.partition)
-    if (leader === undefined && !this.#leaders.isBackingOff) this.#leaders.refresh()
+    if (leader === undefined && !this.#leaders.isBackingOff) {
+      this.#leaders.refresh()
+      if (this.#client.metadata.topic(queue.topic)?.error === 'UNKNOWN_TOPIC_OR_PARTITION')
+        this.#options.onTopicMissing(queue.topic)
+    }
     if (leader === undefined) return null
     if ((this.#requests.get(leader.leaderId) ?? 0) >= REQUESTS_MAX) return null
     if (this.#client.connections.ready(leader.leaderId, this.#options.lane) === null) this.#connect(leader.leaderId)
@@ -363,10 +373,25 @@ export class Sender {
   #sweep(nowMs: number): void {
     this.#sweptMs = nowMs
     for (const queue of this.#active) {
+      this.#failIfMissing(queue, nowMs)
       for (const batch of queue.expire(nowMs - this.#options.deliveryTimeoutMs)) {
         this.#complete(batch, () => batch.fail(this.#timeoutError(queue, batch.lastError)))
       }
     }
+  }
+
+  /** Fails the batches of a deleted topic, or of a partition that its successor lacks, after the time that a first send would wait. */
+  #failIfMissing(queue: PartitionQueue, nowMs: number): void {
+    const { error, partitions } = this.#client.metadata.topic(queue.topic) ?? {}
+    const isMissing = error === 'NONE' ? queue.partition >= partitions!.length : error === 'UNKNOWN_TOPIC_OR_PARTITION'
+    const sinceMs = this.#missingSinceMs.get(queue) ?? nowMs
+    const isOver = nowMs - sinceMs >= this.#options.topicTimeoutMs
+    if (isMissing && !isOver) this.#missingSinceMs.set(queue, sinceMs)
+    else this.#missingSinceMs.delete(queue)
+    if (!isMissing || !isOver) return
+    const text = `Cannot deliver to "${queue.topic}-${queue.partition}": the ${error === 'NONE' ? 'partition' : 'topic'} no longer exists`
+    const failure = new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', text)
+    for (const batch of queue.expire(Number.POSITIVE_INFINITY)) this.#complete(batch, () => batch.fail(failure))
   }
 
   #timeoutError(queue: PartitionQueue, lastError: Error | null): DeliveryTimeoutError {

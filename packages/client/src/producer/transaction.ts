@@ -11,13 +11,12 @@ import type { OffsetSource, PendingCommit } from '../consumer/group/pending-comm
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { UsageError } from '../errors.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
-import type { Delivery } from './producer-batch.ts'
-import { notAnArray, type ProducerRecord } from './producer-record.ts'
+import { type NewRecord, notAnArray, type ProducerRecord } from './producer-record.ts'
 
 /** The producer operations that a transaction depends on. */
 export interface TransactionHost {
   /** Buffers the records like a non-transactional `send`. Throws if they cannot be accepted. */
-  take(topic: string, records: readonly ProducerRecord[], delivery: Delivery): void
+  take(topic: string, records: readonly NewRecord[], delivery: Report<unknown>): void
   commitOffsets(offsets: GroupOffsets, options: { readonly topicsMayGo: boolean }): Promise<void>
 }
 
@@ -44,7 +43,7 @@ export class Transaction {
    * Like `producer.send`. Consumers with `read_committed` see the record after the commit. The promise need not be
    * awaited: if the record cannot be stored, the transaction fails.
    */
-  send(topic: string, record: ProducerRecord): Promise<RecordMetadata> {
+  send(topic: string, record: NewRecord): Promise<RecordMetadata> {
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     this.#openCount++
@@ -78,7 +77,7 @@ export class Transaction {
   }
 
   /** Like `send`, but sends multiple records and returns a single promise. */
-  sendBatch(topic: string, records: readonly ProducerRecord[]): Promise<BatchResult> {
+  sendBatch(topic: string, records: readonly NewRecord[]): Promise<BatchResult> {
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     if (!Array.isArray(records)) {
@@ -156,7 +155,7 @@ export class Transaction {
     for (const pending of this.#committing) pending.markCommitInDoubt()
   }
 
-  #take<T>(topic: string, records: readonly ProducerRecord[], report: Report<T>): Promise<T> {
+  #take<T>(topic: string, records: readonly NewRecord[], report: Report<T>): Promise<T> {
     try {
       if (this.#isAbandoned) throw new RangeError('The transaction was aborted before the record was encoded')
       if (records.length > 0) this.#host.take(topic, records, report)

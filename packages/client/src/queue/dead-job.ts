@@ -6,21 +6,32 @@ import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import { described, errorText } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
+import { attemptOf } from './job.ts'
+import { JOB_HEADERS } from './job-headers.ts'
 
 const PREFIX = '__dlq.errors.'
 
 export function toDeadLetter(record: ShareRecord, { group, error }: { group: string; error: unknown }): ProducerRecord {
-  const { topic, partition, offset, deliveryCount } = record
+  const { topic, partition, offset } = record
   const { fqcn: exception, message, stacktrace = '' } = described(error)
-  const details = { topic, partition, offset, group, 'delivery.count': deliveryCount, message, exception, stacktrace }
+  const details = {
+    topic,
+    partition,
+    offset,
+    group,
+    'delivery.count': attemptOf(record),
+    message,
+    exception,
+    stacktrace,
+  }
   const added = Object.entries(details).map(([name, fact]) => ({ key: `${PREFIX}${name}`, value: errorText(fact) }))
   const job = jobIn(record)
   return { ...job, headers: [...job.headers, ...added] }
 }
 
-/** Returns the original job: the record without its dead-letter headers. */
+/** Returns the original job: the record without its dead-letter headers and its count of attempts. */
 export function jobIn({ key, value, headers }: ConsumerRecord): Pick<ConsumerRecord, 'key' | 'value' | 'headers'> {
-  return { key, value, headers: headers.filter((header) => !header.key.startsWith(PREFIX)) }
+  return { key, value, headers: headers.filter(({ key }) => !key.startsWith(PREFIX) && key !== JOB_HEADERS.attempts) }
 }
 
 /** Returns the value of a dead-letter header, or null if the header is missing. */

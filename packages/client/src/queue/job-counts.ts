@@ -8,7 +8,7 @@ import type { Client } from '../client.ts'
 import { type GroupPartition, partitionKey } from '../consumer/group/membership.ts'
 import { Coordinator } from '../coordinator.ts'
 import { listOffsets } from '../offsets.ts'
-import { groupSettings } from './queue-setup.ts'
+import { groupSettings, topicOf } from './queue-setup.ts'
 
 /** The jobs of a queue by state. The brokers are queried one after another, so the counts of a busy queue are approximate. */
 export interface JobCounts {
@@ -17,7 +17,7 @@ export interface JobCounts {
    * read past them.
    */
   readonly waiting: number
-  /** Jobs held by a worker: running, or in the backoff after a failed attempt. */
+  /** Jobs held by a worker: running, waiting for the rate limit, or in a short backoff after a failed attempt. */
   readonly active: number
   /** Jobs that are not due yet, counted only up to the offset that the workers have reached. Null while no worker is connected. */
   readonly delayed: number | null
@@ -33,13 +33,17 @@ export interface OffsetRange extends GroupPartition {
 
 /** Rejects with ProtocolError if there is neither a share group with offsets nor a topic of this name. */
 export async function countJobs(client: Client, queue: string, options: AdminOptions = {}): Promise<JobCounts> {
-  const [{ deadTopic }, offsets, inFlight] = await Promise.all([
+  const [{ deadTopic }, offsets, inFlight, ofPriorities] = await Promise.all([
     groupSettings(client, queue, options),
     listShareOffsets(new Coordinator(client, queue), options),
     describeShareRecords(client, queue, options),
+    // These topics are looked up, because the group has no offsets for them until a worker with priorities has joined.
+    describeTopics(client, [topicOf(queue, 'high'), topicOf(queue, 'low')], options),
   ])
   const known = new Map(offsets?.map((row) => [partitionKey(row), row]))
-  const ranges = await Promise.all(topicsOf(queue, offsets).map((topic) => rangesOf(client, topic, options)))
+  const existing = ofPriorities.filter(({ error }) => error === null).map(({ name }) => name)
+  const topics = [...new Set([...topicsOf(queue, offsets), ...existing])]
+  const ranges = await Promise.all(topics.map((topic) => rangesOf(client, topic, options)))
   const unfinished = sum(ranges.flat(), (range) => {
     const { offset = 0, lag = -1 } = known.get(partitionKey(range)) ?? {}
     const inLog = Math.max(0, range.until - Math.max(range.from, offset))

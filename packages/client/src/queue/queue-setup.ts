@@ -11,6 +11,7 @@ import type { Client } from '../client.ts'
 import { ShareConsumer } from '../consumer/share-consumer.ts'
 import { Coordinator } from '../coordinator.ts'
 import { retryRequest } from '../retry.ts'
+import type { QueueConnection } from './queue-host.ts'
 
 export interface GroupSettings {
   /** The name of the dead-letter topic, or null if the group has no dead-letter topic. */
@@ -26,6 +27,14 @@ export interface QueueSettings {
   /** The retention of the jobs, or Infinity if unlimited. */
   readonly retentionMs: number
 }
+
+/** A worker takes jobs of a higher priority first. */
+export type Priority = 'high' | 'normal' | 'low'
+
+/** From the highest to the lowest. */
+export const PRIORITIES: readonly Priority[] = ['high', 'normal', 'low']
+/** The settings of a small topic that keeps the last value of each key. A reader reads all that compaction has not reached yet. */
+export const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': '3600000' }
 
 type Settings = Readonly<Record<string, string>>
 
@@ -45,8 +54,10 @@ const NEW_TOPIC_MS_MAX = 2_000
 const RETENTION_MS = 30 * 24 * 3_600_000
 
 /** Creates and configures the queue's topics and share group. Idempotent. Rejects with ProtocolError, for example if an ACL is missing. */
-export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 'partitions'>): Promise<QueueSettings> {
-  const { name } = topic
+export async function setUpQueue(
+  client: Client,
+  { queue: name, ...topic }: Pick<NewTopic, 'name' | 'partitions'> & { readonly queue: string },
+): Promise<QueueSettings> {
   const settings = await groupSettings(client, name)
   const deadTopic = settings.deadTopic ?? `dlq.${name}`
   await ensureTopic(client, {
@@ -58,8 +69,22 @@ export async function setUpQueue(client: Client, topic: Pick<NewTopic, 'name' | 
   await setDefaults(client, { type: 'group', name }, { ...DELIVERY, [DEAD_TOPIC]: deadTopic, [COPIES_RECORDS]: 'true' })
   // The topic is created last, so that a broker whose metadata has the topic also has the group's offset reset setting.
   const entries = await ensureTopic(client, { ...topic, configs: { 'retention.ms': String(RETENTION_MS) } })
-  const retentionMs = Number(settingIn(entries, 'retention.ms'))
-  return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionMs < 0 ? Infinity : retentionMs }
+  return { deadTopic, deliveriesMax: settings.deliveriesMax, retentionMs: retentionIn(entries) }
+}
+
+/** Returns the topic that holds a queue's jobs of this priority. */
+export function topicOf(queue: string, priority: Priority): string {
+  return priority === 'normal' ? queue : `${queue}.priority-${priority}`
+}
+
+/** Makes sure that one of the topics exists in which a queue keeps its own state. Each has one partition. */
+export function ensureOwnTopic(
+  connection: QueueConnection,
+  topic: Pick<NewTopic, 'name' | 'configs'>,
+): Promise<{ retentionMs: number }> {
+  return connection.ensure(topic.name, async () => {
+    return { retentionMs: retentionIn(await ensureTopic(connection.client, { ...topic, partitions: 1 })) }
+  })
 }
 
 /**
@@ -107,7 +132,7 @@ export async function awaitLeaders(client: Client, name: string): Promise<void> 
 
 /** Sets up the queue and joins its group, for a caller that fetches the jobs itself. Resolves when the group has start offsets. */
 export async function joinQueue(client: Client, name: string): Promise<ShareConsumer> {
-  await setUpQueue(client, { name })
+  await setUpQueue(client, { queue: name, name })
   await awaitLeaders(client, name)
   const member = ShareConsumer.joinAsWorker(client, { group: name, topics: [name] })
   await member.started()
@@ -123,13 +148,19 @@ export async function groupSettings(client: Client, name: string, options: Admin
   }
 }
 
-/** Raises the delivery count limit. Rejects with ProtocolError if the count exceeds `group.share.max.delivery.count.limit`. */
-export async function allowDeliveries(client: Client, name: string, count: number): Promise<void> {
-  await set(client, { type: 'group', name }, { [DELIVERIES_MAX]: String(count) })
+/** Raises the delivery count limit. Returns false if the count exceeds `group.share.max.delivery.count.limit`, or an ACL is missing. */
+export async function allowDeliveries(client: Client, name: string, count: number): Promise<boolean> {
+  try {
+    await set(client, { type: 'group', name }, { [DELIVERIES_MAX]: String(count) })
+    return true
+  } catch (error) {
+    if (error instanceof ProtocolError && !error.retriable) return false
+    throw error
+  }
 }
 
 /** Returns the topic's settings. A new topic may take a moment to appear in a broker's metadata. */
-async function ensureTopic(client: Client, topic: NewTopic): Promise<readonly ConfigEntry[]> {
+export async function ensureTopic(client: Client, topic: NewTopic): Promise<readonly ConfigEntry[]> {
   const resource = { type: 'topic', name: topic.name } as const
   try {
     return await entriesOf(client, resource)
@@ -177,6 +208,11 @@ function isSet(
 
 function settingIn(entries: readonly ConfigEntry[], name: string): string | null {
   return entries.find((entry) => entry.name === name)?.value ?? null
+}
+
+function retentionIn(entries: readonly ConfigEntry[]): number {
+  const retentionMs = Number(settingIn(entries, 'retention.ms'))
+  return retentionMs < 0 ? Number.POSITIVE_INFINITY : retentionMs
 }
 
 function isUnknownTopic(error: unknown): boolean {

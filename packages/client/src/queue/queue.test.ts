@@ -28,7 +28,15 @@ test('the first worker joins only after the partition leaders have applied the g
     coordinators: coordinatorKeys.map((key) => ({ key, nodeId: 1, host: 'broker', port: 9092, errorCode: 0 })),
   }))
   broker.on(DescribeShareGroupOffsets, () => ({ groups: [{ groupId: 't', topics: [], errorCode: 0 }] }))
-  broker.on(ShareGroupHeartbeat, () => null)
+  broker.on(ShareGroupHeartbeat, () => ({
+    errorCode: 0,
+    throttleTimeMs: 0,
+    errorMessage: null,
+    memberId: 'm',
+    memberEpoch: 1,
+    heartbeatIntervalMs: 5_000,
+    assignment: null,
+  }))
   const kafka = new Kafka({ brokers: 'broker:9092', ports })
   const working = kafka.queue('t', { value: formats.text }).work(() => {})
   await time.run(5_000)

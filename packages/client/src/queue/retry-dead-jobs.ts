@@ -82,7 +82,7 @@ class DeadJobMover {
     this.#queue = queue
     this.#topics = topics
     // The producer's size limit is raised so that only the topics' size limits apply.
-    const options = { autoCreateTopics: false, recordBytesMax: BYTES_MAX }
+    const options = { autoCreateTopics: false, isRelay: true, recordBytesMax: BYTES_MAX }
     this.#transactional = new Producer(client, { ...options, transactionalId: retryGroupOf(queue) })
     this.#plain = new Producer(client, options)
   }

@@ -1,142 +1,156 @@
 /**
- * Implements one call of `Queue.work`: job retries, timeouts and dead-lettering. A ShareConsumer handles locks, backoff
- * and concurrency.
+ * Implements one call of `Queue.work`: attempts, retries, dead letters and stopping. A ShareConsumer handles locks, short backoffs and
+ * concurrency.
  *
- * A job is accepted only after its handler has returned or its dead letter is stored. If the worker cannot store the dead letter, it
- * rejects the job, and the broker writes a dead letter that lacks the error details.
+ * A record is accepted only after the job's result, its dead letter or its retry is stored. If the worker cannot store a dead letter, it
+ * rejects the record, and the broker writes a dead letter that lacks the error details. If it cannot store a retry, it keeps the record.
  */
-import type { RecordHeader } from '@ottla/protocol/records'
-import { unlessAborted } from '../abort.ts'
-import { blameOf } from '../blame.ts'
+import { pause } from '@ottla/base/time'
+import { unlessAborted, withinLimits } from '../abort.ts'
+import { blameOf, isUnrecoverable } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { messageOf } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
 import { ShareConsumer } from '../consumer/share-consumer.ts'
 import { DisposedError, SchemaRegistryError } from '../errors.ts'
-import { checkOptions } from '../option-names.ts'
-import type { Producer } from '../producer/producer.ts'
-import { type Backoff, backoffMs } from '../retry.ts'
+import { formats } from '../formats.ts'
+import type { ProducerRecord } from '../producer/producer-record.ts'
+import { backoffMs } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { toDeadLetter } from './dead-job.ts'
-
-/** A job as it is passed to a queue handler. */
-export interface Job<Value> {
-  readonly value: Value
-  readonly headers: readonly RecordHeader[]
-  /** The job's partition. Together with `offset`, it identifies the job in its queue, as in the result of `add`. */
-  readonly partition: number
-  readonly offset: number
-  /** When the job was added, in ms since the Unix epoch. */
-  readonly timestampMs: number
-  /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
-  readonly attempt: number
-  /** Aborts after `timeoutMs`, or when the job's lock is lost. Another worker may then get the job, so the handler should stop. */
-  readonly signal: AbortSignal
-}
-
-export interface WorkOptions {
-  /** How many handlers run at the same time. Default: 1. */
-  readonly concurrency?: number
-  /**
-   * The maximum number of attempts before the job is dead-lettered. Default: the group's `share.delivery.count.limit` (5). A larger number
-   * raises that setting, up to the broker's `group.share.max.delivery.count.limit`, which is 10 by default.
-   */
-  readonly attempts?: number
-  /**
-   * The initial and maximum retry backoff, in ms. It doubles with each attempt, with 20 % jitter. Default: 1,000 to 60,000. Other jobs run
-   * meanwhile. Stopping a worker cancels its backoffs.
-   */
-  readonly backoff?: Backoff
-  /** After this time in ms, `job.signal` aborts and the attempt fails, even if the handler continues. Default: no timeout. */
-  readonly timeoutMs?: number
-  /** Stops the worker. `work` rejects with the signal's reason once the running handlers have finished. */
-  readonly signal?: AbortSignal
-}
+import { type ActiveJob, attemptOf, DeliveredJob, originOf, retryOf } from './job.ts'
+import { jobHeader } from './job-headers.ts'
+import { storeReport } from './job-results.ts'
+import type { PauseWatch } from './pausing.ts'
+import type { QueueConnection } from './queue-host.ts'
+import type { RateLimiter } from './rate-limit.ts'
+import { BACKOFF, type WorkOptions } from './work-options.ts'
 
 export interface WorkerParts<Value> {
-  readonly client: Client
-  readonly producer: Producer
+  readonly connection: QueueConnection
   readonly queue: string
+  /** The topics of the jobs, from the highest priority to the lowest. */
+  readonly topics: readonly string[]
   readonly deadTopic: string
+  /** The group's `share.delivery.count.limit`. */
+  readonly deliveriesMax: number
+  /** Makes sure that a job topic or the dead-letter topic exists. */
+  readonly prepare: (topic: string) => Promise<{ readonly retentionMs: number }>
+  readonly pausing: PauseWatch
+  readonly limiter: RateLimiter | null
   readonly decode: (record: ShareRecord) => Decoding<Value> | Promise<Decoding<Value>>
-  readonly handler: (job: Job<Value>) => unknown
+  /** Null if the queue stores no results. */
+  readonly encodeResult: ((result: unknown) => ProducerRecord | Promise<ProducerRecord>) | null
+  readonly handler: (job: ActiveJob<Value>) => unknown
 }
 
 type Decoding<Value> = DecodedRecord<unknown, Value>
 
-const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 60_000 }
 /** The maximum number of jobs per fetch, which only very fast handlers reach. See ShareConsumerOptions.recordsMax. */
 const RECORDS_MAX = 500
-/** How long `kafka.close` waits for running handlers. Kubernetes kills a pod after 30 s by default. */
+/** How long `kafka.close` waits for running handlers by default. Kubernetes kills a pod after 30 s by default. */
 const CLOSE_MS_MAX = 20_000
-/** The maximum timer delay in Node. A timer with a longer delay fires immediately. */
-const TIMER_MS_MAX = 2 ** 31 - 1
-
-/** Validates the options. Throws TypeError or RangeError. */
-export function checkWorkOptions(options: WorkOptions): void {
-  checkOptions('Queue.work', options)
-  const { concurrency = 1, attempts = 1, backoff = BACKOFF, timeoutMs = 1 } = options
-  for (const [name, count] of Object.entries({ concurrency, attempts })) {
-    if (!Number.isSafeInteger(count) || count < 1)
-      throw new RangeError(`Invalid ${name} ${count}: it must be a positive integer`)
-  }
-  // The limit is half the maximum timer delay, because jitter can make a backoff longer than `maxMs`.
-  const isPause = (ms: number): boolean => Number.isFinite(ms) && ms >= 0 && ms <= TIMER_MS_MAX / 2
-  if (!isPause(backoff?.firstMs) || !isPause(backoff.maxMs))
-    throw new RangeError('Invalid backoff: expected { firstMs, maxMs }, each from 0 ms to 12 days')
-  if (!Number.isFinite(timeoutMs) || timeoutMs <= 0 || timeoutMs > TIMER_MS_MAX)
-    throw new RangeError(`Invalid timeoutMs ${timeoutMs}: it must be a number from 1 to ${TIMER_MS_MAX}`)
-}
+/** The longest backoff for which the worker keeps the job's lock. It exceeds the default backoff with its jitter. */
+const HELD_MS_MAX = 90_000
+/** How long a stopping worker tries to store the jobs that are in backoff. The rest of its leaving must fit in 2 s. */
+const STORE_MS_MAX = 1_000
+/** How often the worker checks the client's cached metadata for a deleted topic. */
+const TOPIC_CHECK_MS = 200
 
 export class Worker<Value> {
   readonly #parts: WorkerParts<Value>
+  readonly #client: Client
   readonly #options: WorkOptions & { readonly attempts: number }
+  readonly #handler: (job: DeliveredJob<Value>) => unknown
   readonly #consumer: ShareConsumer
+  /** The records that a handler slot is processing. The job is null until its handler is called. */
+  readonly #running = new Map<ShareRecord, DeliveredJob<Value> | null>()
+  /** The backoffs of the failed attempts that the consumer is about to hold. */
+  readonly #backoffsMs = new WeakMap<ShareRecord, number>()
   readonly #closing = new AbortController()
   /** Aborted when a handler throws a fatal error. */
   readonly #failing = new AbortController()
+  /** Aborts when the worker takes no more jobs, for any reason. */
+  readonly #stopping: AbortSignal
   /** Aborted to stop waiting for running handlers. */
   readonly #abandoning = new AbortController()
   /** Settles when the worker has left its group. */
   readonly ended: Promise<void>
 
   constructor(parts: WorkerParts<Value>, options: WorkOptions & { readonly attempts: number }) {
+    const { connection, queue, topics, handler } = parts
+    const { client } = connection
+    const { signal } = options
     this.#parts = parts
+    this.#client = client
     this.#options = options
-    const { client, queue } = parts
-    this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics: [queue], recordsMax: RECORDS_MAX })
+    this.#handler = client.tracing?.handler(queue, handler) ?? handler
+    this.#stopping = AbortSignal.any([this.#closing.signal, this.#failing.signal, ...(signal ? [signal] : [])])
+    this.#consumer = ShareConsumer.joinAsWorker(client, { group: queue, topics, recordsMax: RECORDS_MAX })
     // The consumer is removed from `client.parts`, because `kafka.close` must not make it leave the group while handlers are running.
     client.parts.delete(this.#consumer)
     client.parts.add(this)
     this.ended = this.#run()
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    const reason = new DisposedError('consumer')
-    this.#closing.abort(reason)
-    const timer = this.#parts.client.ports.timers.after(CLOSE_MS_MAX, () => this.#abandoning.abort(reason))
-    // The error is ignored here, because it is reported to the caller of `work`.
+  async closeBy(deadline: AbortSignal): Promise<void> {
+    if (!this.#closing.signal.aborted) this.#closing.abort(new DisposedError('consumer'))
+    const { reason } = this.#closing.signal
+    for (const job of this.#running.values()) job?.abort(reason)
+    // An error is ignored here, because it is reported to the caller of `work`.
+    await unlessAborted(this.ended, deadline).catch(() => this.#abandoning.abort(reason))
     await this.ended.catch(() => {})
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const deadline = new AbortController()
+    const timer = this.#client.ports.timers.after(CLOSE_MS_MAX, () => deadline.abort())
+    await this.closeBy(deadline.signal)
     timer.cancel()
   }
 
   async #run(): Promise<void> {
-    const { client } = this.#parts
-    const { concurrency = 1, backoff = BACKOFF, signal } = this.#options
+    const { pausing } = this.#parts
     const closing = this.#closing.signal
+    const background = new AbortController()
+    const onChange = (): void => this.#consumer.setPaused(pausing.isPaused)
+    onChange()
+    void pausing.follow({ onChange, signal: background.signal })
+    void this.#keepTopics(background.signal)
     const handle = (record: ShareRecord): Promise<void> => this.#handle(record)
     const handling = this.#consumer.forEach(handle, {
-      concurrency,
-      backoffMs: (attempt) => backoffMs(attempt, { backoff, random: client.ports.random }),
-      signal: AbortSignal.any([closing, this.#failing.signal, ...(signal === undefined ? [] : [signal])]),
+      concurrency: this.#options.concurrency ?? 1,
+      backoffMs: (count, record?: ShareRecord) => (record && this.#backoffsMs.get(record)) ?? this.#backoffMs(count),
+      signal: this.#stopping,
     })
     try {
       await unlessAborted(handling, this.#abandoning.signal)
     } catch (error) {
       if (!closing.aborted || error !== closing.reason) throw error
     } finally {
+      background.abort()
+      for (const record of this.#running.keys()) record.handBack()
+      await this.#storeBackoffs()
       await this.#consumer.leave()
-      client.parts.delete(this)
+      this.#client.parts.delete(this)
+    }
+  }
+
+  /** Sets a topic up again after it was deleted. A failure is reported once, and retried. */
+  async #keepTopics(signal: AbortSignal): Promise<void> {
+    const { topics, prepare } = this.#parts
+    const { timers } = this.#client.ports
+    for (let failures = 0; !signal.aborted; ) {
+      try {
+        for (const topic of topics) await prepare(topic)
+        failures = 0
+      } catch (error) {
+        if (++failures === 1 && !signal.aborted) this.#report('create its deleted topic again', error)
+      }
+      await pause(failures === 0 ? TOPIC_CHECK_MS : backoffMs(failures, { backoff: BACKOFF, ...this.#client.ports }), {
+        timers,
+        signal,
+      })
     }
   }
 
@@ -145,46 +159,138 @@ export class Worker<Value> {
    * error.
    */
   async #handle(record: ShareRecord): Promise<void> {
-    let isLast = record.deliveryCount >= this.#options.attempts
+    let isLast = attemptOf(record) >= this.#options.attempts
+    this.#running.set(record, null)
     try {
       const { error, value } = await this.#parts.decode(record)
       // A job that cannot be decoded is not retried, because it would fail again.
       isLast ||= error === null ? record.value === null : !isSchemaUnknown(error)
       if (error !== null) throw error
       if (record.value === null) throw new TypeError('The job has no value')
+      const isAdmitted = this.#parts.limiter === null || (await this.#admit(this.#parts.limiter, record))
+      if (!isAdmitted || this.#parts.pausing.isPaused || this.#closing.signal.aborted) return record.handBack()
       await this.#attempt(record, value as Value)
     } catch (error) {
-      // If the lock is lost, the broker redelivers the job to another worker, so this worker abandons the job.
-      if (record.signal.aborted) throw error
-      const blame = blameOf(error)
-      if (blame === 'fatal') this.#failing.abort(error)
-      if (!isLast || blame !== 'record') throw error
-      await this.#deadLetter(record, error)
+      await this.#failed(record, { error, isLast })
+    } finally {
+      this.#running.delete(record)
+    }
+  }
+
+  /** Waits for the rate limit. Returns false if the job must not start here any more. */
+  async #admit(limiter: RateLimiter, record: ShareRecord): Promise<boolean> {
+    try {
+      await limiter.admit(this.#stopping)
+      return !record.signal.aborted
+    } catch (error) {
+      if (this.#stopping.aborted) return false
+      throw error
     }
   }
 
   async #attempt(record: ShareRecord, value: Value): Promise<void> {
-    const { client, handler } = this.#parts
+    const { encodeResult } = this.#parts
     const { timeoutMs } = this.#options
-    if (timeoutMs === undefined) return void (await handler(new DeliveredJob(record, { value, timeout: null })))
+    const job = new DeliveredJob(record, { value, report: this.#reportProgress })
+    this.#running.set(record, job)
+    const result = await (timeoutMs === undefined ? this.#handler(job) : this.#callWithin(job, timeoutMs))
+    // A handler that was abandoned at the deadline of `kafka.close` no longer speaks for its job.
+    if (encodeResult === null || record.isSettled) return
+    await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })
+  }
+
+  async #callWithin(job: DeliveredJob<Value>, timeoutMs: number): Promise<unknown> {
     const timeout = new AbortController()
-    const timer = client.ports.timers.after(timeoutMs, () =>
-      timeout.abort(new DOMException(`The job did not finish within ${timeoutMs} ms`, 'TimeoutError')),
-    )
+    const timer = this.#client.ports.timers.after(timeoutMs, () => {
+      timeout.abort(new DOMException(`The job did not finish within ${timeoutMs} ms`, 'TimeoutError'))
+      job.abort(timeout.signal.reason)
+    })
     try {
-      const job = new DeliveredJob(record, { value, timeout: timeout.signal })
-      await unlessAborted(Promise.resolve(handler(job)), timeout.signal)
+      return await unlessAborted(Promise.resolve(this.#handler(job)), timeout.signal)
     } finally {
       timer.cancel()
     }
   }
 
+  async #failed(record: ShareRecord, { error, isLast }: { error: unknown; isLast: boolean }): Promise<void> {
+    if (record.isSettled) return
+    // If the lock is lost, the broker redelivers the job to another worker, so this worker abandons the job.
+    if (record.signal.aborted) throw error
+    const isHopeless = isUnrecoverable(error)
+    if (!isHopeless && this.#running.get(record)?.wasAbortedBy(this.#closing.signal.reason)) return record.handBack()
+    const blame = isHopeless ? 'record' : blameOf(error)
+    if (blame === 'fatal') this.#failing.abort(error)
+    if (blame !== 'record') throw error
+    if (isLast || isHopeless) return await this.#deadLetter(record, error)
+    const delayMs = this.#backoffMs(attemptOf(record))
+    this.#backoffsMs.set(record, delayMs)
+    // The broker archives a record at its delivery limit, so a job with more attempts gets a new record for each.
+    if (delayMs > HELD_MS_MAX || this.#options.attempts > this.#parts.deliveriesMax)
+      await this.#storeRetry(record, delayMs)
+    throw error
+  }
+
+  /** Replaces the record with a delayed one, which needs no worker during its backoff. */
+  async #storeRetry(record: ShareRecord, delayMs: number): Promise<void> {
+    const { connection, prepare } = this.#parts
+    try {
+      const { retentionMs } = await prepare(record.topic)
+      if (delayMs >= retentionMs) throw new RangeError(`retention.ms is shorter than the backoff of ${delayMs} ms`)
+      await connection.producer.send(record.topic, retryOf(record, this.#client.ports.clock.wallMs() + delayMs))
+      record.accept()
+    } catch (error) {
+      this.#report('store a retry, so its backoff ends with this worker', error)
+    }
+  }
+
+  async #storeBackoffs(): Promise<void> {
+    const held = this.#consumer.takeBackoffs()
+    if (held.length === 0) return
+    const limits = { timeoutMs: STORE_MS_MAX, timers: this.#client.ports.timers, what: 'retries' }
+    const store = () => Promise.all(held.map(({ record, leftMs }) => this.#storeRetry(record, leftMs)))
+    await withinLimits(limits, store).catch(() => {})
+    for (const { record } of held) record.release()
+  }
+
   async #deadLetter(record: ShareRecord, cause: unknown): Promise<void> {
-    const { client, producer, queue, deadTopic } = this.#parts
-    const { partition, offset } = record
+    const { connection, queue, deadTopic, prepare } = this.#parts
+    const { partition, offset } = originOf(record)
     const error = cause instanceof Error ? cause : new Error(messageOf(cause))
-    client.events.emit({ type: 'job-dead', queue, partition, offset, error })
-    await producer.send(deadTopic, toDeadLetter(record, { group: queue, error: cause })).catch(() => record.reject())
+    this.#client.events.emit({ type: 'job-dead', queue, partition, offset, error })
+    try {
+      await prepare(deadTopic)
+      await connection.producer.send(deadTopic, toDeadLetter(record, { group: queue, error: cause }))
+    } catch {
+      record.reject()
+    }
+  }
+
+  readonly #reportProgress = (record: ShareRecord, progress: unknown): Promise<void> => {
+    if (this.#parts.encodeResult === null)
+      throw new TypeError(`Cannot report progress: give queue "${this.#parts.queue}" the option result: formats.json()`)
+    const stored = this.#store(record, { state: 'progress', record: { value: formats.json().encode(progress) } })
+    // Progress is advisory, so a failure that the handler does not await must not end the process.
+    stored.catch(() => {})
+    return stored
+  }
+
+  async #store(
+    record: ShareRecord,
+    report: { state: 'progress' | 'completed'; record: ProducerRecord },
+  ): Promise<void> {
+    const { connection, queue } = this.#parts
+    const { partition, offset } = originOf(record)
+    const place = `${record.topic}-${partition}@${offset}`
+    const [key, job] = [jobHeader(record.headers, 'resultKey') ?? place, jobHeader(record.headers, 'id') ?? place]
+    await storeReport(connection, { ...report, queue, key, job })
+  }
+
+  #backoffMs(failures: number): number {
+    return backoffMs(failures, { backoff: this.#options.backoff ?? BACKOFF, random: this.#client.ports.random })
+  }
+
+  #report(task: string, error: unknown): void {
+    this.#client.events.emit({ type: 'queue-failed', queue: this.#parts.queue, task, error: error as Error })
   }
 }
 
@@ -193,34 +299,4 @@ export class Worker<Value> {
  */
 function isSchemaUnknown({ cause }: DecodingError): boolean {
   return cause instanceof Error && cause.cause instanceof SchemaRegistryError && cause.cause.code === 'unknown'
-}
-
-class DeliveredJob<Value> implements Job<Value> {
-  readonly value: Value
-  readonly headers: readonly RecordHeader[]
-  readonly partition: number
-  readonly offset: number
-  readonly timestampMs: number
-  readonly attempt: number
-  readonly #record: ShareRecord
-  readonly #timeout: AbortSignal | null
-  /** Created lazily, because few handlers use the abort signal. */
-  #signal: AbortSignal | null = null
-
-  constructor(record: ShareRecord, { value, timeout }: { value: Value; timeout: AbortSignal | null }) {
-    this.value = value
-    this.headers = record.headers
-    this.partition = record.partition
-    this.offset = record.offset
-    this.timestampMs = record.timestampMs
-    this.attempt = record.deliveryCount
-    this.#record = record
-    this.#timeout = timeout
-  }
-
-  get signal(): AbortSignal {
-    const { signal } = this.#record
-    this.#signal ??= this.#timeout === null ? signal : AbortSignal.any([signal, this.#timeout])
-    return this.#signal
-  }
 }

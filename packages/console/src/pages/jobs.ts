@@ -7,6 +7,7 @@ import { ChangeButton, ChangeDialog } from './change-dialog.ts'
 import { addressOf, apiPath, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { ottlaCommand } from './format.ts'
+import { JobReports } from './job-reports.ts'
 
 const JOBS_EVERY_MS = 3_000
 const STATES = ['waiting', 'active', 'delayed', 'dead'] as const
@@ -45,6 +46,7 @@ export function Jobs({ name }: { name: string }): JSX.Element | null {
       ),
     ),
     (dead ?? 0) > 0 ? h(ChangeButton, { title: t.retryDead, onClick: () => setOpen(true) }) : null,
+    deadTopic === null ? null : h(JobReports, { queue: name }),
     isOpen && deadTopic !== null
       ? h(ChangeDialog, { ...dialog, onClose: () => setOpen(false) }, h('p', null, t.retryDeadExplained(deadTopic)))
       : null,

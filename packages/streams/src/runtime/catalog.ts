@@ -77,7 +77,7 @@ export async function writeCatalog(
   entries: ReadonlyMap<string, CatalogEntry | null>,
   { applicationId, signal }: Call,
 ): Promise<void> {
-  const producer = new Producer(client, { autoCreateTopics: false })
+  const producer = new Producer(client, { autoCreateTopics: false, isRelay: true })
   try {
     const sent = producer.sendBatch(catalogTopic(applicationId), catalogRecords(entries))
     await Promise.all([sent, producer.flush({ signal })])

@@ -85,7 +85,13 @@ export class Committer {
       deliveryTimeoutMs: transactionTimeoutMs,
       requestTimeoutMs: Math.ceil(transactionTimeoutMs / 2),
     }
-    return new Producer(client, { ...settings.producer, ...timeouts, transactionalId, autoCreateTopics: false })
+    return new Producer(client, {
+      ...settings.producer,
+      ...timeouts,
+      transactionalId,
+      autoCreateTopics: false,
+      isRelay: true,
+    })
   }
 }
 

@@ -68,7 +68,12 @@ export class Queries {
     this.#topic = queriesTopic(topology.applicationId)
     this.#id = randomUuid(client.ports.random)
     this.#consumer = consumer
-    this.#producer = new Producer(client, { acks: 1, autoCreateTopics: false, deliveryTimeoutMs: 10 * RESEND_MS })
+    this.#producer = new Producer(client, {
+      acks: 1,
+      autoCreateTopics: false,
+      isRelay: true,
+      deliveryTimeoutMs: 10 * RESEND_MS,
+    })
     consumer.forEach(this.#receive.bind(this)).catch((error: unknown) => this.#isDisposed || host.fail(error))
   }
 

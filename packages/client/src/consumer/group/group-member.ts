@@ -190,13 +190,17 @@ export class GroupMember implements CallHost {
 
   /**
    * Leaves the group after the running handlers have finished, except for handlers that call this method. Idempotent. Inside a rebalance
-   * callback, the call starts leaving the group, but does not wait for completion.
+   * callback, the call starts leaving the group, but does not wait for completion. `deadline` replaces the timeout for the handlers.
    */
-  async leave(): Promise<void> {
+  async leave(deadline?: AbortSignal): Promise<void> {
     this.deliveries.callerLeaves()
     const awaited = this.#callbacks.isInside ? [] : this.deliveries.handled
-    this.#leaving ??= this.#leave(new DisposedError('consumer'), awaited)
+    this.#leaving ??= this.#leave(new DisposedError('consumer'), { awaited, deadline })
     if (!this.#callbacks.isInside) await this.#leaving
+  }
+
+  async closeBy(deadline: AbortSignal): Promise<void> {
+    await this.leave(deadline)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -339,12 +343,15 @@ export class GroupMember implements CallHost {
   async #end(error: Error): Promise<void> {
     const awaited = this.deliveries.handled.filter((delivery) => !delivery.isOverdue)
     if (this.#leaving === null) this.#client.events.emit({ type: 'consumer-failed', group: this.#options.group, error })
-    this.#leaving ??= this.#leave(error, awaited)
+    this.#leaving ??= this.#leave(error, { awaited })
     await this.#leaving
   }
 
   /** Leaves the group once the application has processed the `awaited` deliveries. */
-  async #leave(error: Error, awaited: readonly Delivery[]): Promise<void> {
+  async #leave(
+    error: Error,
+    { awaited, deadline }: { awaited: readonly Delivery[]; deadline?: AbortSignal | undefined },
+  ): Promise<void> {
     this.#endReason = error
     const going = this.partitions.all
     this.partitions.stop(going)
@@ -353,7 +360,8 @@ export class GroupMember implements CallHost {
     this.fetcher.fail(error)
     await this.fetcher[Symbol.asyncDispose]()
     const settled = awaited.map((one) => Promise.race([one.owned.released(), one.blockedByLeave()]))
-    if (settled.length > 0) await this.#bounded(async () => void (await Promise.all(settled)))
+    if (deadline !== undefined) await unlessAborted(Promise.all(settled), deadline).catch(() => {})
+    else if (settled.length > 0) await this.#bounded(async () => void (await Promise.all(settled)))
     await this.#bounded(async (signal) => {
       if (this.#options.autoCommit !== false) await this.#autoCommit(going, signal)
       await this.#commits.underWay

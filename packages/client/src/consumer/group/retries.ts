@@ -5,7 +5,7 @@
  */
 import { getOrInsert } from '@ottla/base'
 import { isLogAppendTime } from '@ottla/protocol/records'
-import { blameOf } from '../../blame.ts'
+import { blameOf, isUnrecoverable } from '../../blame.ts'
 import type { Client } from '../../client.ts'
 import type { Blame } from '../../errors.ts'
 import { type Backoff, backoffMs } from '../../retry.ts'
@@ -77,7 +77,7 @@ export class Retries {
     const count = ++this.#countsOf(failed)[blame]
     // A failed transaction may still have been committed, so the group's offset is fetched before the record is redelivered.
     const mayBeProcessed = delivery.progress.group.isInDoubt && deadLetters !== undefined
-    if (blame === 'transient' || count < attempts || mayBeProcessed) {
+    if (blame === 'transient' || (count < attempts && !isUnrecoverable(error)) || mayBeProcessed) {
       delivery.pauseMs = Math.max(delivery.pauseMs, backoffMs(count, { backoff, random: this.#client.ports.random }))
       return true
     }

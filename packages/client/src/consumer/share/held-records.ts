@@ -34,6 +34,8 @@ const NOT_HELD: ReadonlySet<ErrorName> = new Set(['INVALID_RECORD_STATE', 'INVAL
 
 export class HeldRecords {
   readonly acknowledgements = new Acknowledgements()
+  /** Whether the broker supports the acknowledge type `unprocessed`. */
+  takesUnprocessed = false
   readonly #options: HeldRecordsOptions
   /** The acquired records, by partition key (`keyOf`) and offset. */
   readonly #held = new Map<string, Map<number, HeldRecord>>()

@@ -66,6 +66,11 @@ export class ShareRecord implements ConsumerRecord {
     this.#records.acknowledge(this.#held, 'release')
   }
 
+  /** Like `release`, but Ottla's brokers do not count the delivery. @internal */
+  handBack(): void {
+    this.#records.acknowledge(this.#held, this.#records.takesUnprocessed ? 'unprocessed' : 'release')
+  }
+
   /** Rejects the record as unprocessable. It is not redelivered. */
   reject(): void {
     this.#records.acknowledge(this.#held, 'reject')

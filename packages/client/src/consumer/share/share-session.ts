@@ -28,6 +28,7 @@ import { HeldRecord, type Lock } from './held-record.ts'
 import { HeldRecords, type HeldRecordsOptions, PARTITION_LOST } from './held-records.ts'
 import type { SharedPartition } from './share-membership.ts'
 import { ShareRecord } from './share-record.ts'
+import type { FetchPlan, TopicPriorities } from './topic-priorities.ts'
 
 /** A record that the broker has delivered. */
 export interface Delivery {
@@ -43,6 +44,8 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly memberId: string
   /** The partitions that the member reads from this broker. */
   readonly partitions: () => readonly SharedPartition[]
+  /** Null if all topics have the same priority. */
+  readonly priorities: TopicPriorities | null
   /** The number of records to request in the next fetch. */
   readonly wantedCount: (session: ShareSession) => number
   readonly onRecords: (deliveries: readonly Delivery[]) => void
@@ -132,7 +135,10 @@ export class ShareSession {
    */
   async open(signal: AbortSignal): Promise<boolean> {
     this.#epoch = 0
-    const response = await this.#fetch(this.#options.partitions(), { recordsMax: 0, waits: true, signal })
+    const response = await this.#fetch(
+      { partitions: this.#options.partitions(), waits: true },
+      { recordsMax: 0, signal },
+    )
     const errors = response?.responses.flatMap(({ partitions }) =>
       partitions.map(({ errorCode }) => errorName(errorCode)),
     )
@@ -153,21 +159,25 @@ export class ShareSession {
   /** Sends the next request. Returns false if there was nothing to send. */
   async #turn(signal: AbortSignal): Promise<boolean> {
     const { acknowledgements } = this.records
-    const partitions = this.#options.partitions()
-    const recordsMax = partitions.length === 0 ? 0 : this.#options.wantedCount(this)
+    const { nodeId, priorities } = this.#options
+    const led = this.#options.partitions()
+    const plan = priorities?.plan(nodeId, led) ?? { partitions: led, waits: true }
+    const recordsMax = plan.partitions.length === 0 ? 0 : this.#options.wantedCount(this)
+    if (recordsMax === 0) priorities?.rested(nodeId)
     if (acknowledgements.isEmpty && recordsMax === 0) return false
     // The first request of a session cannot carry acknowledgements, and renewals cannot be combined with a fetch.
-    if (this.#epoch === 0)
-      await this.#fetch(partitions, { recordsMax: acknowledgements.isEmpty ? recordsMax : 0, signal })
-    else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(partitions, { recordsMax, signal })
+    if (this.#epoch === 0 && !acknowledgements.isEmpty)
+      await this.#fetch({ partitions: led, waits: false }, { recordsMax: 0, signal })
+    else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(plan, { recordsMax, signal })
     else await this.#acknowledge(this.#epoch, signal)
     return true
   }
 
   async #fetch(
-    partitions: readonly SharedPartition[],
-    { recordsMax, waits = recordsMax > 0, signal }: { recordsMax: number; waits?: boolean; signal: AbortSignal },
+    plan: FetchPlan,
+    { recordsMax, signal }: { recordsMax: number; signal: AbortSignal },
   ): Promise<ResponseOf<typeof ShareFetch> | null> {
+    const { partitions, waits } = plan
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
@@ -194,8 +204,12 @@ export class ShareSession {
     if (response === null) return null
     this.#known = new Map(now)
     this.deliveriesMax = response.deliveryCountLimit > 0 ? response.deliveryCountLimit : null
+    this.records.takesUnprocessed = this.deliveriesMax !== null
     this.#complete(sent, response, ({ acknowledgeErrorCode }) => acknowledgeErrorCode)
-    this.#deliver(response, now)
+    const deliveries = this.#deliveriesIn(response, now)
+    const { nodeId, priorities, onRecords } = this.#options
+    if (recordsMax > 0) priorities?.fetched(nodeId, { plan, records: deliveries.map(({ record }) => record) })
+    if (deliveries.length > 0) onRecords(deliveries)
     return response
   }
 
@@ -243,6 +257,7 @@ export class ShareSession {
     if (error instanceof UnsupportedVersionError && isRenewal) return this.records.notRenewable(sent, error)
     this.#epoch = 0
     this.#failures++
+    this.#options.priorities?.failed(this.#options.nodeId)
     this.#options.onMoved()
     if (error instanceof ProtocolError && SESSION_ERRORS.has(error.error)) this.records.retry(sent)
     else this.records.loseAll(error)
@@ -275,7 +290,7 @@ export class ShareSession {
     }
   }
 
-  #deliver(response: ResponseOf<typeof ShareFetch>, partitions: ReadonlyMap<string, SharedPartition>): void {
+  #deliveriesIn(response: ResponseOf<typeof ShareFetch>, partitions: ReadonlyMap<string, SharedPartition>): Delivery[] {
     const [deliveries, lock]: [Delivery[], Lock] = [[], this.#lockOf(response)]
     let errors = 0
     for (const { topicId, partitions: rows } of response.responses) {
@@ -298,7 +313,7 @@ export class ShareSession {
     }
     // The broker responds immediately if all partitions have an error, so such a response counts as a failure and causes a backoff.
     this.#failures = errors > 0 && errors === partitions.size ? this.#failures + 1 : 0
-    if (deliveries.length > 0) this.#options.onRecords(deliveries)
+    return deliveries
   }
 }
 

@@ -1,0 +1,95 @@
+/**
+ * Limits how many attempts all workers of a queue start. Guarantee: at most `max` attempts are admitted in each window of `perMs`.
+ *
+ * Before an attempt, a worker appends an empty record, a ticket, to the topic `NAME.tickets`. The broker gives it an offset and a
+ * timestamp. The timestamp determines the window, and the first `max` offsets of a window are admitted. Workers share no other state.
+ */
+import { unlessAborted } from '../abort.ts'
+import { UsageError } from '../errors.ts'
+import { listOffsets } from '../offsets.ts'
+import type { QueueConnection } from './queue-host.ts'
+import { ensureOwnTopic } from './queue-setup.ts'
+
+export interface RateLimit {
+  /** The number of attempts that all workers together may start in one window. */
+  readonly max: number
+  /** The length of a window, in ms, at most a day. The windows begin at its multiples since the Unix epoch, by the broker's clock. */
+  readonly perMs: number
+}
+
+const DAY_MS = 24 * 3_600_000
+const CONFIGS = {
+  'message.timestamp.type': 'LogAppendTime',
+  'retention.ms': String(2 * DAY_MS),
+  'segment.ms': String(DAY_MS),
+}
+
+/** Throws RangeError. */
+export function checkRateLimit(limit: RateLimit): void {
+  const isCount = (count: number): boolean => Number.isSafeInteger(count) && count >= 1
+  if (isCount(limit?.max) && isCount(limit.perMs) && limit.perMs <= DAY_MS) return
+  throw new RangeError('Invalid rateLimit: expected { max, perMs } with positive integers, and perMs of at most a day')
+}
+
+export class RateLimiter {
+  readonly #connection: QueueConnection
+  readonly #topic: string
+  readonly #limit: RateLimit
+  /** The first offset of the newest window that this worker has seen. */
+  #window: { readonly startMs: number; readonly topicId: unknown; readonly firstOffset: Promise<number> } | null = null
+  /** When that window ends if it is full, in monotonic ms. */
+  #fullUntilMs = 0
+
+  constructor(connection: QueueConnection, { queue, limit }: { queue: string; limit: RateLimit }) {
+    this.#connection = connection
+    this.#topic = `${queue}.tickets`
+    this.#limit = limit
+  }
+
+  async prepare(): Promise<void> {
+    await ensureOwnTopic(this.#connection, { name: this.#topic, configs: CONFIGS })
+  }
+
+  /** Resolves when an attempt may start. Rejects with the signal's reason, or with the error of a request. */
+  async admit(signal: AbortSignal): Promise<void> {
+    const { clock, timers } = this.#connection.client.ports
+    do {
+      const waitMs = this.#fullUntilMs - clock.monotonicMs()
+      if (waitMs > 0) await timers.sleep(waitMs, { signal })
+    } while (!(await unlessAborted(this.#drawTicket(), signal)))
+  }
+
+  async #drawTicket(): Promise<boolean> {
+    const { client, producer } = this.#connection
+    const { max, perMs } = this.#limit
+    await this.prepare()
+    const { offset, logAppendTimeMs } = await producer.send(this.#topic, { partition: 0, value: null })
+    const storedMs = client.ports.clock.monotonicMs()
+    // The broker may no longer know the position of a ticket that was sent twice.
+    if (offset < 0) return false
+    if (logAppendTimeMs < 0)
+      throw new UsageError(
+        `Cannot limit the rate: the topic "${this.#topic}" needs message.timestamp.type=LogAppendTime`,
+      )
+    const startMs = logAppendTimeMs - (logAppendTimeMs % perMs)
+    const firstOffset = await this.#firstOffsetAt(startMs)
+    if (firstOffset < 0 || firstOffset > offset) this.#window = null
+    else if (offset - firstOffset < max) return true
+    else this.#fullUntilMs = storedMs + startMs + perMs - logAppendTimeMs
+    return false
+  }
+
+  #firstOffsetAt(startMs: number): Promise<number> {
+    const { client } = this.#connection
+    const topicId = client.metadata.topic(this.#topic)?.topicId
+    if (this.#window?.startMs !== startMs || this.#window.topicId !== topicId) {
+      const query = { topic: this.#topic, partition: 0, at: { timestampMs: startMs } }
+      const firstOffset = listOffsets(client, [query]).then(([found]) => found!.offset)
+      firstOffset.catch(() => {
+        this.#window = null
+      })
+      this.#window = { startMs, topicId, firstOffset }
+    }
+    return this.#window.firstOffset
+  }
+}

@@ -1,0 +1,248 @@
+/** Tests ids, schedules, results, priorities, pauses, rate limits, retries and stopping. The `queues` scenario tests them under faults. */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { aborted, deferred } from '@ottla/base'
+import { type ClientEvent, formats } from '@ottla/client'
+import { JobFailedError, UnrecoverableError } from '@ottla/client/errors'
+import { Kafka } from '@ottla/client/kafka'
+import type { ActiveJob, QueueOptions } from '@ottla/client/queue'
+import { TestCluster } from '@ottla/testing'
+import { waitUntil } from '../support/wait-until.ts'
+
+const HOUR_MS = 3_600_000
+const NO_BACKOFF = { firstMs: 1, maxMs: 1 }
+const WITH_RESULTS = { result: formats.json() }
+
+async function fixture(definition: Partial<QueueOptions<string, string>> = {}, brokers = 1) {
+  const stack = new AsyncDisposableStack()
+  const cluster = stack.use(await TestCluster.start({ brokers }))
+  const events: ClientEvent[] = []
+  /** Stands for another process. */
+  const open = () => {
+    const kafka = stack.use(new Kafka({ brokers: cluster.bootstrap, onEvent: (event) => events.push(event) }))
+    return { kafka, queue: kafka.queue('mails', { value: formats.text, ...definition }) }
+  }
+  const values = async (topic = 'mails') => (await cluster.records(topic)).map(({ value }) => String(value))
+  return { cluster, events, open, values, ...open(), [Symbol.asyncDispose]: () => stack.disposeAsync() }
+}
+
+const until = (condition: () => boolean | Promise<boolean>) => waitUntil(String(condition), condition)
+
+describe('a job queue', { concurrency: 4 }, () => {
+  test('adds one job for each id, from any number of processes', async () => {
+    await using it = await fixture()
+    const ids = ['a', 'b', 'a', 'c']
+    const queues = [it.queue, it.open().queue, it.open().queue]
+    const added = await Promise.all(queues.flatMap((queue) => ids.map((id) => queue.add(id, { id }))))
+    assert.equal(added.filter(({ isDuplicate }) => !isDuplicate).length, 3)
+    assert.equal((await it.open().queue.add('late', { id: 'b' })).isDuplicate, true)
+    assert.deepEqual((await it.values()).toSorted(), ['a', 'b', 'c'])
+  })
+
+  test('forgets an id after its window, and rejects only the job that the broker refuses', async () => {
+    await using it = await fixture({ idWindowMs: 200 })
+    await it.queue.add('first', { id: 'a' })
+    await until(async () => !(await it.queue.add('second', { id: 'a' })).isDuplicate)
+    const [large, small] = await Promise.allSettled([
+      it.queue.add('x'.repeat(2_000_000), { id: 'large' }),
+      it.queue.add('third', { id: 'small' }),
+    ])
+    assert.deepEqual([large.status, small.status], ['rejected', 'fulfilled'])
+    assert.deepEqual(await it.values(), ['first', 'second', 'third'])
+  })
+
+  test('adds one job for each slot of a schedule, and makes up for slots while no process ran', async () => {
+    await using it = await fixture()
+    const start = () => it.open().queue.schedule('tick', { name: 'ticks', everyMs: 100 })
+    const schedules = await Promise.all([start(), start(), start()])
+    const slots: number[] = []
+    void it.queue.work(({ slotMs }) => void slots.push(slotMs!))
+    await until(() => slots.length >= 3)
+    await Promise.all(schedules.map((schedule) => schedule.stop()))
+    const restartMs = Date.now() + 400
+    await until(() => Date.now() > restartMs)
+    await start()
+    await until(() => slots.at(-1)! > restartMs)
+    const sorted = slots.toSorted()
+    assert.deepEqual(
+      sorted,
+      sorted.map((_, index) => sorted[0]! + 100 * index),
+    )
+  })
+
+  test('returns results, progress and failures to any process', async () => {
+    await using it = await fixture(WITH_RESULTS)
+    const seen = deferred<unknown>()
+    void it.open().queue.work(async ({ value, progress }) => {
+      if (value === 'bad') throw new UnrecoverableError('No such mailbox')
+      if (value === 'nothing') return undefined
+      await progress({ percent: 50 })
+      await seen.promise
+      return value.repeat(100)
+    })
+    const added = await it.queue.add('good', { id: 'a' })
+    assert.equal(await it.queue.result(added, { onProgress: seen.resolve }), 'good'.repeat(100))
+    assert.deepEqual(await seen.promise, { percent: 50 })
+    const { queue: other } = it.open()
+    assert.equal(await other.result((await other.add('again', { id: 'a' })).resultKey!), 'good'.repeat(100))
+    assert.equal(await other.result(await other.add('nothing')), undefined)
+    const failure = await other.result(await other.add('bad')).catch((error) => error)
+    assert.ok(failure instanceof JobFailedError && /No such mailbox/.test(failure.message))
+    assert.equal(it.events.filter(({ type }) => type === 'record-released').length, 0)
+    await assert.rejects(other.result('unknown', { timeoutMs: 10 }), { name: 'TimeoutError' })
+  })
+
+  for (const brokers of [1, 3]) {
+    test(`runs jobs of a higher priority first, with ${brokers} brokers`, async () => {
+      await using it = await fixture({ priorities: true, partitions: 2 }, brokers)
+      const order = ['high', 'normal', 'low'] as const
+      for (const priority of order.toReversed())
+        await Promise.all(Array.from({ length: 8 }, () => it.queue.add(priority, { priority })))
+      assert.equal((await it.queue.counts()).waiting, 24)
+      const ranks: number[] = []
+      void it.queue.work(({ value }) => void ranks.push(order.indexOf(value as 'high')))
+      await until(() => ranks.length === 24)
+      // Each broker may answer one fetch before the worker learns of another broker's backlog.
+      const early = ranks.filter((rank, index) => ranks.slice(index).some((later) => later < rank))
+      assert.ok(early.length <= 2 * (brokers - 1), ranks.join(''))
+    })
+  }
+
+  test('starts no job while it is paused, in running and in new workers', async () => {
+    await using it = await fixture()
+    const done: string[] = []
+    void it.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
+    await it.queue.add('before')
+    await until(() => done.length === 1)
+    await it.queue.pause()
+    await it.queue.add('during')
+    void it.open().queue.work(({ value, attempt }) => void done.push(`${value} ${attempt}`))
+    const admin = await it.kafka.admin()
+    await until(async () => (await admin.describeGroups(['mails']))[0]!.members.length === 2)
+    await until(async () => (await it.queue.counts()).waiting === 1)
+    assert.deepEqual([await it.queue.isPaused(), done], [true, ['before 1']])
+    await it.queue.resume()
+    await until(() => done.length === 2)
+    assert.deepEqual(done, ['before 1', 'during 1'])
+  })
+
+  test('limits the rate of all workers together', async () => {
+    await using it = await fixture()
+    await Promise.all(Array.from({ length: 12 }, () => it.queue.add('mail')))
+    const [beginMs, startsMs] = [Date.now(), [] as number[]]
+    const options = { concurrency: 5, rateLimit: { max: 3, perMs: 300 } }
+    for (const { queue } of [it.open(), it.open()]) void queue.work(() => void startsMs.push(Date.now()), options)
+    await until(() => startsMs.length === 12)
+    for (const [index, startMs] of startsMs.entries())
+      assert.ok(Math.floor(startMs / 300) - Math.floor(beginMs / 300) >= Math.floor(index / 3))
+  })
+
+  test('makes more attempts than the broker allows deliveries, and keeps the identity of the job', async () => {
+    await using it = await fixture()
+    const { offset } = await it.queue.add('bad')
+    const seen: string[] = []
+    const handler = (job: ActiveJob<string>): never => {
+      seen.push(`${job.offset} ${job.attempt}`)
+      throw new Error('No')
+    }
+    void it.queue.work(handler, { attempts: 27, backoff: NO_BACKOFF })
+    await until(async () => (await it.queue.counts()).dead === 1)
+    assert.deepEqual(
+      seen,
+      Array.from({ length: 27 }, (_, index) => `${offset} ${index + 1}`),
+    )
+    await it.queue.retryDead()
+    await until(() => seen.length > 27)
+    assert.equal(seen[27], `${offset} 1`)
+  })
+
+  for (const backoffMs of [30_000, 3 * HOUR_MS]) {
+    test(`keeps a backoff of ${backoffMs} ms across a rollout`, async () => {
+      await using it = await fixture()
+      await it.queue.add('bad')
+      const old = it.open()
+      void old.queue.work(() => Promise.reject(new Error('No')), { backoff: { firstMs: backoffMs, maxMs: backoffMs } })
+      await until(() => it.events.some(({ type }) => type === 'record-released'))
+      await old.kafka.close()
+      const attempts: number[] = []
+      void it.queue.work(({ attempt }) => void attempts.push(attempt))
+      await until(async () => (await it.queue.counts()).delayed === 1)
+      assert.deepEqual(attempts, [])
+      await it.cluster.advanceClock(1.2 * backoffMs)
+      await until(() => attempts.length > 0)
+      assert.deepEqual(attempts, [2])
+    })
+  }
+
+  test('hands a job back without using an attempt, whether or not its handler obeys the signal', async () => {
+    await using it = await fixture()
+    await it.queue.add('long')
+    for (const obeys of [true, false, true]) {
+      const { kafka, queue } = it.open()
+      const started = deferred<number>()
+      const handler = async (job: ActiveJob<string>) => {
+        started.resolve(job.attempt)
+        await (obeys ? aborted(job.signal) : deferred().promise)
+        throw new Error('Interrupted')
+      }
+      const working = queue.work(handler, { attempts: 1 })
+      assert.equal(await started.promise, 1)
+      await Promise.all([kafka.close(obeys ? {} : { timeoutMs: 20 }), working])
+    }
+    assert.deepEqual(await it.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
+  })
+
+  test('lets a handler use the client while close waits for it', async () => {
+    await using it = await fixture()
+    await it.queue.add('job')
+    const { kafka, queue } = it.open()
+    await queue.work(async () => {
+      void kafka.close()
+      await (await kafka.admin()).createTopics([{ name: 'out' }])
+      await kafka.send('out', { value: 'shared', headers: { tenant: 'a' } })
+      void (await kafka.producer({ lingerMs: 5_000 })).send('out', { value: 'own' })
+    })
+    await kafka.close()
+    assert.deepEqual(await it.values('out'), ['shared', 'own'])
+    await assert.rejects(kafka.producer(), { name: 'DisposedError' })
+  })
+
+  test('works after a reset of the cluster, with nothing remembered from before', async () => {
+    await using it = await fixture(WITH_RESULTS)
+    void it.open().queue.work(({ value }) => value)
+    for (const round of ['first', 'second', 'third']) {
+      const added = await it.queue.add(round, round === 'third' ? {} : { id: 'same' })
+      assert.equal(await it.queue.result(added), round)
+      await it.kafka.send('orders', { value: round })
+      assert.deepEqual(await it.values('orders'), [round])
+      await it.cluster.reset()
+    }
+  })
+
+  test('stops waiting for an unreachable broker at a timeout or a signal', async () => {
+    await using it = await fixture()
+    await it.queue.add('first')
+    await it.cluster.stopBroker(1)
+    await assert.rejects(it.queue.add('x', { timeoutMs: 10 }), { name: 'TimeoutError' })
+    await assert.rejects(it.queue.add('x', { id: 'a', signal: AbortSignal.timeout(10) }), { name: 'TimeoutError' })
+    await assert.rejects(it.kafka.send('mails', { value: 'x' }, { timeoutMs: 10 }), { name: 'TimeoutError' })
+    await it.kafka.close({ timeoutMs: 0 })
+  })
+
+  test('rejects invalid options with their remedy', async () => {
+    await using it = await fixture()
+    const rows: [Promise<unknown>, RegExp][] = [
+      [it.queue.add('x', { priority: 'high' }), /priorities: true/],
+      [it.queue.add('x', { id: '' }), /1 to 256 bytes/],
+      [it.queue.add('x', { jobId: 'a' } as object), /use the "id" option/],
+      [it.queue.add('x', { timeoutMs: -1 }), /Invalid timeoutMs/],
+      [it.queue.result('key'), /result: formats.json/],
+      [it.queue.schedule('x', { name: 'a' }), /either cron/],
+      [it.queue.schedule('x', { name: 'a', cron: '61 * * * *' }), /Invalid cron/],
+      [it.queue.schedule('x', { name: 'a', cron: '0 0 30 2 *' }), /matches no time/],
+      [it.queue.schedule('x', { name: 'a', cron: '0 3 * * *', timeZone: 'Mars/Olympus' }), /Mars/],
+      [it.queue.work(() => {}, { rateLimit: { max: 0, perMs: 1 } }), /Invalid rateLimit/],
+    ]
+    await Promise.all(rows.map(([call, message]) => assert.rejects(call, message)))
+  })
+})
