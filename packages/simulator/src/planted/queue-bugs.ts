@@ -151,4 +151,106 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'listGroupOffsets counts the finished records after an unfinished one as lag',
     edits: [{ file: 'client/src/admin/group-offsets.ts', from: 'Math.min(row.lag, inLog)', to: 'inLog' }],
   },
+  {
+    name: 'id-claim-not-checked',
+    focus: 'queues',
+    what: 'A process adds a job with an id although an earlier claim of that id has committed meanwhile',
+    edits: [
+      { file: 'client/src/queue/job-ids.ts', from: 'calls.every(({ id }) => ids.get(id) === undefined)', to: 'true' },
+    ],
+  },
+  {
+    name: 'claim-decided-early',
+    focus: 'queues',
+    what: 'A claim is decided before the earlier claims have ended',
+    edits: [
+      { file: 'client/src/queue/claim-log.ts', from: 'await this.#awaitEarlierClaims(', to: 'void ((..._) => {})(' },
+    ],
+  },
+  {
+    name: 'slot-claim-not-checked',
+    focus: 'queues',
+    what: 'Two processes add the job of the same slot',
+    edits: [{ file: 'client/src/queue/schedule.ts', from: 'state.get(name) === lastMs', to: 'true' }],
+  },
+  {
+    name: 'missed-slots-dropped',
+    focus: 'queues',
+    what: 'A schedule adds only the newest of the slots that an outage has delayed',
+    edits: [{ file: 'client/src/queue/schedule.ts', from: 'slots.map((slot)', to: 'slots.slice(-1).map((slot)' }],
+  },
+  {
+    name: 'unrecoverable-error-retried',
+    focus: 'queues',
+    what: 'A job is retried after UnrecoverableError',
+    edits: [{ file: 'client/src/queue/worker.ts', from: 'if (isLast || isHopeless)', to: 'if (isLast)' }],
+  },
+  {
+    name: 'backoff-ends-at-rollout',
+    focus: 'queues',
+    what: 'A stopping worker releases the jobs that are in backoff',
+    edits: [{ file: 'client/src/queue/worker.ts', from: '      await this.#storeBackoffs()\n', to: '' }],
+  },
+  {
+    name: 'retry-forgets-attempts',
+    focus: 'queues',
+    what: 'A retry that is stored as a new record counts only the attempts of its predecessor',
+    edits: [
+      { file: 'client/src/queue/job.ts', from: 'attempts: attemptOf(record)', to: 'attempts: record.deliveryCount' },
+    ],
+  },
+  {
+    name: 'rollout-uses-attempt',
+    focus: 'queues',
+    what: 'A stopping worker releases an unfinished job, which counts as an attempt',
+    edits: [
+      {
+        file: 'client/src/queue/worker.ts',
+        from: 'this.#running.keys()) record.handBack()',
+        to: 'this.#running.keys()) record.release()',
+      },
+    ],
+  },
+  {
+    name: 'closing-not-signalled',
+    focus: 'queues',
+    what: 'Handlers are not told that their worker is closing',
+    edits: [{ file: 'client/src/queue/worker.ts', from: 'job?.abort(reason)', to: 'void job' }],
+  },
+  {
+    name: 'result-not-awaited',
+    focus: 'queues',
+    what: 'A job is finished before its result is stored',
+    edits: [
+      {
+        file: 'client/src/queue/worker.ts',
+        from: "await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })",
+        to: "this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) }).catch(() => {})",
+      },
+    ],
+  },
+  {
+    name: 'new-worker-ignores-pause',
+    focus: 'queues',
+    what: 'A new worker takes jobs before it has read whether the queue is paused',
+    edits: [{ file: 'client/src/queue/queue.ts', from: '    await unlessClosing(pausing.read())\n', to: '' }],
+  },
+  {
+    name: 'rate-limit-per-worker',
+    focus: 'queues',
+    what: 'A worker counts the tickets of a window from its own first ticket',
+    edits: [
+      {
+        file: 'client/src/queue/rate-limit.ts',
+        from: 'await this.#firstOffsetAt(startMs)',
+        to: 'this.own?.startMs === startMs ? this.own.offset : (this.own = { startMs, offset }).offset',
+      },
+    ],
+  },
+  {
+    name: 'priorities-ignored-across-brokers',
+    focus: 'queues',
+    what: 'A worker fetches lower jobs from one broker while another broker has higher ones',
+    edits: [{ file: 'client/src/consumer/share/topic-priorities.ts', from: 'this.#rankOf(one) <= lowest', to: 'true' }],
+  },
 ]

@@ -7,14 +7,13 @@ import { PLAIN_RUNS_MAX } from '@ottla/broker/testing/internals.ts'
 import { listGroupOffsets } from '@ottla/client/admin'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
-import { clusterFaults } from '../faults/cluster-faults.ts'
-import { FaultSchedule } from '../faults/fault-schedule.ts'
 import { paceOf } from '../pace.ts'
 import type { Trial } from '../search/trial.ts'
 import { isAt, nameOf, type Place } from '../workloads/workload.ts'
 import { type Attempt, type Job, JobHistory, jobName, seconds } from './job-history.ts'
 import { JobSource } from './job-source.ts'
 import { checkLateJobs } from './late-jobs.ts'
+import { runOutage } from './outage.ts'
 import { checkOutcomes } from './outcome-checks.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 import { queuePlan } from './queue-plan.ts'
@@ -23,12 +22,10 @@ import { jobPlaces, logStartOffset, readDeadLetters, readLags } from './queue-st
 import { TopicOperator } from './topic-operator.ts'
 import { WorkerFleet } from './worker-fleet.ts'
 
-/** Clock faults are excluded, because delayed jobs become due by the leader's clock while the checkers use the true time. */
-const EXCLUDED_FAULTS = ['broker-clock', 'client-clock']
 const STEP_MS = 250
 /** How long the load continues after the cluster has recovered. */
 const CALM_MS = 12_000
-/** The timeout for the cluster to recover, and for all sends to complete. */
+/** The timeout for all sends to complete. */
 const WAIT_MS_MAX = 60_000
 /** The extra time to wait after the session and the locks of a dead worker have expired. */
 const STALL_MARGIN_MS = 4_000
@@ -74,7 +71,7 @@ class QueueRun {
     const parts = [new JobSource(context), this.#fleet, new TopicOperator(context)]
     const loads = Promise.all(parts.map((part) => part.run()))
     loads.catch(() => undefined)
-    if (trial.pick('faults', [false, true, true, true])) await this.#injectFaults()
+    if (trial.pick('faults', [false, true, true, true])) await runOutage(context, () => this.#step())
     await this.#runFor(CALM_MS)
     trial.log('the load ends')
     this.#draining.abort()
@@ -89,30 +86,6 @@ class QueueRun {
     const endMs = this.#nowMs + WAIT_MS_MAX
     do await this.#step(endMs)
     while ((await this.#readLags()).size < jobPlaces(this.#context.cluster).length)
-  }
-
-  /** Injects faults, and resolves when the cluster has recovered from them. */
-  async #injectFaults(): Promise<void> {
-    const { cluster, trial, history } = this.#context
-    const outage = history.beginOutage(this.#nowMs)
-    const schedule = new FaultSchedule({
-      cluster,
-      trial,
-      faults: (host) => clusterFaults(host).filter(([name]) => !EXCLUDED_FAULTS.includes(name)),
-    })
-    await this.#runFor(trial.faultsMs)
-    schedule.heal()
-    const isInSync = (): boolean =>
-      cluster.image.topicsByName
-        .values()
-        .every(({ partitions }) =>
-          partitions.every(({ leader, isr, replicas }) => leader >= 0 && isr.length === replicas.length),
-        )
-    const endMs = this.#nowMs + WAIT_MS_MAX
-    do await this.#step(endMs)
-    while (schedule.calmSinceMs === null || !isInSync())
-    trial.log('the cluster has recovered')
-    outage.toMs = this.#nowMs
   }
 
   /** Waits until the queue is drained or the handlers have been idle for a long time. Resolves with the lag of each partition. */

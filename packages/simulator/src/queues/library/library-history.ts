@@ -1,0 +1,67 @@
+/** The plan of a run with `kafka.queue`, and what its processes observe. All times are simulated monotonic ms. */
+import type { Priority } from '@ottla/client/queue'
+import type { Trial } from '../../search/trial.ts'
+import { JobHistory, type Period } from '../job-history.ts'
+
+export const QUEUE = 'mails'
+export const SLOT_MS = 700
+export const RATE_LIMIT = { max: 8, perMs: 500 }
+
+export type LibraryPlan = ReturnType<typeof libraryPlan>
+
+export function libraryPlan(trial: Trial) {
+  const hasManyAttempts = trial.has('library:many-attempts')
+  return {
+    workers: trial.pick('library:workers', [2, 1, 3]),
+    concurrency: trial.pick('library:concurrency', [1, 3]),
+    /** Twelve attempts exceed the broker's limit of deliveries. */
+    attempts: hasManyAttempts ? 12 : 3,
+    backoffMs: hasManyAttempts ? 200 : 2_000,
+    hasIds: trial.has('library:ids'),
+    hasSchedule: trial.has('library:schedule'),
+    hasResults: trial.has('library:results'),
+    hasPriorities: trial.has('library:priorities'),
+    hasPauses: trial.has('library:pauses', 3),
+    hasRateLimit: trial.has('library:rate-limit', 3),
+    hasRollouts: trial.has('library:rollouts'),
+    hasKills: trial.has('library:kills', 3),
+  }
+}
+
+/** The value of a job. A `long` job runs until its worker stops or the load ends. */
+export interface Task {
+  readonly name: string
+  readonly kind: 'good' | 'flaky' | 'failing' | 'hopeless' | 'long'
+}
+
+export interface Added extends Task {
+  readonly priority: Priority
+  /** When `add` resolved. */
+  readonly atMs: number
+  /** What `queue.result` has returned, if it was called. */
+  result?: 'pending' | 'dead' | { readonly value: unknown }
+}
+
+export interface Run extends Task {
+  readonly worker: string
+  readonly workerSinceMs: number
+  readonly topic: string
+  readonly attempt: number
+  readonly startMs: number
+  endMs: number
+  outcome: 'running' | 'done' | 'failed' | 'interrupted'
+}
+
+export class LibraryHistory {
+  /** The outages and kills. */
+  readonly faults = new JobHistory()
+  readonly added: Added[] = []
+  readonly runs: Run[] = []
+  /** Each period lasts from when `pause` resolved until `resume` was called. */
+  readonly pauses: Period[] = []
+
+  /** Whether a fault in this period may have lost a lock or an acknowledgement, or left a transaction open. */
+  isDisturbed(fromMs: number, toMs: number): boolean {
+    return this.faults.isDisturbed(fromMs, toMs) || this.faults.hasKill(fromMs, toMs)
+  }
+}

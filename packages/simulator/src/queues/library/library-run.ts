@@ -1,0 +1,165 @@
+/**
+ * One run of an application that uses `kafka.queue` with a random set of its features, through faults, rollouts and kills. A steady client
+ * adds jobs, awaits their results, and pauses the queue. library-checks.ts judges the run after the queue has drained.
+ */
+import type { Random } from '@ottla/base'
+import { pause } from '@ottla/base/time'
+import { JobFailedError } from '@ottla/client/errors'
+import type { Kafka } from '@ottla/client/kafka'
+import type { Queue } from '@ottla/client/queue'
+import { SimulatedCluster } from '../../cluster.ts'
+import { paceOf } from '../../pace.ts'
+import type { Trial } from '../../search/trial.ts'
+import { runOutage } from '../outage.ts'
+import { brokerSettings } from '../queue-setup.ts'
+import { checkLibrary, type Stored } from './library-checks.ts'
+import { type Added, LibraryHistory, libraryPlan, QUEUE, type Task } from './library-history.ts'
+import { type LibraryContext, LibraryProcess, openQueue } from './library-process.ts'
+
+const STEP_MS = 250
+const WARM_UP_MS = 1_500
+const CALM_MS = 14_000
+const DRAIN_MS_MAX = 120_000
+const KINDS: readonly Task['kind'][] = ['flaky', 'flaky', 'failing', 'hopeless', 'long', ...Array(15).fill('good')]
+const BURST_JOBS = 25
+
+export async function runLibrary(trial: Trial): Promise<string[]> {
+  const { seed } = trial
+  const brokers = trial.pick('three-brokers', [1, 3])
+  const ofQueues = { 'default.replication.factor': String(brokers), 'group.share.record.lock.duration.ms': '5000' }
+  const settings = { ...brokerSettings(trial, brokers), ...ofQueues }
+  const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
+  const draining = new AbortController()
+  const history = new LibraryHistory()
+  const context = { cluster, trial, plan: libraryPlan(trial), history, draining: draining.signal, anomalies: [] }
+  const client = await cluster.client({ isSteady: true })
+  await new LibraryRun(context, openQueue(context, client)).run(draining)
+  await cluster.time.until(client[Symbol.asyncDispose]())
+  await cluster[Symbol.asyncDispose]()
+  return context.anomalies
+}
+
+class LibraryRun {
+  readonly #context: LibraryContext
+  readonly #kafka: Kafka
+  readonly #queue: Queue<Task>
+  readonly #processes: LibraryProcess[]
+  #pendingCount = 0
+
+  constructor(context: LibraryContext, { kafka, queue }: { kafka: Kafka; queue: Queue<Task> }) {
+    this.#context = context
+    this.#kafka = kafka
+    this.#queue = queue
+    this.#processes = Array.from({ length: context.plan.workers }, () => new LibraryProcess(context))
+  }
+
+  async run(draining: AbortController): Promise<void> {
+    const { cluster, trial, plan, history, anomalies } = this.#context
+    const { time } = cluster
+    const step = () => time.run(STEP_MS)
+    for (const load of [this.#addJobs(), this.#replaceProcesses(), this.#pauseRegularly()]) this.#track(load)
+    await time.run(WARM_UP_MS)
+    if (trial.pick('faults', [false, true, true])) await runOutage({ cluster, trial, history: history.faults }, step)
+    await time.run(CALM_MS)
+    trial.log('the load ends')
+    draining.abort()
+    const wall = { offsetMs: time.wallMs() - time.monotonicMs(), endMs: time.wallMs() }
+    let stored: Stored
+    do {
+      await time.run(8 * STEP_MS)
+      stored = await time.until(this.#readStored())
+    } while (!this.#isDrained(stored, wall.endMs) && time.wallMs() < wall.endMs + DRAIN_MS_MAX)
+    anomalies.push(...checkLibrary({ history, plan, stored, wall, brokers: cluster.ids.length }))
+    await time.until(Promise.all([...this.#processes.map((one) => one.stop()), this.#kafka.close({ timeoutMs: 0 })]))
+  }
+
+  #isDrained({ dead, jobs }: Stored, endMs: number): boolean {
+    const { history, plan } = this.#context
+    const done = new Set(history.runs.filter(({ outcome }) => outcome === 'done').map(({ name }) => name))
+    const isOver = ({ name, result }: Added): boolean => (done.has(name) || dead.has(name)) && result !== 'pending'
+    const hasSlots = !plan.hasSchedule || jobs.some(({ slotMs }) => slotMs !== null && slotMs > endMs)
+    return this.#pendingCount === 0 && hasSlots && history.added.every(isOver)
+  }
+
+  #track(work: Promise<unknown>): void {
+    this.#pendingCount++
+    const failed = (error: Error): void => void this.#context.anomalies.push(`load failed: ${error.stack}`)
+    void work.catch(failed).finally(() => this.#pendingCount--)
+  }
+
+  /** Resolves with false when the load has ended. */
+  async #wait(ms: number): Promise<boolean> {
+    const { cluster, draining } = this.#context
+    await pause(ms, { timers: cluster.time, signal: draining })
+    return !draining.aborted
+  }
+
+  async #addJobs(): Promise<void> {
+    const random = this.#context.trial.random('jobs')
+    for (let count = 0; await this.#wait(random.below(900)); ) {
+      for (let left = random.below(12) === 0 ? BURST_JOBS : 1; left > 0; left--) this.#track(this.#add(count++, random))
+    }
+  }
+
+  async #add(number: number, random: Random): Promise<void> {
+    const { cluster, plan, history, trial } = this.#context
+    const task = { name: `job-${number}`, kind: KINDS[random.below(KINDS.length)]! }
+    const priority = plan.hasPriorities ? (['high', 'normal', 'low'] as const)[random.below(3)]! : 'normal'
+    const stored = await this.#queue
+      .add(task, { priority })
+      .catch((error) => trial.log(`${task.name} is not added: ${error}`))
+    if (stored === undefined) return
+    const added: Added = { ...task, priority, atMs: cluster.time.monotonicMs() }
+    history.added.push(added)
+    if (!plan.hasResults) return
+    added.result = 'pending'
+    void this.#queue.result(stored).then(
+      (value) => Object.assign(added, { result: { value } }),
+      (error) => Object.assign(added, { result: error instanceof JobFailedError ? 'dead' : { value: String(error) } }),
+    )
+  }
+
+  async #replaceProcesses(): Promise<void> {
+    const { plan, trial } = this.#context
+    const random = trial.random('processes')
+    while ((plan.hasRollouts || plan.hasKills) && (await this.#wait(1_000 + random.below(4_000)))) {
+      const oldest = this.#processes.shift()!
+      if (plan.hasKills && (!plan.hasRollouts || random.below(4) === 0)) oldest.kill()
+      else await oldest.stop()
+      this.#processes.push(new LibraryProcess(this.#context))
+    }
+  }
+
+  async #pauseRegularly(): Promise<void> {
+    const { cluster, plan, trial, history } = this.#context
+    const random = trial.random('pauses')
+    const succeeds = (call: Promise<void>) => call.then(() => true).catch(() => cluster.time.sleep(STEP_MS))
+    while (plan.hasPauses && (await this.#wait(2_000 + random.below(4_000)))) {
+      const isPaused = await succeeds(this.#queue.pause())
+      const period = { fromMs: cluster.time.monotonicMs(), toMs: Infinity }
+      if (isPaused) history.pauses.push(period)
+      trial.log('the queue is paused')
+      trial.count('queue paused')
+      await this.#wait(500 + random.below(3_000))
+      period.toMs = cluster.time.monotonicMs()
+      trial.log('the queue resumes')
+      while (!(await succeeds(this.#queue.resume())));
+    }
+  }
+
+  async #readStored(): Promise<Stored> {
+    const read = async (topic: string) => {
+      if (!this.#context.cluster.image.topicsByName.has(topic)) return []
+      const assignments = [{ topic, partition: 0, from: 0, until: 'end' }] as const
+      await using reader = await this.#kafka.reader({ assignments, isolation: 'read_committed' })
+      return await Array.fromAsync(reader.records(), ({ value, headers }) => {
+        const header = (name: string) => headers.find(({ key }) => key === `ottla-${name}`)?.value?.toString() ?? null
+        const slotMs = header('slot') === null ? null : Number(header('slot'))
+        const { name } = JSON.parse(String(value)) as Task
+        return { name, id: header('job-id'), slotMs, isRetry: header('origin') !== null }
+      })
+    }
+    const [jobs, dead] = [await read(QUEUE), await read(`dlq.${QUEUE}`)]
+    return { jobs: jobs.filter(({ isRetry }) => !isRetry), dead: new Set(dead.map(({ name }) => name)) }
+  }
+}
