@@ -96,15 +96,29 @@ describe('a job queue', { concurrency: 4 }, () => {
     test(`runs jobs of a higher priority first, with ${brokers} brokers`, async () => {
       await using it = await fixture({ priorities: true, partitions: 2 }, brokers)
       const order = ['high', 'normal', 'low'] as const
-      for (const priority of order.toReversed())
-        await Promise.all(Array.from({ length: 8 }, () => it.queue.add(priority, { priority })))
-      assert.equal((await it.queue.counts()).waiting, 24)
-      const ranks: number[] = []
-      void it.queue.work(({ value }) => void ranks.push(order.indexOf(value as 'high')))
+      const addAll = async (count: number): Promise<void> => {
+        for (const priority of order.toReversed())
+          await Promise.all(Array.from({ length: count }, () => it.queue.add(priority, { priority })))
+      }
+      await addAll(1)
+      assert.equal((await it.queue.counts()).waiting, 3)
+      const [ranks, blocked, unblocked] = [[] as number[], deferred<void>(), deferred<void>()]
+      void it.queue.work(async ({ value }) => {
+        if (value !== 'block') return void ranks.push(order.indexOf(value as 'high'))
+        blocked.resolve()
+        await unblocked.promise
+      })
+      await until(() => ranks.length === 3)
+      await it.queue.add('block')
+      await blocked.promise
+      ranks.length = 0
+      await addAll(8)
+      await until(async () => (await it.queue.counts()).waiting === 24)
+      unblocked.resolve()
       await until(() => ranks.length === 24)
-      // Each broker may answer one fetch before the worker learns of another broker's backlog.
+      // Each broker may answer one fetch of each level before the worker learns of another broker's backlog.
       const early = ranks.filter((rank, index) => ranks.slice(index).some((later) => later < rank))
-      assert.ok(early.length <= 2 * (brokers - 1), ranks.join(''))
+      assert.ok(early.length <= 3 * (brokers - 1), ranks.join(''))
     })
   }
 

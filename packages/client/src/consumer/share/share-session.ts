@@ -28,7 +28,7 @@ import { HeldRecord, type Lock } from './held-record.ts'
 import { HeldRecords, type HeldRecordsOptions, PARTITION_LOST } from './held-records.ts'
 import type { SharedPartition } from './share-membership.ts'
 import { ShareRecord } from './share-record.ts'
-import type { FetchPlan, TopicPriorities } from './topic-priorities.ts'
+import { type FetchPlan, type TopicPriorities, WAIT_MS } from './topic-priorities.ts'
 
 /** A record that the broker has delivered. */
 export interface Delivery {
@@ -58,8 +58,6 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
   readonly onDenied: (topic: string) => void
 }
 
-/** The maximum time that the broker blocks a fetch while waiting for records, in ms. */
-const WAIT_MS = 500
 const BYTES_MAX = 16 * 1024 * 1024
 /** How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. */
 const IDLE_MS = 1_000
@@ -136,7 +134,7 @@ export class ShareSession {
   async open(signal: AbortSignal): Promise<boolean> {
     this.#epoch = 0
     const response = await this.#fetch(
-      { partitions: this.#options.partitions(), waits: true },
+      { partitions: this.#options.partitions(), waitMs: WAIT_MS },
       { recordsMax: 0, signal },
     )
     const errors = response?.responses.flatMap(({ partitions }) =>
@@ -161,13 +159,13 @@ export class ShareSession {
     const { acknowledgements } = this.records
     const { nodeId, priorities } = this.#options
     const led = this.#options.partitions()
-    const plan = priorities?.plan(nodeId, led) ?? { partitions: led, waits: true }
+    const plan = priorities?.plan(nodeId, led) ?? { partitions: led, waitMs: WAIT_MS }
     const recordsMax = plan.partitions.length === 0 ? 0 : this.#options.wantedCount(this)
     if (recordsMax === 0) priorities?.rested(nodeId)
     if (acknowledgements.isEmpty && recordsMax === 0) return false
     // The first request of a session cannot carry acknowledgements, and renewals cannot be combined with a fetch.
     if (this.#epoch === 0 && !acknowledgements.isEmpty)
-      await this.#fetch({ partitions: led, waits: false }, { recordsMax: 0, signal })
+      await this.#fetch({ partitions: led, waitMs: 0 }, { recordsMax: 0, signal })
     else if (recordsMax > 0 && !acknowledgements.needsOwnRequest) await this.#fetch(plan, { recordsMax, signal })
     else await this.#acknowledge(this.#epoch, signal)
     return true
@@ -177,7 +175,7 @@ export class ShareSession {
     plan: FetchPlan,
     { recordsMax, signal }: { recordsMax: number; signal: AbortSignal },
   ): Promise<ResponseOf<typeof ShareFetch> | null> {
-    const { partitions, waits } = plan
+    const { partitions, waitMs } = plan
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
@@ -190,7 +188,7 @@ export class ShareSession {
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
-      maxWaitMs: waits ? WAIT_MS : 0,
+      maxWaitMs: waitMs,
       minBytes: 1,
       maxBytes: BYTES_MAX,
       maxRecords: recordsMax,

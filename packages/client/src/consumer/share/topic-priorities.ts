@@ -7,9 +7,19 @@ import type { SharedPartition } from './share-membership.ts'
 
 export interface FetchPlan {
   readonly partitions: readonly SharedPartition[]
-  /** Whether the broker may wait for records. */
-  readonly waits: boolean
+  /** How long the broker may wait for records, in ms. */
+  readonly waitMs: number
+  /** The rank of the one topic that is asked for. Absent if the fetch waits for any topic. */
+  readonly rank?: number
 }
+
+/** The maximum time that the broker blocks a fetch while waiting for records, in ms. */
+export const WAIT_MS = 500
+/**
+ * A broker answers a fetch without a wait with nothing while another member is reading the partition, so the end of a backlog is confirmed
+ * with a short wait. The first fetch of a topic waits fully, because the broker may have to load the group's state.
+ */
+const CONFIRM_MS = 5
 
 export class TopicPriorities {
   readonly #topics: readonly string[]
@@ -18,6 +28,9 @@ export class TopicPriorities {
   readonly #backlogs = new Map<number, number>()
   /** For each broker, the rank below which the current round has found all topics empty. */
   readonly #cursors = new Map<number, number>()
+
+  /** The brokers and ranks that have answered a fetch, as `NODE RANK`. */
+  readonly #answered = new Set<string>()
 
   /** `topics` are in the order of their priority. `onChange` is called when sessions may fetch more than before. */
   constructor(topics: readonly string[], onChange: () => void) {
@@ -33,7 +46,9 @@ export class TopicPriorities {
     const cursor = this.#cursors.get(nodeId) ?? 0
     const rank = Math.min(...allowed.map((one) => this.#rankOf(one)).filter((one) => one >= cursor))
     const asked = allowed.filter((one) => this.#rankOf(one) === rank)
-    return asked.length > 0 ? { partitions: asked, waits: false } : { partitions: allowed, waits: true }
+    if (asked.length === 0) return { partitions: allowed, waitMs: WAIT_MS }
+    const confirmMs = this.#backlogs.get(nodeId) === rank ? CONFIRM_MS : 0
+    return { partitions: asked, waitMs: this.#answered.has(`${nodeId} ${rank}`) ? confirmMs : WAIT_MS, rank }
   }
 
   /** Called with the records that a fetch has returned. */
@@ -41,10 +56,11 @@ export class TopicPriorities {
     nodeId: number,
     { plan, records }: { plan: FetchPlan; records: readonly { readonly topic: string }[] },
   ): void {
-    const asked = plan.waits ? Number.POSITIVE_INFINITY : this.#rankOf(plan.partitions[0]!)
+    const { rank: asked = Number.POSITIVE_INFINITY } = plan
+    this.#answered.add(`${nodeId} ${asked}`)
     if (records.length > 0) this.#setBacklog(nodeId, Math.min(...records.map((one) => this.#rankOf(one))))
     else if (asked >= (this.#backlogs.get(nodeId) ?? 0)) this.#setBacklog(nodeId, null)
-    this.#cursors.set(nodeId, records.length > 0 || plan.waits ? 0 : asked + 1)
+    this.#cursors.set(nodeId, records.length > 0 || plan.rank === undefined ? 0 : asked + 1)
   }
 
   /** Called when the session does not fetch now. What its round has found may be outdated by the time it continues. */
