@@ -253,6 +253,21 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     duration: '2 min',
   },
   {
+    name: 'queues-shop',
+    path: 'compat/queues/shop.ts',
+    usage: '[--systems ottla,bullmq] [--rounds 10]',
+    summary: 'Runs one shop on Ottla and on BullMQ through rollouts and kills, and counts lost and repeated jobs',
+    needs: ['redis-server'],
+    duration: '4 min',
+  },
+  {
+    name: 'queues-traces',
+    path: 'compat/queues/traces.ts',
+    usage: '',
+    summary: "Follows a trace through a record and a job into the exporter of OpenTelemetry's SDK",
+    needs: [],
+  },
+  {
     name: 'quotas',
     path: 'compat/quotas/run.ts',
     usage: '[--seconds 120]',

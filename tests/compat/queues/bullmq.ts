@@ -8,7 +8,7 @@ import { installedModule } from './installed-module.ts'
 import type { JobClient, JobServer } from './job-clients.ts'
 
 export const BULLMQ_VERSION = '6.9.0'
-const IOREDIS = 'ioredis@5'
+export const IOREDIS = 'ioredis@5'
 
 /** The part of BullMQ's API that the comparison uses. */
 interface BullMq {
@@ -31,18 +31,7 @@ interface BullMq {
 export async function startBullMq(directory: string, { synced }: { synced: boolean }): Promise<JobServer> {
   const { Queue, Worker } = await installedModule<BullMq>('bullmq', { version: BULLMQ_VERSION, peers: [IOREDIS] })
   const [port] = await freePorts(1)
-  const durability = synced ? ['--appendonly', 'yes', '--appendfsync', 'always'] : []
-  const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, ...durability]
-  const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] })
-  const kill = (): void => void child.kill('SIGKILL')
-  process.once('exit', kill)
-  const closed = once(child, 'close')
-  let log = ''
-  child.stdout.on('data', (chunk) => (log += chunk))
-  while (!log.includes('Ready to accept connections')) {
-    if (child.exitCode !== null) throw new Error(`redis-server exited:\n${log}`)
-    await Promise.race([once(child.stdout, 'data'), closed])
-  }
+  const redis = await startRedis(directory, { port: port!, synced })
   const connection = { host: '127.0.0.1', port }
   const connect = (name: string): JobClient => {
     const queue = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } })
@@ -57,10 +46,30 @@ export async function startBullMq(directory: string, { synced }: { synced: boole
       },
     }
   }
+  return { connect, [Symbol.asyncDispose]: () => redis[Symbol.asyncDispose]() }
+}
+
+/** Disposing the server kills it. */
+export async function startRedis(
+  directory: string,
+  { port, synced }: { port: number; synced: boolean },
+): Promise<AsyncDisposable> {
+  const durability = synced ? ['--appendonly', 'yes', '--appendfsync', 'always'] : []
+  const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory, ...durability]
+  const child = spawn('redis-server', args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  const kill = (): void => void child.kill('SIGKILL')
+  process.once('exit', kill)
+  const closed = once(child, 'close')
+  let log = ''
+  child.stdout.on('data', (chunk) => (log += chunk))
+  while (!log.includes('Ready to accept connections')) {
+    if (child.exitCode !== null) throw new Error(`redis-server exited:\n${log}`)
+    await Promise.race([once(child.stdout, 'data'), closed])
+  }
   const stop = async (): Promise<void> => {
     process.off('exit', kill)
     kill()
     await closed
   }
-  return { connect, [Symbol.asyncDispose]: stop }
+  return { [Symbol.asyncDispose]: stop }
 }
