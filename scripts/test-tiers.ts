@@ -154,7 +154,10 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { name: 'etcd: store', files: within('tests/chaos/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
     {
       name: 'etcd: brokers',
-      files: [...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'growth/growth'), 'tests/compat/secrets'],
+      files: [
+        ...within('tests/chaos', 'etcd/broker', 'etcd/cluster', 'etcd/recovery', 'growth/growth'),
+        'tests/compat/secrets',
+      ],
       cores: 0.5,
     },
     // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with the browser tests.

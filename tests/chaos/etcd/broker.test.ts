@@ -77,6 +77,8 @@ test('startup fails with another cluster’s data directory, or with an unreacha
   using directory = new TempDirectory('etcd-broker')
   await (await start(etcd, directory.path)).stop()
   await using other = await EtcdMember.start()
+  using foreign = new TempDirectory('etcd-broker')
+  await (await start(other, foreign.path)).stop()
   await assert.rejects(start(other, directory.path), ended(/belongs to cluster/))
   await etcd.kill()
   await assert.rejects(start(etcd, directory.path), ended(new RegExp(`is unavailable: etcd at http://${etcd.address}`)))
