@@ -139,11 +139,7 @@ export class Operator {
         // If no segment was lost, only a missing manifest page may need a rebuild.
         const advice = topic.damagedTo === 0 ? 'page is missing; run "ottla bucket rebuild"' : 'ottla bucket rebuild'
         if (leader?.remote?.lastError?.message.includes(advice)) {
-          const { cluster, trial } = this.#options
-          const bucket = new Bucket(cluster)
-          if (await bucket.rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
-          // The command saves a copy of a damaged manifest for the operator, and brokers do not delete it.
-          await bucket.delete((await bucket.keys(bucket.prefixOf(topic.id))).filter((key) => key.endsWith('.damaged')))
+          await this.#rebuild(topic)
           return false
         }
         if (topic.damagedTo === 0) return true
@@ -151,9 +147,21 @@ export class Operator {
         const endOffset = Math.min(topic.damagedTo, leader.logEndOffset)
         // DeleteRecords cannot pass the high watermark, which may not advance until the gap is deleted and the followers catch up.
         const offset = Math.min(endOffset, leader.highWatermark)
-        return (await this.#deleteRecords(topic, offset)) && offset === endOffset
+        if (await this.#deleteRecords(topic, offset)) return offset === endOffset
+        // After the loss of an object and a rollback of the manifest, the gap also covers intact objects. The leader logs that
+        // `ottla bucket verify` must run, and that command asks for a rebuild.
+        if (this.#options.trial.counts.has('manifest rolled back')) await this.#rebuild(topic)
+        return false
       })
     }
+  }
+
+  async #rebuild(topic: TopicLoad): Promise<void> {
+    const { cluster, trial } = this.#options
+    const bucket = new Bucket(cluster)
+    if (await bucket.rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
+    // The command saves a copy of a damaged manifest for the operator, and brokers do not delete it.
+    await bucket.delete((await bucket.keys(bucket.prefixOf(topic.id))).filter((key) => key.endsWith('.damaged')))
   }
 
   /** Makes one attempt to move the leadership to this replica. */
