@@ -57,7 +57,7 @@ function addRecover(cluster: Command, run: Runner): void {
     .option('--execute', 'load the metadata, and start a new timeline of leader epochs')
     .option('--without <broker,...>', 'do not wait for these brokers; changes that only they have seen are lost', ids)
     .option('--force', 'start a new timeline although the cluster is not on hold, after a restore of all disks')
-    .option('--wait <duration>', 'how long to wait for the brokers to report (default: 30s)', parseDuration)
+    .option('--wait <duration>', 'how long to wait for the brokers to report (default: PT30S)', parseDuration)
     .option('--json', 'print JSON')
     .addHelpText('after', RECOVER_HELP)
     .action((store, options) =>

@@ -24,3 +24,13 @@ test('lists leaderless topics by name if there are few, and summarizes them if t
   const [problem, ...others] = withoutLeader(10_000)
   assert.deepEqual([problem!.values, others], [{ partitions: 20_000, topics: 10_000 }, []])
 })
+
+test('a hold is the only problem that is shown, because the remedies for its symptoms do not apply', () => {
+  const message = 'The cluster is on hold, because etcd is empty. Brokers serve no records'
+  const failures = [1, 2].map((nodeId) => ({ nodeId, task: 'metadata-hold', subject: '', message, durationMs: 0 }))
+  const problems = problemsOf({ topics: [], brokers: [], directories: [], silent: [3], failures })
+  assert.deepEqual(
+    problems.map((one) => [one.code, one.message]),
+    [['on-hold', 'The cluster is on hold, because etcd is empty.']],
+  )
+})
