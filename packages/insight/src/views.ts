@@ -229,6 +229,25 @@ export type Verdict = 'fine' | 'catching-up' | 'behind' | 'stuck' | 'stopped' | 
 export interface Group extends GroupSummary {
   readonly memberList: readonly GroupMember[]
   readonly offsets: readonly GroupOffset[]
+  /** Only for a running application of `ottla/streams`. */
+  readonly subtopologies?: readonly Subtopology[]
+}
+
+/** Operators of a stream processing application that are connected without a topic between them. */
+export interface Subtopology {
+  readonly inputs: readonly SubtopologyInput[]
+  readonly operators: readonly string[]
+  /** The sink and repartition topics. */
+  readonly outputs: readonly string[]
+  /** The number of late records since the application was first started or reset. */
+  readonly lateRecords: number
+}
+
+export interface SubtopologyInput {
+  readonly topic: string
+  readonly lag: number | null
+  /** The lowest committed watermark of the partitions that have one. */
+  readonly watermarkMs: number | null
 }
 
 export interface GroupMember {

@@ -14,6 +14,7 @@ import { MoveOffsetsDialog } from './move-offsets.ts'
 import { Copy, Waiting } from './parts.ts'
 import { type Column, table } from './table.ts'
 import { usePageTitle } from './title.ts'
+import { Topology } from './topology.ts'
 
 const GROUP_EVERY_MS = 3_000
 const HISTORY_EVERY_MS = 10_000
@@ -73,6 +74,7 @@ function GroupView({ group }: { group: Group }): JSX.Element {
       h('div', null, h('dt', null, t.state), h('dd', null, stateName(state, t))),
     ),
     group.protocol === 'share' ? h(Jobs, { name: group.name }) : null,
+    group.subtopologies === undefined ? null : h(Topology, { subtopologies: group.subtopologies }),
     h(LagChart, { name: group.name }),
     h('h2', null, t.partitions),
     h(Offsets, { group }),

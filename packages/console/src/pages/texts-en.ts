@@ -349,6 +349,10 @@ export const english = {
     delayed: 'Records that are not due yet',
     archived: 'Records that were rejected or reached the delivery limit since members began to fetch from this leader',
   },
+  topology: 'Topology',
+  watermark: 'Watermark',
+  watermarkExplained: 'The event time of the slowest partition',
+  lateRecords: 'Late records',
   jobs: 'Jobs',
   jobStates: { waiting: 'Waiting', active: 'Active', delayed: 'Delayed', dead: 'Dead' },
   jobStatesExplained: {

@@ -382,6 +382,10 @@ export const chinese: Texts = {
     delayed: '尚未到投递时间的消息',
     archived: '自成员从当前 leader 读取以来，被拒绝或投递次数过多的消息',
   },
+  topology: '拓扑',
+  watermark: '水位线',
+  watermarkExplained: '最慢分区的事件时间',
+  lateRecords: '迟到记录',
   jobs: '任务',
   jobStates: { waiting: '等待中', active: '处理中', delayed: '延迟中', dead: '死信' },
   jobStatesExplained: {

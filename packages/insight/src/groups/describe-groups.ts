@@ -6,6 +6,7 @@ import { RESPONSE_MS_MAX } from '../cluster/log-directories.ts'
 import { inParallel } from '../in-parallel.ts'
 import type { Group, GroupSummary, RecordsInFlight } from '../views.ts'
 import { GROUP_MS_MAX, type GroupAccess, groupLags, type LagQuery, type PartitionLag } from './group-lag.ts'
+import { describeApplication } from './streams-application.ts'
 import { groupVerdict } from './verdict.ts'
 
 /** With more groups than this, the list contains only names and states. */
@@ -67,9 +68,10 @@ function lagQueryOf({ groupId: name, members, type }: GroupDescription): LagQuer
 export async function describe(access: GroupAccess, name: string): Promise<Group> {
   const [group] = await describeGroups(access.client, [name], { timeoutMs: GROUP_MS_MAX })
   if (group?.error) throw group.error
-  const [allLags, inFlight] = await Promise.all([
+  const [allLags, inFlight, subtopologies] = await Promise.all([
     groupLags(access, [lagQueryOf(group!)]),
     group!.type === 'share' ? recordsInFlight(access, name) : null,
+    describeApplication(access.client, group!),
   ])
   const lags = allLags.get(name)!
   if (lags instanceof Error) throw lags
@@ -81,6 +83,7 @@ export async function describe(access: GroupAccess, name: string): Promise<Group
   )
   return {
     ...summaryOf(group!, lags),
+    ...(subtopologies === null ? {} : { subtopologies }),
     memberList: group!.members.map(({ memberId: id, clientId, host, assignment }) => {
       return { id, clientId, host, partitions: assignment.length }
     }),

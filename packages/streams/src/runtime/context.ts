@@ -75,6 +75,11 @@ export class InstanceContext {
 
 function describe(type: CountedType, source: string): string {
   if (type === 'failed') return `A handler of "${source}" has failed, and its record was sent to failed()`
+  if (type === 'late') {
+    const causes =
+      "it was out of order by more than grace, its partition was idle, or a run with until: 'end' has closed its window"
+    return `A record was late at "${source}": ${causes}`
+  }
   if (type !== 'future') return `A record was ${type} at "${source}"`
   const advice = 'To divert such records, consume undecodable() of the input. To accept them, raise futureTolerance'
   return `A record of "${source}" has an event time far in the future, so it was processed without advancing event time. ${advice}`

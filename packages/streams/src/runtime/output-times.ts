@@ -10,8 +10,10 @@ const DEFAULT_RETENTION_MS = 7 * 86_400_000
 
 export class OutputTimes {
   readonly #context: InstanceContext
-  /** The sinks that delete records by their timestamps. */
-  #retentions = new Map<string, { readonly retentionMs: number; readonly advice: string }>()
+  /** Null for a sink that does not delete records by their timestamps. */
+  readonly #retentions = new Map<string, { readonly retentionMs: number; readonly advice: string } | null>()
+  /** The sinks that the application may not describe. They are not requested again, because the broker logs each denial. */
+  readonly #denied = new Set<string>()
 
   constructor(context: InstanceContext) {
     this.#context = context
@@ -20,16 +22,21 @@ export class OutputTimes {
   /** Reads the retention of the sinks. */
   async refresh(signal: AbortSignal): Promise<void> {
     const { client, topology } = this.#context
-    if (topology.sinkTopics.length === 0) return
-    const resources = topology.sinkTopics.map((name) => ({ type: 'topic' as const, name }))
-    const described = await describeConfigs(client, resources, { signal })
-    this.#retentions = new Map(
-      described.flatMap(({ resource, error, entries }) => {
-        const retention =
-          error === null ? retentionOf(new Map(entries.map(({ name, value }) => [name, value]))) : assumedRetention()
-        return retention === null ? [] : [[resource.name, retention]]
-      }),
-    )
+    const names = topology.sinkTopics.filter((name) => !this.#denied.has(name))
+    if (names.length === 0) return
+    const resources = names.map((name) => ({ type: 'topic' as const, name }))
+    for (const {
+      resource: { name },
+      error,
+      entries,
+    } of await describeConfigs(client, resources, { signal })) {
+      if (error === null)
+        this.#retentions.set(name, retentionOf(new Map(entries.map((entry) => [entry.name, entry.value]))))
+      else if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
+        this.#denied.add(name)
+        this.#retentions.set(name, assumedRetention())
+      }
+    }
   }
 
   /**
@@ -73,6 +80,6 @@ function assumedRetention(): { retentionMs: number; advice: string } {
   const remedy = 'Set retention.time.basis=append on the topic (Ottla only), or raise retention.ms'
   return {
     retentionMs: DEFAULT_RETENTION_MS,
-    advice: `${remedy}. Seven days are assumed, because DescribeConfigs on the topic has failed`,
+    advice: `${remedy}. Seven days are assumed, because DescribeConfigs on the topic is denied`,
   }
 }
