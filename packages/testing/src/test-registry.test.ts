@@ -67,3 +67,26 @@ test('schema id validation follows a subject alias, and rejects other schemas', 
     await assert.rejects(other.send(producer, { value: 1 }), /not registered/)
   }
 })
+
+test('a value is decoded in the context that wrote it, or not at all', async () => {
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const registry = await kafka.registry()
+  const part = { topic: 'orders', part: 'value' as const, headers: [] }
+  const subject = () => ':.eu:orders-value'
+  const named = (field: string) => ({ ...order(field), name: 'Item' })
+  await registry.avro(named('buyer')).encode({ buyer: 'Ann' }, part)
+  const bytes = await registry.avro(named('book'), { subject }).encode({ book: 'Emma' }, part)
+  await assert.rejects(async () => await registry.avro().decode(bytes, part), {
+    code: 'invalid',
+    message: /\/contexts\/.NAME/,
+  })
+  await registry.avro(1).encode({ buyer: 'Ann' }, part)
+  const inContext = await kafka.registry({ url: `${cluster.registryUrl}/contexts/.eu` })
+  for (const format of [inContext.avro(), registry.avro('latest', { subject })])
+    assert.deepEqual(await format.decode(bytes, part), { book: 'Emma' })
+
+  const references = [{ name: 'Item', subject: 'orders-value', version: 1 }]
+  const list = registry.avro({ type: 'array', items: 'Item' }, { references, subject: () => ':.eu:lists' })
+  assert.deepEqual(await list.decode(await list.encode([{ book: 'Emma' }], part), part), [{ book: 'Emma' }])
+})

@@ -192,3 +192,81 @@ test('schema check and schema register reject a Protobuf schema that imports con
   price('int64 cents = 1; string currency = 2; bool net = 3;')
   for (const command of ['check', 'register']) await run(command, 0)
 })
+
+async function post(url: string, body: object): Promise<void> {
+  const response = await fetch(url, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(body),
+  })
+  assert.equal(response.status, 200, await response.text())
+}
+
+test('sets and resets compatibility levels and modes', async () => {
+  const run = async (...args: string[]) => (await ottla(['schema', ...args])).trim()
+  assert.equal(await run('compatibility', 'levels', '--set', 'full', '--policy', 'lenient'), 'FULL (policy LENIENT)')
+  assert.deepEqual(
+    [await run('compatibility'), await run('compatibility', 'levels', '--reset')],
+    ['BACKWARD', 'BACKWARD'],
+  )
+  await ottla(['schema', 'compatibility', 'levels', '--set', 'sideways'], { code: 2 })
+  await run('register', 'levels', file('levels.avsc', '"int"'))
+  assert.match(await ottla(['schema', 'mode', 'levels', '--set', 'import'], { code: 1 }), /has schemas/)
+  assert.equal(await run('mode', 'levels', '--set', 'import', '--force'), 'IMPORT')
+  assert.deepEqual(
+    [await run('mode', 'levels', '--reset'), await run('mode', 'levels', '--reset')],
+    ['READWRITE', 'READWRITE'],
+  )
+})
+
+test('check warns of what protoc rejects, and applies the compatibility group if an import is new', async () => {
+  const proto = (text: string) => file('grouped.proto', `syntax = "proto3"; ${text}`)
+  const check = (text: string, code = 0) => ottla(['schema', 'check', 'grouped', proto(text)], { code })
+  assert.match(await check('enum E { A = 1; }'), /valid.*\n +Warning: .*the first value of an open enum must be 0/)
+  await ottla(['schema', 'register', 'grouped', proto('message A {}')])
+  file('fresh.proto', 'syntax = "proto3"; message Fresh {}')
+  const changed = 'import "fresh.proto"; message B { Fresh f = 1; }'
+  assert.match(await check(changed, 1), /grouped: incompatible/)
+  const config = { compatibilityGroup: 'major', overrideMetadata: { properties: { major: '2' } } }
+  const headers = { 'content-type': 'application/json' }
+  await fetch(`${cluster.registryUrl}/config/grouped`, { method: 'PUT', headers, body: JSON.stringify(config) })
+  assert.match(await check(changed), /grouped: compatible/)
+})
+
+test('compare reports each difference from the source registry', async () => {
+  await using source = await TestCluster.start()
+  await using target = await TestCluster.start()
+  const inTarget = ottlaAt(target.bootstrap)
+  const compare = (code: number) => inTarget(['schema', 'compare', source.registryUrl], { code })
+  assert.match(await compare(1), /lists no subjects/)
+  const references = [{ name: 'Order', subject: 'order', version: 1 }]
+  const schemas = {
+    order: { schema: avro({ book: 'string' }) },
+    list: { schema: '{"type":"array","items":"Order"}', references },
+    ':.eu:proto': { schemaType: 'PROTOBUF', schema: 'syntax = "proto3"; message A {}' },
+  }
+  for (const { registryUrl } of [source, target])
+    for (const [subject, body] of Object.entries(schemas))
+      await post(`${registryUrl}/subjects/${subject}/versions`, body)
+  assert.equal(await compare(0), 'Compared 3 versions of 3 subjects: 0 differences\n')
+
+  for (const [subject, old, current] of [
+    ['other', '"int"', '"long"'],
+    ['missing', '"int"', null],
+    ['moved', '"int"', '"string"'],
+  ]) {
+    await post(`${source.registryUrl}/subjects/${subject}/versions`, { schema: old })
+    if (current !== null) await post(`${target.registryUrl}/subjects/${subject}/versions`, { schema: current })
+  }
+  await inTarget(['schema', 'compatibility', 'order', '--set', 'NONE'])
+  await inTarget(['schema', 'delete', ':.eu:proto'])
+  const report = await compare(1)
+  for (const line of [
+    ':.eu:proto@1: the version is soft-deleted',
+    'missing@1: the version with id 3 is missing',
+    'moved@1: id is 4 instead of 3',
+    'order: compatibilityLevel is "NONE" instead of "BACKWARD"',
+    'other@1: id 3 has another schema',
+  ])
+    assert.ok(report.includes(`${line}\n`), `${line} is not in ${report}`)
+})

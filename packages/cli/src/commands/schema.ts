@@ -7,11 +7,24 @@ import { countOf, json, table } from '../output.ts'
 import type { CheckResult } from '../schemas/compatibility-check.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from '../schemas/registry-access.ts'
 import type { FileOptions, SchemaFile } from '../schemas/schema-files.ts'
-import { idPath, subjectPath, throwWithExitCode, versionPath } from '../schemas/subjects.ts'
+import {
+  effectiveSetting,
+  idPath,
+  ifFound,
+  settingPath,
+  subjectPath,
+  throwWithExitCode,
+  versionPath,
+} from '../schemas/subjects.ts'
 
 interface Options extends RegistryOptions {
   readonly json?: boolean
   readonly deleted?: boolean
+}
+
+interface SettingOptions extends Options {
+  readonly set?: string
+  readonly reset?: boolean
 }
 
 interface FileArguments {
@@ -124,6 +137,80 @@ export async function remove(
     const what = `${countOf(versions.length, 'version')} of ${subject}: ${versions.join(', ')}`
     return `${permanent ? 'Permanently deleted' : 'Soft-deleted'} ${printable(what)}\n`
   })
+}
+
+/** Shows the compatibility settings that apply to a subject or context, after it has changed them as the options say. */
+export async function compatibility(
+  context: CommandContext,
+  subject: string | null,
+  options: SettingOptions & { readonly policy?: string },
+): Promise<void> {
+  const { set, policy } = options
+  const body = set === undefined && policy === undefined ? null : { compatibility: set, compatibilityPolicy: policy }
+  await withRegistry(context, options, async (registry) => {
+    const path = settingPath('config', subject)
+    if (body !== null) await registry.requestObject({ path, method: 'PUT', body })
+    if (options.reset === true) await resetCompatibility(registry, path)
+    const config = await effectiveSetting(registry, 'config', subject)
+    if (options.json === true) return json(config)
+    const { compatibilityLevel: level, compatibilityPolicy: shown } = config
+    return `${printable(shown ? `${level} (policy ${shown})` : `${level}`)}\n`
+  })
+}
+
+/** Every registry can delete a config, but that would also remove its other settings, such as an alias. A null removes only one. */
+async function resetCompatibility(registry: RegistryAccess, path: string): Promise<void> {
+  const config = await ifFound(registry.requestObject({ path }))
+  if (config === null) return
+  const body = { compatibility: null, compatibilityPolicy: null }
+  const hasOthers = Object.keys(config).some((name) => name !== 'compatibilityLevel' && name !== 'compatibilityPolicy')
+  await (hasOthers ? registry.requestObject({ path, method: 'PUT', body }) : ifFound(registry.deleteOnce(path)))
+}
+
+export async function mode(
+  context: CommandContext,
+  subject: string | null,
+  options: SettingOptions & { readonly force?: boolean },
+): Promise<void> {
+  const { set, force = false } = options
+  await withRegistry(context, options, async (registry) => {
+    const path = settingPath('mode', subject)
+    if (set !== undefined)
+      await registry.requestObject({ path: `${path}?force=${force}`, method: 'PUT', body: { mode: set } })
+    if (options.reset === true) await ifFound(registry.deleteOnce(path))
+    const current = await effectiveSetting(registry, 'mode', subject)
+    return options.json === true ? json(current) : `${printable(`${current['mode']}`)}\n`
+  })
+}
+
+export async function compare(
+  context: CommandContext,
+  url: string,
+  options: Options & { readonly sourceConfig?: string },
+): Promise<void> {
+  const { compareRegistries } = await import('../schemas/registry-comparison.ts')
+  const { sourceConfig: commandConfig } = options
+  const source = await registryOf(context, {
+    bootstrap: options.bootstrap,
+    registry: url,
+    ...(commandConfig && { commandConfig }),
+  })
+  let count = 0
+  await withRegistry(context, options, async (target) => {
+    const comparison = await compareRegistries({ source, target })
+    const { subjects, versions, differences } = comparison
+    // An empty list is also what a caller without permissions gets, so it proves nothing.
+    if (subjects === 0) throw new CommandError('The source registry lists no subjects. Check its URL and credentials')
+    count = differences.length
+    if (options.json === true) return json(comparison)
+    const lines = differences.map(
+      ({ subject, version, message }) =>
+        `${subject ?? 'global config'}${version === null ? '' : `@${version}`}: ${message}`,
+    )
+    const summary = `Compared ${countOf(versions, 'version')} of ${countOf(subjects, 'subject')}: ${countOf(count, 'difference')}`
+    return [...lines, summary].map((line) => `${printable(line)}\n`).join('')
+  })
+  if (count > 0) throw new CommandError('The registry differs from the source')
 }
 
 /** Runs `act` against the registry, and prints its result. */

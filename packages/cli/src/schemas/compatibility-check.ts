@@ -1,19 +1,20 @@
 /**
  * Checks whether the registry would accept a schema and its imports, without registering anything. Normally the registry performs the
- * check. If an import is new or changed, the check runs locally with the registry's compatibility level, because a request cannot refer to
- * an unregistered schema.
+ * check. If an import is new or changed, the check runs locally with the subject's config and mode, because a request cannot refer to an
+ * unregistered schema. Warnings about the schema itself always come from the local parser.
  */
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { referencedSchemas, schemaOf, subjectSegment } from '@ottla/client/registry'
+import { referencedSchemas, schemaOf } from '@ottla/client/registry'
 import {
   InvalidSchemaError,
+  type ParseOptions,
   parseDefinition,
   type ReferencedSchema,
   type SchemaDefinition,
 } from '@ottla/schemas/definition'
 import type { RegistryAccess } from './registry-access.ts'
 import { requestOf, type SchemaFile } from './schema-files.ts'
-import { ifFound, subjectPath } from './subjects.ts'
+import { effectiveSetting, ifFound, subjectPath } from './subjects.ts'
 
 export interface CheckResult {
   readonly subject: string
@@ -23,6 +24,20 @@ export interface CheckResult {
 }
 
 type Findings = { readonly isCompatible: boolean; readonly messages: readonly string[] }
+
+/** The parts of a config that affect the check. */
+interface Config {
+  readonly compatibilityLevel?: string
+  readonly compatibilityPolicy?: string
+  readonly compatibilityGroup?: string
+  readonly validateFields?: boolean
+  readonly validateNewSchemas?: boolean
+  readonly defaultMetadata?: Metadata
+  readonly overrideMetadata?: Metadata
+}
+
+type Metadata = { readonly properties?: Readonly<Record<string, string>> } | null
+type StoredVersion = { readonly version: number; readonly metadata?: Metadata }
 
 export class CompatibilityCheck {
   readonly #registry: RegistryAccess
@@ -54,13 +69,26 @@ export class CompatibilityCheck {
       const found = await ifFound(this.#registry.requestObject({ path: `${path}?normalize=${this.#normalize}`, body }))
       if (found !== null) {
         this.#registered.set(file, Number(found['version']))
-        return { result: 'registered', messages: [] }
+        return { result: 'registered', messages: await this.#warningsOf(file) }
       }
     }
     // Check locally if the subject has no versions, because some registries then skip validation.
     const isRemote = isResolved && versions.length > 0
     const { isCompatible, messages } = isRemote ? await this.#checkRemotely(file) : await this.#compare(file, versions)
-    return { result: versions.length === 0 ? 'new' : isCompatible ? 'compatible' : 'incompatible', messages }
+    const result = !isCompatible ? 'incompatible' : versions.length === 0 ? 'new' : 'compatible'
+    return { result, messages: [...messages, ...(await this.#warningsOf(file))] }
+  }
+
+  /** Only Protobuf has warnings. The verdict of another registry stands even if the local parser rejects the file. */
+  async #warningsOf(file: SchemaFile): Promise<string[]> {
+    if (file.type !== 'PROTOBUF') return []
+    try {
+      return (await this.#parse(file, { isStored: true })).warnings.map((warning) => `Warning: ${warning}`)
+    } catch (error) {
+      // The caller may lack access to the references of a registered schema.
+      if (error instanceof InvalidSchemaError || (error instanceof SchemaRegistryError && !error.isTemporary)) return []
+      throw error
+    }
   }
 
   async #checkRemotely(file: SchemaFile): Promise<Findings> {
@@ -73,36 +101,47 @@ export class CompatibilityCheck {
   }
 
   async #compare(file: SchemaFile, versions: readonly number[]): Promise<Findings> {
-    const schema = await this.#parse(file)
-    const level = versions.length === 0 ? 'NONE' : await this.#levelOf(file.subject)
-    const earlier = level === 'NONE' ? [] : level.endsWith('_TRANSITIVE') ? versions : versions.slice(-1)
-    const findings = []
-    for (const version of earlier) {
-      const path = `${subjectPath(file.subject)}/versions/${version}`
-      const { type, text, references } = await schemaOf(this.#registry, await this.#registry.requestObject({ path }))
-      if (type !== file.type) return { isCompatible: false, messages: [`Version ${version} has schema type ${type}`] }
-      const old = parseDefinition(file.type, text, references, { isStored: true })
-      const backward = level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, { policy: 'STRICT' })
-      const forward = level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, { policy: 'STRICT' })
-      findings.push(...[...backward, ...forward].map((finding) => ({ ...finding, version })))
+    const { subject, type } = file
+    const settings = effectiveSetting(this.#registry, 'config', subject)
+    const config: Config = await (versions.length === 0 ? settings.catch(ifWithheld) : settings)
+    const { mode } = await effectiveSetting(this.#registry, 'mode', subject).catch(ifWithheld)
+    const isStored = mode === 'IMPORT' || (type === 'AVRO' && config.validateNewSchemas === false)
+    const schema = await this.#parse(file, { isStored })
+    const needsAll = Boolean(config.compatibilityGroup) || config.compatibilityLevel?.endsWith('_TRANSITIVE')
+    const stored = await Array.fromAsync(needsAll ? versions : versions.slice(-1), async (version) => {
+      return {
+        ...(await this.#registry.requestObject({ path: `${subjectPath(subject)}/versions/${version}` })),
+        version,
+      }
+    })
+    const errors = config.validateFields === true ? fieldErrors(schema, inheritedProperties(config, stored.at(-1))) : []
+    const results: Findings[] = [{ isCompatible: errors.length === 0, messages: errors }]
+    for (const one of comparedVersions(config, stored)) results.push(await this.#compareWith(schema, one, config))
+    return {
+      isCompatible: results.every(({ isCompatible }) => isCompatible),
+      messages: results.flatMap(({ messages }) => messages),
     }
+  }
+
+  async #compareWith(schema: SchemaDefinition, stored: StoredVersion, config: Config): Promise<Findings> {
+    const { version } = stored
+    const { type, text, references } = await schemaOf(this.#registry, stored)
+    if (type !== schema.type) return { isCompatible: false, messages: [`Version ${version} has schema type ${type}`] }
+    const old = parseDefinition(schema.type, text, references, { isStored: true })
+    const level = config.compatibilityLevel ?? 'BACKWARD'
+    const options = { policy: config.compatibilityPolicy === 'LENIENT' ? 'LENIENT' : 'STRICT' } as const
+    const findings = [
+      ...(level.startsWith('FORWARD') ? [] : schema.checkCanRead(old, options)),
+      ...(level.startsWith('BACKWARD') ? [] : old.checkCanRead(schema, options)),
+    ]
     return {
       isCompatible: findings.every(({ severity }) => severity !== 'error'),
-      messages: findings.map(
-        ({ version, rule, path, message }) => `Version ${version}: ${rule} at ${path}: ${message}`,
-      ),
+      messages: findings.map(({ rule, path, message }) => `Version ${version}: ${rule} at ${path}: ${message}`),
     }
   }
 
-  async #levelOf(subject: string): Promise<string> {
-    const own = await ifFound(
-      this.#registry.requestObject({ path: `/config/${subjectSegment(subject)}?defaultToGlobal=true` }),
-    )
-    return String((own ?? (await this.#registry.requestObject({ path: '/config' })))['compatibilityLevel'])
-  }
-
-  async #parse(file: SchemaFile): Promise<SchemaDefinition> {
-    return parseDefinition(file.type, file.text, await this.#dependenciesOf(file))
+  async #parse(file: SchemaFile, options: ParseOptions = {}): Promise<SchemaDefinition> {
+    return parseDefinition(file.type, file.text, await this.#dependenciesOf(file), options)
   }
 
   /** Returns the schemas that the file depends on. Like the registry, rejects a reference name that resolves to two different schemas. */
@@ -133,6 +172,34 @@ export class CompatibilityCheck {
     const schema = await this.#parse(file)
     return this.#normalize ? schema.normalizedText() : schema.text
   }
+}
+
+/** A file has no metadata of its own, so it inherits that of the latest version. */
+function inheritedProperties(config: Config, latest: StoredVersion | undefined): Map<string, string> {
+  const layers = [config.defaultMetadata, latest?.metadata, config.overrideMetadata]
+  return new Map(layers.flatMap((layer) => Object.entries(layer?.properties ?? {})))
+}
+
+/** Returns the versions that the level and the compatibility group select. */
+function comparedVersions(config: Config, stored: readonly StoredVersion[]): readonly StoredVersion[] {
+  const { compatibilityLevel: level = 'BACKWARD', compatibilityGroup: group = '' } = config
+  const wanted = inheritedProperties(config, stored.at(-1)).get(group)
+  const inGroup = stored.filter((one) => inheritedProperties({}, one).get(group) === wanted)
+  return level === 'NONE' ? [] : level.endsWith('_TRANSITIVE') ? inGroup : inGroup.slice(-1)
+}
+
+/** The checks of `validateFields`. */
+function fieldErrors(schema: SchemaDefinition, properties: ReadonlyMap<string, string>): string[] {
+  if (schema.warnings.length > 0)
+    throw new InvalidSchemaError(`${schema.warnings[0]}. The subject has validateFields=true`)
+  const reserved = (properties.get('confluent:reserved') ?? '').split(',').map((name) => name.trim())
+  return schema.topLevelFields().flatMap((name) => (reserved.includes(name) ? [`The field ${name} is reserved`] : []))
+}
+
+/** A registry may deny access to the settings, or lack modes. */
+function ifWithheld(error: unknown): Readonly<Record<string, unknown>> {
+  if (error instanceof SchemaRegistryError && (error.status === 403 || error.status === 404)) return {}
+  throw error
 }
 
 function ambiguous(name: string): SchemaRegistryError {

@@ -3,7 +3,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { subjectSegment } from '@ottla/client/registry'
 import { UsageError } from '../arguments.ts'
 import { DeniedError, NotFoundError, UnavailableError } from '../exit-codes.ts'
-import { REGISTRY_ADVICE } from './registry-access.ts'
+import { REGISTRY_ADVICE, type RegistryAccess } from './registry-access.ts'
 
 export interface SubjectVersion {
   readonly subject: string
@@ -31,6 +31,21 @@ export function versionPath({ subject, version }: SubjectVersion): string {
 export function idPath(id: string): string {
   if (!/^[1-9]\d{0,9}$/.test(id)) throw new UsageError(`"${id}" is not a schema id: expected a positive integer`)
   return `ids/${id}`
+}
+
+/** Returns the path of a setting of a subject or a context, or of the global setting. */
+export function settingPath(setting: 'config' | 'mode', subject: string | null): string {
+  return subject === null ? `/${setting}` : `/${setting}/${subjectSegment(subject)}`
+}
+
+/** Returns the config or mode that applies to a subject. Some registries ignore `defaultToGlobal`. */
+export async function effectiveSetting(
+  registry: RegistryAccess,
+  setting: 'config' | 'mode',
+  subject: string | null,
+): ReturnType<RegistryAccess['requestObject']> {
+  const path = `${settingPath(setting, subject)}?defaultToGlobal=true`
+  return (await ifFound(registry.requestObject({ path }))) ?? (await registry.requestObject({ path: `/${setting}` }))
 }
 
 /** Resolves with null if the registry reports that the resource does not exist. */

@@ -30,13 +30,26 @@ export function referencedSubject(subject: string, referrer: string): string {
   return contextPrefixOf(subject) === '' ? contextPrefixOf(referrer) + subject : subject
 }
 
+/** Like `fetchFirstMatch`, but rejects if another schema context could be meant, because the record might be decoded to wrong values. */
+export async function fetchSchema(
+  registry: RegistryRequester,
+  schema: string,
+  subject: string,
+): ReturnType<RegistryRequester['requestObject']> {
+  const response = await fetchFirstMatch(registry, schema, subject)
+  if (response['ambiguous'] !== true) return response
+  const problem = `Several contexts have a different schema ${schema.slice(schema.indexOf('/') + 1)}, and the subject "${subject}" does not select one`
+  const advice = "Append /contexts/.NAME to the registry's URL, or /contexts/:.: for the default context"
+  throw new SchemaRegistryError(`${problem}. ${advice}`, 'invalid')
+}
+
 /**
  * Fetches a schema by `ids/ID` or `guids/GUID`. The meaning of ids and references depends on the context, so the request names the subject.
  * If the registry rejects the request, it is retried without the subject, because the schema may belong to another subject, or be readable
  * only through another subject. The retry uses the default context, so it is skipped if the subject names a context, or if the error shows
  * that the schema exists.
  */
-export async function fetchSchema(
+export async function fetchFirstMatch(
   registry: RegistryRequester,
   schema: string,
   subject: string,

@@ -23,10 +23,10 @@ export interface RegistryAddress {
 
 export interface RegistryRequest {
   readonly path: string
-  /** Sent as JSON, with POST. */
+  /** Sent as JSON, by default with POST. */
   readonly body?: object
   /** A deletion is not idempotent, so it is sent only to the address that responded last. */
-  readonly method?: 'DELETE'
+  readonly method?: 'PUT' | 'DELETE'
 }
 
 const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'

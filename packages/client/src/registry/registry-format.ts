@@ -23,6 +23,8 @@ import {
 import { SchemaRegistryError } from '../errors.ts'
 import type { AsyncFormat, NewRecordPart, RecordPart } from '../formats.ts'
 import {
+  contextPrefixOf,
+  fetchFirstMatch,
   fetchSchema,
   referencedSchemas,
   referencedSubject,
@@ -51,7 +53,7 @@ export interface SubjectOf {
 export interface RegistryFormatOptions {
   /**
    * The subject name strategy: `topic-value` or `topic-key`, the record name, or both (`topic-RECORD`). A function may return any name.
-   * Default: `topic`.
+   * The subject also selects the schema context for reading. Default: `topic`.
    */
   readonly subject?: 'topic' | 'record' | 'topic-record' | ((of: SubjectOf) => string)
   /** Registers the given schema when the first record is sent. With `false`, the schema must already be registered. Default: true. */
@@ -82,6 +84,9 @@ interface OwnSchema {
   readonly schema: RegisteredSchema | null
 }
 
+/** Ids are ambiguous only when reading, because a writer's schema is the first match in every lookup. */
+type Use = 'read' | 'write'
+
 /** The latest schema of a subject is refreshed after this time. */
 const LATEST_AGE_MS_MAX = 60_000
 
@@ -92,7 +97,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   readonly #parts: RegistryFormatParts
   /** The writers, by topic and record part (key or value). */
   readonly #writers: LoadingCache<Writer>
-  /** The decoders, keyed by the record's schema id or GUID and by the topic's subject. */
+  /** The decoders, keyed by the record's schema id or GUID, the record part and the topic. */
   readonly #readers: LoadingCache<Decode>
   /** The application's schema and the implementation of its schema type. See `#ownOf` for the keys. */
   readonly #own: LoadingCache<OwnSchema>
@@ -102,7 +107,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const { clock } = parts.registry
     const isTemporary = (error: unknown): boolean => error instanceof SchemaRegistryError && error.isTemporary
     const forEver = { clock, isTemporary, ageMsMax: Number.POSITIVE_INFINITY }
-    this.#own = new LoadingCache({ ...forEver, load: async (subject) => await this.#findOwn(subject) })
+    this.#own = new LoadingCache({ ...forEver, load: async (key) => await this.#findOwn(key) })
     this.#readers = new LoadingCache({ ...forEver, load: async (key) => await this.#findReader(key) })
     const ageMsMax = parts.schema === 'latest' ? LATEST_AGE_MS_MAX : Number.POSITIVE_INFINITY
     this.#writers = new LoadingCache({ clock, isTemporary, ageMsMax, load: async (key) => await this.#findWriter(key) })
@@ -118,7 +123,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
 
   async decode(bytes: Buffer, part: RecordPart): Promise<unknown> {
     const { schema, head, body } = readMark(bytes, part)
-    const key = `${schema} ${part.topic}-${part.part}`
+    const key = `${schema} ${part.part} ${part.topic}`
     const decode = this.#readers.known(key) ?? (await this.#readers.find(key))
     return decode(head, body)
   }
@@ -136,16 +141,19 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   /**
-   * Returns the application's schema. A schema given by id is resolved per topic, in the same schema context that consumers use. A schema
-   * given as text is shared by all topics.
+   * Returns the application's schema. A schema given by id is resolved per subject. A schema given as text is shared by all subjects of a
+   * context, which determines the schemas that it references.
    */
-  #ownOf(subject: string): Promise<OwnSchema> {
-    return this.#own.find(typeof this.#parts.schema === 'number' ? subject : '')
+  #ownOf(place: Omit<SubjectOf, 'recordName'>, use: Use): Promise<OwnSchema> {
+    const { schema, options } = this.#parts
+    if (typeof schema === 'number') return this.#own.find(`${use} ${this.#lookupSubject(place, null)}`)
+    const context = options.references?.length ? contextPrefixOf(this.#lookupSubject(place, null)) : ''
+    return this.#own.find(`text ${context}`)
   }
 
-  async #findOwn(subject: string): Promise<OwnSchema> {
+  async #findOwn(key: string): Promise<OwnSchema> {
     try {
-      const schema = await this.#ownSchema(subject)
+      const schema = await this.#ownSchema(key.slice(key.indexOf(' ') + 1), key.startsWith('read ') ? 'read' : 'write')
       const { type, codec } = this.#parts
       return { kind: await loadKind(type, { ...codec, wanted: schema }), schema }
     } catch (cause) {
@@ -157,25 +165,28 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
   }
 
-  async #ownSchema(subject: string): Promise<RegisteredSchema | null> {
+  async #ownSchema(subject: string, use: Use): Promise<RegisteredSchema | null> {
     const { registry, type, schema, options } = this.#parts
     if (schema === 'latest') return null
-    if (typeof schema === 'number') return await this.#fetchedById(`ids/${schema}`, subject)
-    return { type, text: schema, references: await referencedSchemas(registry, options.references ?? []) }
+    if (typeof schema === 'number') return await this.#schemaOf(await this.#responseById(`ids/${schema}`, subject, use))
+    return { type, text: schema, references: await referencedSchemas(registry, options.references ?? [], subject) }
   }
 
   async #findReader(key: string): Promise<Decode> {
-    const [path, subject] = key.split(' ') as [string, string]
-    const { kind } = await this.#ownOf(subject)
+    const [path, part, topic] = key.split(' ') as [string, 'key' | 'value', string]
+    const own = await this.#ownOf({ topic, part }, 'read')
+    const { kind } = own
     // JSON can be decoded without the writer schema, so no registry request is needed.
     if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
-    const response = await this.#responseById(path, subject).catch((error: unknown) => {
-      if (!(error instanceof SchemaRegistryError) || error.code !== 'unknown') throw error
-      // The error is attributed to the record. If it were classified as a registry error, the record would never be sent to the dead-letter
-      // topic.
-      const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
-      throw Object.assign(unknown, { blame: 'record' })
-    })
+    const response = await this.#responseById(path, this.#lookupSubject({ topic, part }, own), 'read').catch(
+      (error: unknown) => {
+        if (!(error instanceof SchemaRegistryError) || error.code !== 'unknown') throw error
+        // The error is attributed to the record. If it were classified as a registry error, the record would never be sent to the dead-letter
+        // topic.
+        const unknown = new FormatError(`the registry has no schema ${nameOf(path)}`, { cause: error })
+        throw Object.assign(unknown, { blame: 'record' })
+      },
+    )
     try {
       return kind.reader(await this.#schemaOf(response))
     } catch (error) {
@@ -193,7 +204,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   async #findWriter(key: string): Promise<Writer> {
     const { schema: given } = this.#parts
     const [part, topic] = key.split(' ') as ['key' | 'value', string]
-    const { kind, schema } = await this.#ownOf(`${topic}-${part}`)
+    const { kind, schema } = await this.#ownOf({ topic, part }, 'write')
     if (schema === null) {
       const subject = this.#subject({ topic, part, recordName: null })
       const path = `/subjects/${subjectSegment(subject)}/versions/latest`
@@ -202,8 +213,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
     const writer = kind.writer(schema)
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
-    const subject = this.#subject({ topic, part, recordName: writer.recordName })
-    const ids = await this.#registered(subject)
+    const { subject, ...ids } = await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))
     if (writer.placeDependsOnText) return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
     if (schema.references.length === 0) return { ...writer, ...ids }
     const stored = await this.#stored(ids.id, subject)
@@ -227,8 +237,11 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
   }
 
-  /** Registering an existing schema returns its id, so the request can be retried after a lost response. */
-  async #registered(subject: string): Promise<{ id: number; guid: string | null }> {
+  /**
+   * Registering an existing schema returns its id, so the request can be retried after a lost response. A lookup may find the subject in
+   * another context.
+   */
+  async #registered(subject: string): Promise<{ id: number; guid: string | null; subject: string }> {
     const { registry, type, schema, options } = this.#parts
     const { references = [], register = true } = options
     const path = `/subjects/${subjectSegment(subject)}${register ? '/versions' : ''}`
@@ -236,9 +249,9 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const kind = type === 'AVRO' ? {} : { schemaType: type }
     const body = { schema, ...kind, ...(references.length === 0 ? {} : { references }) }
     const what = register ? `Cannot register the schema for "${subject}"` : `Cannot find the schema in "${subject}"`
-    const { id, guid = null } = await registry.requestObject({ path, body }, what)
+    const { id, guid = null, subject: found } = await registry.requestObject({ path, body }, what)
     if (!Number.isInteger(id)) throw new SchemaRegistryError(`${what}: the response contains no id`, 'refused')
-    return { id: id as number, guid: guid as string | null }
+    return { id: id as number, guid: guid as string | null, subject: referencedSubject(subject, `${found ?? ''}`) }
   }
 
   async #fetched(path: string, what: string): ReturnType<typeof schemaOf> {
@@ -246,13 +259,13 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   async #fetchedById(path: string, subject: string): ReturnType<typeof schemaOf> {
-    return await this.#schemaOf(await this.#responseById(path, subject))
+    return await this.#schemaOf(await this.#responseById(path, subject, 'write'))
   }
 
-  #responseById(path: string, subject: string): ReturnType<typeof fetchSchema> {
+  #responseById(path: string, subject: string, use: Use): ReturnType<typeof fetchSchema> {
     const sendRequest = (request: RegistryRequest) =>
       this.#parts.registry.requestObject(request, `Cannot get schema ${nameOf(path)}`)
-    return fetchSchema({ requestObject: sendRequest }, path, subject)
+    return (use === 'read' ? fetchSchema : fetchFirstMatch)({ requestObject: sendRequest }, path, subject)
   }
 
   async #schemaOf(response: Readonly<Record<string, unknown>>): ReturnType<typeof schemaOf> {
@@ -260,6 +273,16 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const schema = await schemaOf(registry, response)
     if (schema.type !== type) throw new FormatError(`the schema type is ${schema.type}, not ${type}`)
     return schema
+  }
+
+  /** Returns the subject that selects the context of an id. It is that of the topic if the strategy needs an unknown record name. */
+  #lookupSubject({ topic, part }: Omit<SubjectOf, 'recordName'>, own: OwnSchema | null): string {
+    if ((this.#parts.options.subject ?? 'topic') === 'topic') return `${topic}-${part}`
+    try {
+      return this.#subject({ topic, part, recordName: own?.schema ? own.kind.writer(own.schema).recordName : null })
+    } catch {
+      return `${topic}-${part}`
+    }
   }
 
   #subject(of: SubjectOf): string {
