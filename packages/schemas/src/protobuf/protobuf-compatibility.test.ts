@@ -86,6 +86,15 @@ test('a stored schema that is ambiguous is preserved and can still be checked fo
   assert.equal(rulesOf(reader.checkCanRead(stored, { policy: 'STRICT' })), 'FIELD_SCALAR_KIND_CHANGED')
 })
 
+test('a stored schema may use a type of a reference that it imports under another name', () => {
+  const text = 'syntax = "proto3"; import "other.proto"; message A { B b = 1; }'
+  const references = [{ name: 'b.proto', text: 'syntax = "proto3"; message B {}' }]
+  assert.throws(() => parseDefinition('PROTOBUF', text, references), /"B" is not declared/)
+  const stored = parseDefinition('PROTOBUF', text, references, { isStored: true })
+  const corrected = parseDefinition('PROTOBUF', text.replace('other', 'b'), references)
+  assert.deepEqual(corrected.checkCanRead(stored, { policy: 'STRICT' }), [])
+})
+
 test('detects an incompatible change in a referenced message, and explains how to fix it', () => {
   const withLine = (type: string) =>
     parseDefinition('PROTOBUF', 'import "line.proto"; message Order { repeated shop.Line lines = 1; }', [

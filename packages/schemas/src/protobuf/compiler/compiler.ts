@@ -59,7 +59,13 @@ export function compile(text: string, references: readonly ReferencedSchema[]): 
 
 /** Resolves only the types and the standard options. The result may break protoc's other rules, and cannot be printed. */
 export function compileTypes(text: string, references: readonly ReferencedSchema[]): CompiledSchema {
-  return new Compilation(references).compile(text, { validates: false })
+  try {
+    return new Compilation(references).compile(text, { validates: false })
+  } catch (error) {
+    if (!(error instanceof InvalidSchemaError)) throw error
+    // Other registries find a type in any referenced schema, whatever the file imports.
+    return new Compilation(references).compile(text, { validates: false, importsAll: true })
+  }
 }
 
 /** Valid `.proto` text always contains a brace or a semicolon, and base64 never does. */
@@ -81,8 +87,11 @@ class Compilation {
     this.#references = new Map(references.map(({ name, text }) => [name, text]))
   }
 
-  compile(text: string, { validates }: { validates: boolean }): CompiledSchema {
-    const file = this.#declare(this.#read(text, FILE_NAME))
+  compile(
+    text: string,
+    { validates, importsAll = false }: { validates: boolean; importsAll?: boolean },
+  ): CompiledSchema {
+    const file = this.#declare(this.#read(text, FILE_NAME), importsAll ? [...this.#references.keys()] : [])
     const symbols = this.#symbols
     if (usesMeta(file)) this.#importMeta(file)
     const writtenNames = this.#link(file)
@@ -106,11 +115,11 @@ class Compilation {
     return file
   }
 
-  #declare(source: SourceFile): DeclaredFile {
+  #declare(source: SourceFile, implicitImports: readonly string[] = []): DeclaredFile {
     const { dependency, optionDependency } = source.proto
     const names = new Set<string>()
     const imports = new Set<DeclaredFile>()
-    for (const name of [...dependency, ...optionDependency]) {
+    for (const name of [...dependency, ...optionDependency, ...implicitImports]) {
       if (names.has(name)) addWarning(source, () => `The file ${quoted(name)} is imported twice. Remove one import`)
       if (!isBuiltIn(name) && !this.#references.has(name))
         addWarning(
