@@ -76,7 +76,7 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   const subject = () => ':.eu:orders-value'
   const named = (field: string) => ({ ...order(field), name: 'Item' })
   await registry.avro(named('buyer')).encode({ buyer: 'Ann' }, part)
-  const bytes = await registry.avro(named('book'), { subject }).encode({ book: 'Emma' }, part)
+  const bytes = (await registry.avro(named('book'), { subject }).encode({ book: 'Emma' }, part)) as Buffer
   await assert.rejects(async () => await registry.avro().decode(bytes, part), {
     code: 'invalid',
     message: /\/contexts\/.NAME/,
@@ -88,5 +88,5 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
 
   const references = [{ name: 'Item', subject: 'orders-value', version: 1 }]
   const list = registry.avro({ type: 'array', items: 'Item' }, { references, subject: () => ':.eu:lists' })
-  assert.deepEqual(await list.decode(await list.encode([{ book: 'Emma' }], part), part), [{ book: 'Emma' }])
+  assert.deepEqual(await list.decode((await list.encode([{ book: 'Emma' }], part)) as Buffer, part), [{ book: 'Emma' }])
 })
