@@ -139,12 +139,18 @@ groups:
           summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
           action: Move leaders to other brokers (ottla cluster balance), or add a broker.
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!="metadata-hold"} > 0
+        expr: ottla_background_task_failures{task!~"metadata-hold|expired-records"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: The background task {{ $labels.task }} is failing on {{ $labels.instance }}
           action: See the error in "ottla top" or in the console.
+      - alert: OttlaRecordsExpiredOnArrival
+        expr: increase(ottla_log_expired_on_arrival_records_total[15m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: Records that are older than their topic's retention have arrived on {{ $labels.instance }}
+          action: See the topic in "ottla top" or in the console. Set its retention.time.basis=append, and produce any deleted records again.
       - alert: OttlaMirrorStopped
         expr: ottla_mirror_failed_partitions > 0
         for: 1m

@@ -15,7 +15,7 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'delete.retention.ms':
     'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.',
   'deletion.protection':
-    'Whether the brokers reject requests to delete the topic or its records, to change its cleanup.policy, retention.ms or retention.bytes, or to disable its tiered storage.',
+    'Whether the brokers reject requests to delete the topic or its records, to change its cleanup.policy or a retention setting, or to disable its tiered storage.',
   'diskless.enable':
     'Whether records are written directly to the object store, and the brokers store only references to them. Cannot be changed after the topic is created.',
   'errors.deadletterqueue.group.enable':
@@ -62,6 +62,8 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'retention.bytes':
     'The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.',
   'retention.ms': 'A segment is deleted when its newest record is older than this; -1 for no limit.',
+  'retention.time.basis':
+    'What retention.ms applies to: "timestamp" is the newest timestamp in a segment, as in Kafka; "append" is the time of its last append, which protects a backfill of old records.',
   'segment.bytes': 'The maximum size of a segment. The log rolls to a new segment before it exceeds this.',
   'segment.index.bytes':
     'The maximum size of the offset index and of the time index of a segment. A full index rolls the segment.',

@@ -1,6 +1,8 @@
 /** Settings that are not in Kafka's tables: Ottla's own, and those that Kafka's authorizer reads directly. */
 import { anyItems, boolean, type ConfigKey, int, list, long, password, string } from './key.ts'
 
+const TIME_BASES = ['timestamp', 'append']
+
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('allow.everyone.if.no.acl.found', 'false'),
   // These settings configure the console of `ottla start`.
@@ -36,6 +38,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
+  string('log.retention.time.basis', 'timestamp', { update: 'cluster-wide', valid: { oneOf: TIME_BASES } }),
   boolean('log.write.caching', 'false', { update: 'cluster-wide' }),
   boolean('metrics.partitions', 'true', { update: 'cluster-wide' }),
   // The value is sensitive because it may contain a password.
@@ -66,6 +69,7 @@ export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
   string('mirror.link', null, { internal: true }),
   string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] } }),
   string('mirror.source.id', null, { internal: true }),
+  string('retention.time.basis', 'timestamp', { from: ['log.retention.time.basis'], valid: { oneOf: TIME_BASES } }),
   long('share.delivery.delay.ms', '0', { min: 0 }),
   boolean('write.caching', 'false', { from: ['log.write.caching'] }),
 ]

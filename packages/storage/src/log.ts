@@ -95,6 +95,7 @@ export class Log {
       const segment = segments.active
       writer.journaling = new JournaledRounds({ ...remembered, journal, disk, directory, tail, segment })
     }
+    logFiles.agesByAppend = settings.agesByAppend
     this.#logFiles = logFiles
     this.#state = state
     this.#producers = producers
@@ -229,6 +230,7 @@ export class Log {
   configure(settings: LogSettings): void {
     this.#settings = settings
     this.#state.isTiered = settings.isTiered
+    this.#logFiles.agesByAppend = settings.agesByAppend
     this.#writer.configure(settings)
     this.#segments.configure(settings)
     this.#producers.configure(settings)

@@ -6,8 +6,8 @@
  *
  * 1. start offset, for every cleanup policy: the segment ends at or below the log start offset, so no reader needs it.
  * 2. size, if the policy contains delete: the log is still at least `retention.bytes` in size without the segment.
- * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record has a timestamp, the
- *    file's modification time is used.
+ * 3. time, if the policy contains delete: the segment's largest timestamp is older than `retention.ms`. If no record has a timestamp, or
+ *    with `retention.time.basis=append`, the file's modification time is used.
  *
  * The active segment can be deleted too: the log then rolls, and continues with an empty segment. On a full disk the active segment is
  * retained.
@@ -17,7 +17,7 @@ import { assert } from '@ottla/base'
 export interface RetainedSegment {
   readonly baseOffset: number
   readonly bytes: number
-  /** The largest timestamp, or the file's modification time if no record has a timestamp; null if the value has not been read yet. */
+  /** The largest timestamp or the file's modification time, as rule 3 says; null if the value has not been read yet. */
   readonly retentionTimeMs: number | null
 }
 

@@ -28,6 +28,8 @@ export interface LogSettings {
   readonly isTiered: boolean
   /** `write.caching`: whether written bytes are considered replicated before they are fsynced. Read by the log's owner. */
   readonly writeCaching: boolean
+  /** `retention.time.basis=append`: a segment's age is that of its last append, regardless of the timestamps of its records. */
+  readonly agesByAppend: boolean
   /** Whether new batches get header checksums (segment/header-checksums.ts), which earlier versions would not maintain. */
   readonly hasChecksums: boolean
 }
@@ -45,5 +47,6 @@ export const DEFAULT_LOG_SETTINGS: LogSettings = {
   producerIdExpirationMs: 86_400_000,
   isTiered: false,
   writeCaching: false,
+  agesByAppend: false,
   hasChecksums: true,
 }

@@ -18,6 +18,7 @@ const SHOWN_MS = {
   'coordinator-load': 15 * MINUTE_MS,
   'dead-letters': 15 * MINUTE_MS,
   'diskless-cache': UNTIL_RECOVERY,
+  'expired-records': 60 * MINUTE_MS,
   'file-deletion': 15 * MINUTE_MS,
   'internal-topics': MINUTE_MS,
   journal: 5 * MINUTE_MS,

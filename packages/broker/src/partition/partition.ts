@@ -21,6 +21,7 @@ import type { AppendOutcome, AppendRequest } from './leader/partition-requests.t
 import { type BatchSequence, sequenceOf } from './leader/rejected-batches.ts'
 import { LogStart } from './log-start.ts'
 import type { DeletionGate } from './maintenance/deletion-gate.ts'
+import type { ExpiredAppends } from './maintenance/expired-appends.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import type { History, RemoteRecords, RemoteStorage, TieredPartition } from './remote/remote-records.ts'
@@ -74,6 +75,7 @@ export interface PartitionCluster extends LeaderCluster {
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<void>
   readonly deletionGate: Pick<DeletionGate, 'permits'>
+  readonly expiredAppends: Pick<ExpiredAppends, 'add' | 'forget'>
   /** Called when a follower has a new log start offset that it has not reported to the leader yet. */
   readonly logStartMoved: (partition: Partition) => void
   /** Called when the controller must bump the leader epoch of a partition that this broker leads. */
@@ -391,6 +393,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       appendError: () => this.appendError,
       onRejected: (batch, error) => this.noteRejected(batch, error),
       onLostMarker: (producerId) => this.transactions.reportLostMarker(producerId),
+      onExpired: (batch) => this.#cluster.expiredAppends.add(this.topicName, batch),
     })
   }
 
@@ -480,6 +483,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#rules = rules
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
+    if (rules.expiresAfterMs !== before.expiresAfterMs) this.#cluster.expiredAppends.forget(this.topicName)
     // The image that enables tiering may be the first that this broker has received in a long time, so other brokers may already have
     // uploaded segments.
     if (before.remote === null && this.isTiered) {

@@ -15,6 +15,7 @@ import { type Held, lowerCheckpoints } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import { DeletionGate } from './maintenance/deletion-gate.ts'
 import { DirectoryHealth } from './maintenance/directory-health.ts'
+import { ExpiredAppends } from './maintenance/expired-appends.ts'
 import { LogRetention } from './maintenance/log-retention.ts'
 import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
 import type { Partition } from './partition.ts'
@@ -50,6 +51,7 @@ export class Partitions implements AsyncDisposable {
   readonly #removals: DelayedRemovals
   /** Applies retention, and counts the deleted segments and bytes. */
   readonly retention: LogRetention
+  readonly expiredAppends: ExpiredAppends
   readonly #deletionGate: DeletionGate
   readonly #replication: Replication
   readonly #held = new Map<string, (Held | undefined)[]>()
@@ -78,6 +80,7 @@ export class Partitions implements AsyncDisposable {
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
     this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
+    this.expiredAppends = new ExpiredAppends(options)
     this.retention = new LogRetention({ ...options, held })
     this.health = new DirectoryHealth({ ...options, held })
     this.lostFiles = new LostFiles({ ...options, held, onEmptied: (directory) => void this.health.probe(directory) })
@@ -109,6 +112,7 @@ export class Partitions implements AsyncDisposable {
       lowerCheckpoints: (partition, offset) => lowerCheckpoints(this.#heldOf(partition), offset),
       advanceLogStart: (partition, offset) => this.#advanceLogStart(partition, offset),
       deletionGate: this.#deletionGate,
+      expiredAppends: this.expiredAppends,
     })
   }
 
@@ -364,6 +368,7 @@ export class Partitions implements AsyncDisposable {
   #removeTopic(topic: TopicImage): void {
     const held = this.#held.get(topic.id) ?? []
     this.#held.delete(topic.id)
+    this.expiredAppends.forget(topic.name)
     const unopened = topic.partitions.map(({ index }) => index).filter((index) => this.#opener.forget(topic, index))
     this.#discardUnopened(
       topic,

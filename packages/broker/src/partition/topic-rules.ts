@@ -35,6 +35,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
   const compression = compressionOf(config.text('compression.type'))
   const compacted = config.compacted && !isTiered(topic, config)
   const isMirror = topic.configs.has('mirror.link')
+  const expires = config.deleted && config.retentionMs >= 0 && !agesByAppend(config)
   return {
     maxMessageBytes: config.number('max.message.bytes'),
     maxDecompressedMessageBytes: config.number('max.decompressed.message.bytes'),
@@ -48,6 +49,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     compressionLevel: levelOf(config, compression),
     schemas: schemaRules(topic, config),
     isMirror,
+    expiresAfterMs: expires ? config.retentionMs : Number.POSITIVE_INFINITY,
     minInSyncReplicas: config.number('min.insync.replicas'),
     throttle: {
       leader: throttledReplicas(config.list('leader.replication.throttled.replicas')),
@@ -128,11 +130,16 @@ export function logSettings(
     fileDeleteDelayMs: config.number('file.delete.delay.ms'),
     producerIdExpirationMs: broker.producerIdExpirationMs,
     isTiered: isTiered(topic, config),
+    agesByAppend: agesByAppend(config),
     // The broker's write caching default does not apply to the transaction log, because a power failure must not lose a transaction's state
     // while keeping its records.
     writeCaching:
       config.boolean('write.caching') && (topic.name !== '__transaction_state' || topic.configs.has('write.caching')),
   }
+}
+
+function agesByAppend(config: TopicConfig): boolean {
+  return config.text('retention.time.basis') === 'append'
 }
 
 function compressionOf(value: string | null): Codec | 'producer' {

@@ -35,6 +35,7 @@ export function aloneInCluster(): PartitionCluster {
     lowerCheckpoints: unexpected,
     advanceLogStart: unexpected,
     deletionGate: { permits: async () => true },
+    expiredAppends: { add: () => {}, forget: () => {} },
     logStartMoved: unexpected,
     epochNeeded: unexpected,
     outOfSpace: unexpected,

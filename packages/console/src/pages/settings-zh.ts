@@ -13,8 +13,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The zstd level when the broker compresses.': 'Broker 进行压缩时 zstd 的级别。',
   'How long a tombstone is retained after the compaction that removes the older records of its key; up to three days longer while a replica is out of sync.':
     '压缩删除某个键的旧消息之后，其墓碑消息还会保留多久；有副本未同步时最多再延长三天。',
-  'Whether the brokers reject requests to delete the topic or its records, to change its cleanup.policy, retention.ms or retention.bytes, or to disable its tiered storage.':
-    'Broker 是否拒绝删除该主题或其消息、修改其 cleanup.policy、retention.ms 或 retention.bytes，以及关闭其分层存储。',
+  'Whether the brokers reject requests to delete the topic or its records, to change its cleanup.policy or a retention setting, or to disable its tiered storage.':
+    'Broker 是否拒绝删除该主题或其消息、修改其 cleanup.policy 或保留设置，以及关闭其分层存储。',
   'How long the files of a deleted segment remain on disk.': '日志段被删除后，其文件还会在磁盘上保留多久。',
   'Forces an fsync after this many records. Records written with acks=all are fsynced before they are acknowledged, unless write.caching is set.':
     '每写入这么多条消息就强制同步到磁盘。除非设置了 write.caching，以 acks=all 写入的消息总是先同步再确认。',
@@ -41,6 +41,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'Whether the disk space of a new segment is allocated in advance.': '新的日志段是否立即占用其全部磁盘空间。',
   'The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.':
     '分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。',
+  'What retention.ms applies to: "timestamp" is the newest timestamp in a segment, as in Kafka; "append" is the time of its last append, which protects a backfill of old records.':
+    'retention.ms 以什么时间为准：“timestamp”是日志段中最新的时间戳，与 Kafka 相同；“append”是日志段最后一次追加的时间，可保护回填的旧消息。',
   'A segment is deleted when its newest record is older than this; -1 for no limit.':
     '日志段中最新的消息早于这段时间时，删除该日志段；-1 表示从不删除。',
   'The maximum size of a segment. The log rolls to a new segment before it exceeds this.':

@@ -159,9 +159,20 @@ function* failingTasks({ failures = [] }: Found): Generator<Problem> {
       message: `Background task ${task} is failing on broker ${nodeId}: ${reason}`,
       advice: task === 'link' ? `Run: ottla link describe ${subject.split(' ')[0]}` : 'Check the broker log.',
       page: '/brokers',
+      ...(task === 'expired-records' && expiredRecords([...new Set(all.map((one) => one.subject))])),
       code: 'task-failing',
       values: { broker: String(nodeId), task, reason },
     }
+  }
+}
+
+function expiredRecords(topics: readonly string[]): Pick<Problem, 'message' | 'advice' | 'page'> {
+  const topic = topics[0]!
+  const which = topics.length === 1 ? `Topic ${topic} has` : `${topics.length} topics, including ${topic}, have`
+  return {
+    message: `${which} accepted records that are older than retention.ms, so retention may delete them at once.`,
+    advice: `To keep such records, run: ottla topic alter ${topic} --set retention.time.basis=append`,
+    page: `/topics/${encodeURIComponent(topic)}`,
   }
 }
 

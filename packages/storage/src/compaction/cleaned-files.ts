@@ -34,6 +34,8 @@ export interface CleanedFilesOptions {
   /** Whether any source segment has a transaction index. If so, a new index replaces the old one, even if the new index is empty. */
   readonly hasTransactionIndex: boolean
   readonly hasChecksums: boolean
+  /** The modification time of the last source segment. The new segment inherits it, as in Kafka, because retention may depend on it. */
+  readonly modifiedMs: number | undefined
 }
 
 export class CleanedFiles {
@@ -87,8 +89,9 @@ export class CleanedFiles {
 
   /** Fsyncs and closes all files, yielding between the steps. */
   *finish(): Generator<JobStep<never>> {
-    const { disk, directory, hasTransactionIndex, hasChecksums } = this.#options
+    const { disk, directory, hasTransactionIndex, hasChecksums, modifiedMs } = this.#options
     this.#flush()
+    if (modifiedMs !== undefined) disk.setModified(this.#file.path, modifiedMs)
     this.#file.syncNow()
     this.#file.close()
     yield { cost: 0 }

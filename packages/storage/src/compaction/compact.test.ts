@@ -506,3 +506,17 @@ test('a compaction is aborted and marks no offsets as clean if the log is trunca
   threads.onEnded = () => void log.changes.truncateTo(2)
   assert.equal((await compacted(log, fixture, { threads })).kind, 'overtaken')
 })
+
+test('a compacted segment has the modification time of its last source, and header checksums', async () => {
+  const fixture = compactionFixture()
+  const log = await logOf(fixture, ['a=1', 'a=2', 'b=1'])
+  const pathOf = (offset: number): string => `${DIRECTORY}/${String(offset).padStart(20, '0')}.log`
+  fixture.disk.setModified(pathOf(2), NOW_MS - 5000)
+  await compacted(log, fixture)
+  assert.equal(fixture.disk.stat(pathOf(0))!.modifiedMs, NOW_MS - 5000)
+  const file = fixture.disk.open(pathOf(0))
+  file.write(Buffer.of(1), 15)
+  file.close()
+  await assert.rejects(contents(log, fixture), /does not match its checksum/)
+  await assert.rejects(compacted(log, fixture), /does not match its checksum/)
+})

@@ -9,6 +9,8 @@ export class LogFiles {
   readonly syncs: SyncQueue
   /** Whether the log is closed or deleted. Its paths may now belong to another log, so no more files are opened. */
   isClosed = false
+  /** See `LogSettings`. */
+  agesByAppend = false
 
   constructor(options: { disk: Disk; directory: string; openSegments: OpenSegments; syncs: SyncQueue }) {
     this.disk = options.disk

@@ -17,7 +17,7 @@ export function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSett
   const { firstTimestamp } = active
   // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll within a second.
   const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
-  const coveredMs = areInMs ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
+  const coveredMs = areInMs && !settings.agesByAppend ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
   if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true
   const offsetEntriesMax = Math.floor(settings.segmentIndexBytes / OFFSET_ENTRY_BYTES)
   const timeEntriesMax = Math.floor(settings.segmentIndexBytes / TIME_ENTRY_BYTES)

@@ -88,7 +88,7 @@ export class Segment {
   #loading: Promise<void> | null = null
   /** The largest timestamp in the segment. Null until the segment is loaded or appended to. */
   #largestTimestamp: number | null = null
-  /** The modification time of the segment file, or null if it must be read again. */
+  /** The modification time of the segment file, which is the time of its last append. Compaction preserves it. Null if it must be read again. */
   #lastChangeMs: number | null = null
   /** The largest timestamp of the first batch; null if it must be read first, −1 if it has none. */
   #firstTimestamp: number | null = null
@@ -375,7 +375,7 @@ export class Segment {
   /** Returns the first and the largest timestamp. The segment must be loaded, and its first batch must be written. */
   async timestamps(): Promise<SegmentTimestamps> {
     await this.learnRetentionTime()
-    return { firstMs: this.firstTimestamp, largestMs: this.retentionTimeMs ?? this.createdMs }
+    return { firstMs: this.firstTimestamp, largestMs: this.#newestRecordMs ?? this.createdMs }
   }
 
   /** The largest timestamp in the segment; −1 if there is none, null if the segment must be loaded first. */
@@ -385,6 +385,10 @@ export class Segment {
 
   /** The timestamp that retention (retention.ts) uses, or null if `learnRetentionTime` must read it first. */
   get retentionTimeMs(): number | null {
+    return this.#logFiles.agesByAppend ? this.#lastChangeMs : this.#newestRecordMs
+  }
+
+  get #newestRecordMs(): number | null {
     const largest = this.largestTimestamp
     return largest === null || largest >= 0 ? largest : this.#lastChangeMs
   }
@@ -398,7 +402,9 @@ export class Segment {
     }
     const largest = this.largestTimestamp
     if (largest === null) return false
-    if (largest < 0) this.#lastChangeMs = this.#logFiles.disk.stat(this.path(LOG_SUFFIX))?.modifiedMs ?? this.createdMs
+    if (largest < 0 || this.#logFiles.agesByAppend) {
+      this.#lastChangeMs = this.#logFiles.disk.stat(this.path(LOG_SUFFIX))?.modifiedMs ?? this.createdMs
+    }
     return true
   }
 

@@ -8,7 +8,7 @@ import { ProtocolError } from '@ottla/protocol'
 type Values = ReadonlyMap<string, string>
 
 const SETTING = 'deletion.protection'
-const RETENTION_SETTINGS = ['cleanup.policy', 'retention.ms', 'retention.bytes']
+const RETENTION_SETTINGS = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'retention.time.basis']
 
 export function isProtected(configs: Values): boolean {
   return configs.get(SETTING)?.trim().toLowerCase() === 'true'

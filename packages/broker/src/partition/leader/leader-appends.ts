@@ -10,8 +10,10 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import {
+  batchMaxTimestamp,
   batchProducerEpoch,
   batchProducerId,
+  batchRecordCount,
   batchSize,
   buildEndTransactionBatch,
   type Scratch,
@@ -34,6 +36,14 @@ export interface LeaderRules extends AppendRules {
   /** Whether the topic mirrors a topic in another cluster (`mirror.link`), and so rejects producers. */
   readonly isMirror: boolean
   readonly minInSyncReplicas: number
+  /** Retention may delete a record whose timestamp is older than this. Infinity if retention ignores timestamps. */
+  readonly expiresAfterMs: number
+}
+
+export interface ExpiredBatch {
+  readonly records: number
+  /** The age of the newest record. */
+  readonly ageMs: number
 }
 
 /** The part of `LeaderRole` that the append path needs. */
@@ -60,6 +70,8 @@ export interface LeaderAppendsOptions {
   readonly onRejected: (batch: BatchSequence, error: ErrorName) => void
   /** Called when an abort marker was appended in place of a transaction's lost marker. See `forgottenTransaction`. */
   readonly onLostMarker: (producerId: number) => void
+  /** Called when a batch was appended whose records are all past their retention already. */
+  readonly onExpired: (batch: ExpiredBatch) => void
 }
 
 const IS_MIRROR = 'The topic is a mirror of another cluster and read-only until it is promoted (ottla link promote)'
@@ -77,6 +89,7 @@ export class LeaderAppends {
   readonly #appendError: () => ErrorName | null
   readonly #onRejected: LeaderAppendsOptions['onRejected']
   readonly #onLostMarker: (producerId: number) => void
+  readonly #onExpired: LeaderAppendsOptions['onExpired']
 
   constructor(leader: AppendingLeader, options: LeaderAppendsOptions) {
     this.#leader = leader
@@ -89,6 +102,7 @@ export class LeaderAppends {
     this.#appendError = options.appendError
     this.#onRejected = options.onRejected
     this.#onLostMarker = options.onLostMarker
+    this.#onExpired = options.onExpired
   }
 
   append(request: AppendRequest): AppendOutcome {
@@ -153,8 +167,15 @@ export class LeaderAppends {
     if (log.isOffline) return rejectBatch('KAFKA_STORAGE_ERROR')
     if (baseOffset === this.#leader.epochStartOffset) this.#probes?.reach('leader.first-append')
     if (request.guard !== undefined) this.guards.begun(producerId, batchProducerEpoch(batch, at))
+    this.#reportIfExpired(batch, at, nowMs)
     this.#leader.appended(request, baseOffset)
     return { kind: 'appended', baseOffset, logAppendTimeMs }
+  }
+
+  #reportIfExpired(batch: Buffer, at: number, nowMs: number): void {
+    const timestampMs = batchMaxTimestamp(batch, at)
+    if (timestampMs < 0 || nowMs - timestampMs <= this.#leader.rules.expiresAfterMs) return
+    this.#onExpired({ records: batchRecordCount(batch, at), ageMs: nowMs - timestampMs })
   }
 
   /**

@@ -107,7 +107,7 @@ interface Decision {
    * The retention settings used for this decision. If they change before the deletion, the decision is discarded and is recomputed at the
    * next check: an operator may have reverted a mistaken limit, or the segments may have to be uploaded first.
    */
-  readonly rules: Pick<PartitionRules, 'retention' | 'remote'>
+  readonly rules: Pick<PartitionRules, 'retention' | 'remote' | 'expiresAfterMs'>
   /** The value of `Log.truncations` at the time of the decision. After another truncation, the same offsets may hold different records. */
   readonly truncations: number
 }
@@ -483,8 +483,8 @@ function rulesOf(partition: Partition): RetentionRules {
   return hasAll ? retention : { ...retention, retentionMs: -1 }
 }
 
-function limitsOf({ rules: { retention, remote } }: Partition): Decision['rules'] {
-  return { retention, remote }
+function limitsOf({ rules: { retention, remote, expiresAfterMs } }: Partition): Decision['rules'] {
+  return { retention, remote, expiresAfterMs }
 }
 
 /**

@@ -51,6 +51,7 @@ export interface ReplicationOptions extends WithProbes, Omit<ReplicaFetchersOpti
   readonly lowerCheckpoints: (partition: Partition, offset: number) => Promise<void>
   readonly advanceLogStart: (partition: Partition, offset: number) => Promise<unknown>
   readonly deletionGate: PartitionCluster['deletionGate']
+  readonly expiredAppends: PartitionCluster['expiredAppends']
 }
 
 /**
@@ -100,6 +101,7 @@ export class Replication implements AsyncDisposable {
       lowerCheckpoints: options.lowerCheckpoints,
       advanceLogStart: async (partition, offset) => void (await options.advanceLogStart(partition, offset)),
       deletionGate: options.deletionGate,
+      expiredAppends: options.expiredAppends,
       logStartMoved: (partition) => this.#fetchers.changed(partition),
       epochNeeded: () => this.failedLogReports.logFailed(),
       outOfSpace: () => this.failedLogReports.logFailed(),
