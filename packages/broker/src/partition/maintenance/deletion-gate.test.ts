@@ -65,3 +65,12 @@ test('a stopping broker deletes nothing, even on a nearly full disk', async () =
   await time.run(60_000)
   assert.deepEqual(events(), [])
 })
+
+test('a short outage delays a round, and is not reported', async () => {
+  const { time, store, permits, events } = fixture()
+  store.isCurrent = false
+  time.after(CONFIRMATION_MS_MAX / 2, () => {
+    store.isCurrent = true
+  })
+  assert.deepEqual([await permits(), events()], [true, []])
+})

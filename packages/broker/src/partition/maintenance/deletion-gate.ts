@@ -11,14 +11,14 @@
 import { type Deferred, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
 
 /** How long a round waits for the metadata store before deletion is paused. */
 export const CONFIRMATION_MS_MAX = 5_000
 /** A long round confirms the image again after this time. */
 export const CONFIRMATION_AGE_MS_MAX = 10_000
-/** The interval between attempts to confirm the image while deletion is paused. */
-const RETRY_MS = 1_000
+/** The interval between attempts to confirm the image. */
+const RETRY_MS = 500
 /** With a smaller fraction of free space, a disk is nearly full. */
 const FREE_SHARE_MIN = 0.05
 
@@ -41,6 +41,7 @@ export class DeletionGate implements Disposable {
   /** Resolves when the confirmation in flight has ended or timed out. Null if there is none. */
   #confirming: Deferred<void> | null = null
   #timer: Timer | null = null
+  readonly #closed = new AbortController()
 
   constructor(options: DeletionGateOptions) {
     this.#options = options
@@ -63,27 +64,32 @@ export class DeletionGate implements Disposable {
   /** Permits no further deletion. */
   [Symbol.dispose](): void {
     this.#state = 'closed'
+    this.#closed.abort()
     this.#timer?.cancel()
     this.#confirming?.resolve()
   }
 
+  /** Retries until the image is confirmed. A short outage, or a session that is still starting, only delays the waiting rounds. */
   async #confirm(): Promise<void> {
     const { confirm, clock, timers } = this.#options
-    const startMs = clock.monotonicMs()
+    const { signal } = this.#closed
     const confirming = deferred<void>()
     this.#confirming = confirming
     this.#timer = timers.after(CONFIRMATION_MS_MAX, () => {
       this.#pause()
       confirming.resolve()
     })
-    const isCurrent = await confirm()
+    while (!signal.aborted) {
+      const startMs = clock.monotonicMs()
+      if ((await confirm()) && !signal.aborted) {
+        this.#resume(startMs)
+        break
+      }
+      await pause(RETRY_MS, { timers, signal })
+    }
     this.#timer.cancel()
     this.#confirming = null
     confirming.resolve()
-    if (this.#state === 'closed') return
-    if (isCurrent) return this.#resume(startMs)
-    this.#pause()
-    this.#timer = timers.after(RETRY_MS, () => void this.#confirm())
   }
 
   #pause(): void {
