@@ -52,6 +52,9 @@ for (const [what, source, expected] of [
   ['a failed hook', "describe('s', () => { before(() => { throw new Error('no hook') }); test('t') })", /no hook/],
   ['an unhandled rejection', "test('t', async () => { await 0; Promise.reject(new Error('lost')) })", /lost/],
   ['an error after the last test', "test('t', () => void setTimeout(() => { throw new Error('late') }))", /late/],
+  ['a todo test that passes', "test('t', (t) => t.todo('Issue'))", /This todo test passes/],
+  ['a todo test that crashes', "test('t', (t) => { t.todo('Issue'); missing() })", /missing is not defined/],
+  ['a failure before the todo mark', "test('t', (t) => { t.assert.fail('setup'); t.todo('Issue') })", /setup/],
   ['a killed process', "test('t', () => process.kill(process.pid, 'SIGKILL'))", /Ended with SIGKILL/],
   ['an exit with code 0 before the tests have ended', "test('t', () => process.exit(0))", /before its tests/],
 ] as const) {
@@ -61,6 +64,12 @@ for (const [what, source, expected] of [
     assert.match(text, expected)
   })
 }
+
+test('a todo test whose assertion fails is reported as a known issue', async (t) => {
+  const { text, last } = await run([testJob(t, "test('t', (t) => { t.todo('Issue'); t.assert.equal(1, 2) })")])
+  assert.equal(last, '0 passed, 0 failed, 1 skipped')
+  assert.match(text, /known issue: Issue/)
+})
 
 test('stops a job that hangs', async () => {
   const { text } = await run([{ name: 'hangs', command: ['sleep', '60'], cores: 1 }], 1)

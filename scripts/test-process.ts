@@ -45,12 +45,25 @@ function disablePromiseTracking(): void {
 }
 
 function onPass({ name, file = '', skip, todo, details }: EventData.TestPass): void {
-  const reason = skip ?? todo ?? false
+  const reason = skip ?? false
   if (reason !== false) emit({ kind: 'skipped', name, file, detail: reason === true ? 'no reason given' : reason })
-  else if (details.type !== 'suite') emit({ kind: 'passed', name, file })
+  else if (todo !== undefined) {
+    emit({
+      kind: 'failed',
+      name,
+      file,
+      detail: 'This todo test passes. Remove its mark, and its entry in docs/reference/known-issues.md',
+    })
+    process.exitCode = 1
+  } else if (details.type !== 'suite') emit({ kind: 'passed', name, file })
 }
 
-function onFail({ name, file = '', details: { error } }: EventData.TestFail): void {
+function onFail({ name, file = '', todo, details: { error } }: EventData.TestFail): void {
+  // A todo test reproduces a known issue only if an assertion fails. Any other error means that the test is broken.
+  if (todo !== undefined && (error.cause as { code?: unknown } | undefined)?.code === 'ERR_ASSERTION') {
+    emit({ kind: 'skipped', name, file, detail: `known issue: ${todo}` })
+    return
+  }
   // The failed subtests have already been reported.
   if ('failureType' in error && error.failureType === 'subtestsFailed') return
   failedFiles.add(file)

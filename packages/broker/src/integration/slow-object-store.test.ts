@@ -30,9 +30,9 @@ const DISKLESS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 async function open(
   configs: Settings,
   delay: (fixture: BrokerFixture) => Promise<void>,
-  { partitions = PARTITIONS, memoryMiB = 48 } = {},
+  { partitions = PARTITIONS, memoryMiB = 48, more = {} } = {},
 ): Promise<BrokerFixture> {
-  const settings = TIERED_BROKER
+  const settings = { ...TIERED_BROKER, ...more }
   const first = await BrokerFixture.start({ settings })
   const { disk, time, content, network, objects } = first
   await first.createTopic(await first.connect(), 't', { partitions: partitions.length, configs })
@@ -368,3 +368,26 @@ for (const [kind, configs, delayMs, expectedMs] of [
     assert.equal(fixture.time.monotonicMs() - startMs, 1000 + expectedMs)
   })
 }
+
+test('a consumer of several partitions gets records within a minute if a download takes 25 s', async (t) => {
+  await using fixture = await open(TIERED, ({ time }) => time.sleep(25_000))
+  const { time } = fixture
+  const client = await fixture.connect({ allowsDelay: true })
+  const request = { maxWaitMs: 500, minBytes: 1, topics: [{ topic: 't', partitions: PARTITIONS.map(fromStart) }] }
+  let hasRecords = false
+  for (const endMs = time.monotonicMs() + 60_000; !hasRecords && time.monotonicMs() < endMs; await time.run(100)) {
+    const { responses } = await time.until(client.request(Fetch, 12, request))
+    hasRecords = responses[0]!.partitions.some(({ records }) => records?.length)
+  }
+  t.todo('A slow object store pauses consumers of many tiered partitions')
+  assert.equal(hasRecords, true)
+})
+
+test('a consumer of uncached diskless records gets them within a minute if a download takes 12 s', async (t) => {
+  const more = { 'diskless.cache.bytes': '0' }
+  await using fixture = await open(DISKLESS, ({ time }) => time.sleep(12_000), { more })
+  const consumers = await Array.fromAsync(PARTITIONS, (partition) => consume(fixture, { partition }))
+  await fixture.time.run(60_000)
+  t.todo('A slow object store stalls consumers of unmerged diskless records')
+  assert.notEqual(consumers.filter(({ hasRecords }) => hasRecords).length, 0)
+})

@@ -1,0 +1,37 @@
+/** Checks that the known issues and the `todo` tests match one to one. test-process.ts fails a `todo` test that passes. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { ROOT, testFiles } from './test-tiers.ts'
+
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
+
+/** These files have `todo` only in the tests of the test tools. */
+const TOOLS = /^scripts\/(known-issues|run-tests)\.test\.ts$/
+const MARK = /\bt\.todo\('([^'\\]+)'\)/g
+
+const issues = read('docs/reference/known-issues.md')
+  .split(/^### /m)
+  .slice(1)
+  .map((section) => ({ title: section.split('\n', 1)[0]!, section }))
+const sources = testFiles()
+  .filter((path) => !TOOLS.test(path))
+  .map((path) => ({ path, text: read(path) }))
+
+test('each known issue has a symptom and a workaround', () => {
+  for (const { title, section } of issues) assert.match(section, /^.+\n\n\w[\s\S]+\n\*\*Workaround:\*\* \S/, title)
+})
+
+test('each known issue has a todo test with its title, and each todo test has a known issue', () => {
+  const marks = sources.flatMap(({ text }) => Array.from(text.matchAll(MARK), ([, title]) => title!))
+  assert.deepEqual([...new Set(marks)].sort(), issues.map(({ title }) => title).sort())
+})
+
+test("a test is marked only by t.todo('TITLE'), so that a failure of its setup is not mistaken for the issue", () => {
+  const others = sources.filter(({ text }) => /\.todo\(|[{,]\s*todo\s*[:,}]/.test(text.replaceAll(MARK, '')))
+  assert.deepEqual(
+    others.map(({ path }) => path),
+    [],
+  )
+})
