@@ -144,6 +144,12 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd', LIBRDKAFKA],
   },
   {
+    name: 'keytool',
+    path: 'compat/keytool/run.ts',
+    summary: 'Tests keytool’s keystores and renewed certificates on three brokers, with Java as the client',
+    needs: ['Java', 'openssl', 'etcd'],
+  },
+  {
     name: 'streams',
     path: 'chaos/streams/run.ts',
     usage: '[--kafka] [--seconds 60] [--seed 1]',
