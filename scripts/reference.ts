@@ -1,6 +1,6 @@
 /**
  * Writes the generated pages of docs/reference/: api/ from the declarations that the package exports and their comments, and the pages of
- * settings, metrics, commands and HTTP routes from the tables that the code uses:
+ * settings, metrics, commands and HTTP routes from the tables that the code uses, and the values of the limits from their constants:
  *
  *     npm run reference
  *
@@ -14,11 +14,13 @@ import { commandsPage } from './reference-commands.ts'
 import { type Entry, EntryWriter } from './reference-entries.ts'
 import { Declarations, type Export } from './reference-exports.ts'
 import { httpPage } from './reference-http.ts'
+import { limitsPage } from './reference-limits.ts'
 import { metricsPage } from './reference-metrics.ts'
 import { settingsPage } from './reference-settings.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
 
 const FOLDER = 'docs/reference/api'
+const LIMITS = 'docs/reference/limits.md'
 
 interface Page {
   readonly file: string
@@ -156,20 +158,24 @@ export function referenceOf(units: readonly SourceUnit[]): Reference {
 }
 
 /** The text of each generated page, by its path. */
-async function allPages(api: Reference): Promise<Map<string, string>> {
+async function allPages(
+  api: Reference,
+  { units, root }: { units: readonly SourceUnit[]; root: string },
+): Promise<Map<string, string>> {
   return new Map([
     ...Array.from(api.pages, ([file, text]) => [`${FOLDER}/${file}`, text] as const),
     ['docs/reference/settings.md', settingsPage()],
     ['docs/reference/metrics.md', await metricsPage()],
     ['docs/reference/commands.md', commandsPage()],
     ['docs/reference/http-api.md', httpPage()],
+    [LIMITS, limitsPage(readFileSync(join(root, LIMITS), 'utf8'), units)],
   ])
 }
 
 /** Reports problems in the checked-in pages. */
 export async function referenceFindings(units: readonly SourceUnit[], root: string): Promise<Finding[]> {
   const api = referenceOf(units)
-  const stale = [...(await allPages(api))].filter(
+  const stale = [...(await allPages(api, { units, root }))].filter(
     ([path, text]) => !existsSync(join(root, path)) || readFileSync(join(root, path), 'utf8') !== text,
   )
   const message = 'is out of date: run npm run reference'
@@ -208,10 +214,11 @@ ${rows.join('\n')}
 
 async function main(root: string): Promise<void> {
   const folder = join(root, FOLDER)
-  const api = referenceOf(readProject(root))
+  const units = readProject(root)
+  const api = referenceOf(units)
   mkdirSync(folder, { recursive: true })
   for (const file of readdirSync(folder)) if (!api.pages.has(file)) rmSync(join(folder, file))
-  for (const [path, text] of await allPages(api)) writeFileSync(join(root, path), text)
+  for (const [path, text] of await allPages(api, { units, root })) writeFileSync(join(root, path), text)
 }
 
 if (import.meta.main) await main(dirname(dirname(fileURLToPath(import.meta.url))))
