@@ -11,8 +11,9 @@ import { checkedFunction } from './options.ts'
  */
 export interface Aggregator<V, A, R = A> {
   start(): A
-  /** `timestampMs` is the value's event time. An application always passes it. */
-  add(accumulator: A, value: V, timestampMs?: number): A
+  add(accumulator: A, value: V): A
+  /** Replaces `add` in the aggregators that need event time. `add` gets no third argument, because it may be `Math.max`. @internal */
+  addAt?(accumulator: A, value: V, timestampMs: number): A
   /** Merges the accumulators of two sessions. Required only for session windows. */
   merge?(earlier: A, later: A): A
   /** Removes a value that was added. Required only for aggregating a grouped table. */
@@ -114,7 +115,7 @@ export function foldOf(
   }
   const fold: Fold = {
     start: () => aggregator.start(),
-    add: (accumulator, value, timestampMs) => checked(aggregator.add(accumulator, value, timestampMs), 'add'),
+    add: aggregator.addAt ?? ((accumulator, value) => checked(aggregator.add(accumulator, value), 'add')),
     merge: (earlier, later) => checked(aggregator.merge!(earlier, later), 'merge'),
     subtract: (accumulator, value) => checked(aggregator.subtract!(accumulator, value), 'subtract'),
     result: (accumulator) =>

@@ -81,11 +81,14 @@ function ranking<V, R>({ version, of, limit, rankOf, precedes }: RankingOptions<
     if (ranked.length > limit) ranked.length = limit
     return ranked
   }
+  const addAt = (ranked: Ranked<R>, value: V, timestampMs: number): Ranked<R> =>
+    insert(ranked, rankOf(value, timestampMs), () => copyValue(select(value)) as R)
   return {
     version,
     start: () => [],
-    add: (ranked, value, timestampMs = 0) =>
-      insert(ranked, rankOf(value, timestampMs), () => copyValue(select(value)) as R),
+    // An aggregator that wraps this one has no event time to pass, so its values stay in the order of their arrival.
+    add: (ranked, value) => addAt(ranked, value, 0),
+    addAt,
     merge: (earlier, later) => later.reduce((ranked, [rank, value]) => insert(ranked, rank, () => value), earlier),
     result: (ranked) => ranked.slice(0, limit).map(([, value]) => value),
   }
