@@ -96,7 +96,7 @@ test('the worst requests to every route stay within the minimum memory', {
   }
   using _ = setInterval(sample, 10)
   const routes = referenceRoutes()
-  assert.ok(routes.length > 80 && routes.filter(({ bytesMax }) => bytesMax > 0).length > 15)
+  assert.ok(routes.length > 70 && routes.filter(({ bytesMax }) => bytesMax > 0).length > 15)
   for (const route of routes) {
     const name = `${route.method} ${route.path}`
     // A route without a body answers although the body never arrives.

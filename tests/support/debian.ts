@@ -3,7 +3,7 @@
  * Otherwise the tests are skipped with a message that names the missing package. With CI=true, a missing package is a failure, so that no
  * test is skipped unnoticed.
  */
-import { existsSync } from 'node:fs'
+import { existsSync, globSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PYTHON, run } from './processes.ts'
@@ -34,7 +34,13 @@ const TOOLS = {
   iptables: { package: 'iptables', works: () => ends('iptables', ['--version']) },
   'etcd-server': { package: 'etcd-server', works: () => ends('etcd', ['--version']) },
   chromium: { package: 'chromium-headless-shell', works: () => ends(CHROMIUM, ['--version']) },
+  nginx: { package: 'nginx', works: () => ends('/usr/sbin/nginx', ['-v']) },
+  'syslog-ng': {
+    package: 'syslog-ng-core syslog-ng-mod-http',
+    works: async () => globSync('/usr/lib/syslog-ng/*/libhttp.so').length > 0,
+  },
   prometheus: { package: 'prometheus', works: () => ends('promtool', ['--version']) },
+  spin: { package: 'spin gcc libc6-dev', works: () => ends('spin', ['-V']) },
   openssl: { package: 'openssl', works: () => ends('openssl', ['version']) },
   edict: { package: 'edict', works: async () => existsSync('/usr/share/edict/edict') },
   /** Needed to compile the benchmark's load generators. */
