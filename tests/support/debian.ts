@@ -97,7 +97,7 @@ export async function installTestPackages(): Promise<void> {
 }
 
 function packagesOf(names: readonly ToolName[]): string[] {
-  return names.flatMap((name) => TOOLS[name].package.split(' '))
+  return [...new Set(names.flatMap((name) => TOOLS[name].package.split(' ')))]
 }
 
 async function missingOf(names: readonly ToolName[]): Promise<ToolName[]> {
