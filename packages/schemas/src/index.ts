@@ -14,6 +14,6 @@ export {
   type SchemaWriter,
 } from './schema-kind.ts'
 export { isInRange, timeText } from './time-text.ts'
-export { type StoredTime, uuidText, type ValueMaker } from './value-maker.ts'
+export { type StoredTime, type Temporal, uuidText, type ValueMaker } from './value-maker.ts'
 export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'
 export { WrittenNumber } from './written-number.ts'

@@ -1,6 +1,7 @@
 /** Builds the JavaScript values that applications receive for decoded records. docs/develop/client.md has the table of types. */
 import { dateOf } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
+import { NANOSECOND_FIELDS } from './connect-types.ts'
 import { decimalText } from './decimal-text.ts'
 import { isInRange, timeText } from './time-text.ts'
 import type { StoredTime, ValueMaker } from './value-maker.ts'
@@ -11,8 +12,19 @@ import type { StoredTime, ValueMaker } from './value-maker.ts'
  */
 export type Longs = 'number' | 'bigint'
 
-export function plainValues(longs: Longs): ValueMaker<unknown> {
+export function plainValuesOf(options: {
+  readonly longs: Longs
+  readonly bigints?: readonly string[] | undefined
+  readonly connectTypes?: boolean | undefined
+}): ValueMaker<unknown> {
+  const { longs, bigints = [], connectTypes = false } = options
+  return plainValues(longs, connectTypes ? [...bigints, ...NANOSECOND_FIELDS] : bigints)
+}
+
+/** `bigints` names the fields whose 64-bit integers are bigints, whatever `longs` says. */
+export function plainValues(longs: Longs, bigints: readonly string[] = []): ValueMaker<unknown> {
   return {
+    forField: (name) => (bigints.includes(name) ? plainValues('bigint') : null),
     null: null,
     boolean: (value) => value,
     integer: (value, bits) => (bits === 64 && longs === 'bigint' ? BigInt(value) : safeInteger(value)),
@@ -43,7 +55,7 @@ function timeOf(value: number | bigint, time: StoredTime): unknown {
 
 function safeInteger(value: number | bigint): number {
   if (typeof value === 'number') return value
-  throw new FormatError(`${value} does not fit into a number: use longs: 'bigint'`)
+  throw new FormatError(`${value} does not fit into a number: use longs: 'bigint', or name its field in bigints`)
 }
 
 function objectOf(names: readonly string[], values: readonly unknown[]): object {

@@ -25,6 +25,10 @@ export interface KindOptions {
   /** The reader schema, or null to read each value with its writer schema. */
   readonly wanted: RegisteredSchema | null
   readonly longs: Longs
+  /** The names of the fields whose 64-bit integers are bigints. */
+  readonly bigints?: readonly string[] | undefined
+  /** Whether the logical types of Kafka Connect and Debezium are converted. Default: false. */
+  readonly connectTypes?: boolean | undefined
   /** The message to use from a Protobuf file, or null for the first. */
   readonly message: string | null
   /** The names of decoded Protobuf fields. Default: `json`. */

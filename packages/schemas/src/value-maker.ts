@@ -10,7 +10,14 @@ export interface StoredTime {
   /** `instant`: since the Unix epoch in UTC. `local`: the same without a time zone. `clock`: since midnight. `date`: days since the Unix epoch. */
   readonly of: 'instant' | 'local' | 'clock' | 'date'
   readonly digits: SecondDigits
+  /** The stored values from which on a time is `-infinity` and `infinity`. */
+  readonly infinities?: readonly [bigint, bigint]
+  /** Whether 24:00:00 is a valid time of day. */
+  readonly hasEndOfDay?: boolean
 }
+
+/** A time that is readable as it is stored: as ISO 8601 text, or as a number of `microseconds`. */
+export type Temporal = StoredTime['of'] | 'zoned-clock' | 'interval' | 'microseconds'
 
 export interface ValueMaker<T> {
   readonly null: T
@@ -26,12 +33,16 @@ export interface ValueMaker<T> {
   string(value: string): T
   decimal(unscaled: bigint, scale: number): T
   time(value: number | bigint, time: StoredTime): T
+  /** Replaces `string` and `integer` for such a time. */
+  temporal?(text: string, type: Temporal): T
   list(items: T[]): T
   map(names: readonly string[], values: readonly T[]): T
   /** Called once for each type. The values come in the order of the names. */
   record(names: readonly string[]): (values: readonly T[]) => T
   /** Builds a value that is wrapped in its type name, because it could otherwise be mistaken for another branch of its union. */
   named(type: string, value: T): T
+  /** Returns another maker for the values in the fields of this name, or null. */
+  forField?(name: string): ValueMaker<T> | null
 }
 
 export function uuidText(bytes: Buffer): string {

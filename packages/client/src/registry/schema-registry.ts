@@ -36,6 +36,13 @@ export interface AvroOptions extends RegistryFormatOptions {
    * `number`.
    */
   readonly longs?: Longs
+  /** The names of the fields, at any depth, whose 64-bit integers are bigints although `longs` is `number`. Default: none. */
+  readonly bigints?: readonly string[]
+  /**
+   * Converts the logical types of Kafka Connect and Debezium: dates, times and decimals become strings, and the field `ts_ns` becomes a
+   * bigint. `send` accepts the same values. Default: false.
+   */
+  readonly connectTypes?: boolean
   /**
    * If a whole Avro schema is a decimal, reads and writes it with a length prefix, as Ottla 0.2.0 did. Set it for a topic that has such
    * records. Other clients cannot read this form. Default: false.
@@ -128,8 +135,8 @@ export class SchemaRegistry {
   }
 
   #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
-    const { longs = 'number', message = null, decimalPrefix, fieldNames, input } = options
-    const codec = { longs, message, decimalPrefix, fieldNames, input }
+    const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames, input } = options
+    const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames, input }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema
     const format = new RegistryFormat({ registry: this.#registry, type, schema: text, codec, options })
     return format as AsyncFormat<unknown> as AsyncFormat<T> & LateFormat<T>

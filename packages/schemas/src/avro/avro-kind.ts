@@ -1,7 +1,7 @@
 /** Encodes and decodes Avro values whose schemas are in a schema registry. */
 import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
-import { plainValues } from '../plain-values.ts'
+import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import {
   compiled,
@@ -22,11 +22,11 @@ export class AvroKind implements SchemaKind {
 
   constructor(options: KindOptions) {
     this.#options = options
-    this.#wanted = options.wanted === null ? null : typeOf(options.wanted)
+    this.#wanted = options.wanted === null ? null : this.#typeOf(options.wanted)
   }
 
   writer(schema: RegisteredSchema): SchemaWriter {
-    const type = typeOf(schema)
+    const type = this.#typeOf(schema)
     const write = (this.#isPrefixed(type) ? nestedWriter : avroWriter)(type, this.#options.input)
     const to = new ByteWriter()
     const encode = (value: unknown): Buffer => {
@@ -38,9 +38,9 @@ export class AvroKind implements SchemaKind {
   }
 
   reader(written: RegisteredSchema): Decode {
-    const type = compiled(() => typeOf(written))
+    const type = compiled(() => this.#typeOf(written))
     const read = (this.#isPrefixed(type) ? nestedReader : avroReader)(
-      plainValues(this.#options.longs),
+      plainValuesOf(this.#options),
       type,
       this.#wanted ?? type,
     )
@@ -54,11 +54,11 @@ export class AvroKind implements SchemaKind {
   #isPrefixed(type: AvroType): boolean {
     return this.#options.decimalPrefix === true && type.kind === 'bytes' && type.logical !== null
   }
-}
 
-function typeOf({ text, references }: RegisteredSchema): AvroType {
-  return parseAvro(
-    text,
-    references.map((reference) => reference.text),
-  )
+  /** JSON input is what `ottla consume --decode` prints, which has Connect's types converted. */
+  #typeOf({ text, references }: RegisteredSchema): AvroType {
+    const { connectTypes = this.#options.input === 'json' } = this.#options
+    const texts = references.map((reference) => reference.text)
+    return parseAvro(text, texts, { connectTypes })
+  }
 }

@@ -7,6 +7,7 @@
  */
 import { ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
+import { variableDecimal } from '../connect-types.ts'
 import { integerFromBytes } from '../decimal-text.ts'
 import { rejectPrefixedDecimal } from '../legacy/prefixed-decimal.ts'
 import { uuidText, type ValueMaker } from '../value-maker.ts'
@@ -138,11 +139,12 @@ class Compiler<T> {
   }
 
   #record(written: RecordType, wanted: RecordType): Read<T> {
+    if (written.isDecimal && wanted.isDecimal) return this.#variableDecimal()
     const make = this.#make.record(wanted.fields.map(({ name }) => name))
     const places = fieldPlaces(written, wanted)
     const steps = written.fields.map(({ type }, index): Read<T | undefined> => {
       const field = wanted.fields[places[index]!]
-      return field === undefined ? avroSkipper(type) : this.read(type, field.type)
+      return field === undefined ? avroSkipper(type) : this.#forField(field).read(type, field.type)
     })
     const missing = wanted.fields.flatMap((field, place) =>
       places.includes(place) ? [] : [{ place, read: this.#default(field, wanted) }],
@@ -162,13 +164,25 @@ class Compiler<T> {
     }
   }
 
+  #forField({ name }: AvroField): Compiler<T> {
+    const make = this.#make.forField?.(name) ?? null
+    return make === null ? this : new Compiler(make)
+  }
+
+  #variableDecimal(): Read<T> {
+    return (from) => {
+      const scale = Number(from.zigzag())
+      return variableDecimal(this.#make, from.take(Number(from.zigzag())), scale)
+    }
+  }
+
   /** Each record gets its own copy of the default, because the application may mutate it. */
   #default(field: AvroField, { name }: RecordType): () => T {
     if (field.default === undefined) {
       throw new FormatError(`the field "${field.name}" of ${name} is missing from the writer schema and has no default`)
     }
     const bytes = defaultBytes(field)
-    const read = this.read(field.type, field.type)
+    const read = this.#forField(field).read(field.type, field.type)
     return () => read(new ByteReader(bytes))
   }
 
@@ -211,6 +225,11 @@ class Compiler<T> {
       throw new FormatError(`the writer schema has ${written.kind}, but the reader schema has ${wanted.kind}`)
     }
     checkLogical(written, wanted)
+    const { temporal } = wanted
+    if (temporal !== undefined && make.temporal !== undefined) {
+      if (wanted.kind === 'long') return (from) => make.temporal!(String(from.zigzag()), temporal)
+      return (from) => make.temporal!(from.validText(Number(from.zigzag())), temporal)
+    }
     switch (wanted.kind) {
       case 'null':
         return () => make.null

@@ -1,6 +1,7 @@
 /** Parses Avro schemas. Names, namespaces and logical types are resolved once, so that the reader and the writer see a graph of types. */
 import { FormatError } from '../byte-reader.ts'
-import type { StoredTime } from '../value-maker.ts'
+import { connectType, VARIABLE_DECIMAL } from '../connect-types.ts'
+import type { StoredTime, Temporal } from '../value-maker.ts'
 
 export type Logical =
   | { readonly as: 'time'; readonly time: StoredTime }
@@ -12,6 +13,7 @@ export type PrimitiveKind = 'null' | 'boolean' | 'int' | 'long' | 'float' | 'dou
 export interface PrimitiveType {
   readonly kind: PrimitiveKind
   readonly logical: Logical | null
+  readonly temporal?: Temporal
 }
 
 interface NamedType {
@@ -36,6 +38,8 @@ export interface EnumType extends NamedType {
 export interface RecordType extends NamedType {
   readonly kind: 'record'
   readonly fields: readonly AvroField[]
+  /** Set for Debezium's record of a scale and an unscaled value, which is read as a decimal. */
+  readonly isDecimal?: true
 }
 
 export interface AvroField {
@@ -73,10 +77,10 @@ const IGNORED = /("[^"\\]*(?:\\.[^"\\]*)*"?)|^\ufeff|\/\/[^\n]*|\/\*[\s\S]*?(?:\
 
 /**
  * `references` are the schemas whose types this schema uses, in dependency order. Throws SyntaxError or FormatError if the schema is
- * invalid.
+ * invalid. With `connectTypes`, the logical types of Kafka Connect and Debezium are resolved too.
  */
-export function parseAvro(schema: string, references: readonly string[] = []): AvroType {
-  const parser = new Parser()
+export function parseAvro(schema: string, references: readonly string[] = [], { connectTypes = true } = {}): AvroType {
+  const parser = new Parser(connectTypes)
   for (const reference of references) parser.typeOf(readJson(reference), '')
   const type = parser.typeOf(readJson(schema), '')
   parser.end()
@@ -102,6 +106,11 @@ class Parser {
   readonly #named = new Map<string, AvroType>()
   /** Types that are used before they are defined. */
   readonly #awaited: { readonly type: AvroType; readonly names: readonly string[] }[] = []
+  readonly #connectTypes: boolean
+
+  constructor(connectTypes: boolean) {
+    this.#connectTypes = connectTypes
+  }
 
   /** `namespace` is that of the enclosing type. */
   typeOf(schema: unknown, namespace: string): AvroType {
@@ -119,8 +128,18 @@ class Parser {
       case 'map':
         return { kind: 'map', values: this.typeOf(schema['values'], namespace) }
       default:
-        return primitive(schema['type'], schema) ?? this.typeOf(schema['type'], namespace)
+        return this.#primitive(schema) ?? this.typeOf(schema['type'], namespace)
     }
+  }
+
+  /** Avro's own logical type takes precedence over that of Connect. */
+  #primitive(schema: Json): PrimitiveType | null {
+    const type = primitive(schema['type'], schema)
+    const own = this.#connectTypes && type?.logical === null ? connectType(schema['connect.name'], type.kind) : null
+    if (own === null) return type
+    return own.time === undefined
+      ? { kind: own.stored, logical: null, temporal: own.temporal }
+      : { kind: own.stored, logical: { as: 'time', time: own.time } }
   }
 
   /** Throws FormatError if a type is missing. */
@@ -154,6 +173,7 @@ class Parser {
     const earlier = this.#named.get(named.name)
     this.#named.set(named.name, type)
     Object.assign(type, named, this.#definition(schema, namespace))
+    if (this.#connectTypes && isVariableDecimal(type)) Object.assign(type, { isDecimal: true })
     return earlier === undefined ? type : Object.assign(type, inherited(type, earlier))
   }
 
@@ -183,6 +203,11 @@ class Parser {
       default: value,
     }
   }
+}
+
+function isVariableDecimal(type: AvroType): boolean {
+  if (type.kind !== 'record' || type.name !== VARIABLE_DECIMAL) return false
+  return type.fields.map((field) => `${field.type.kind} ${field.name}`).join() === 'int scale,bytes value'
 }
 
 /**

@@ -6,6 +6,7 @@ import { nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
+import { decimalParts, isDecimalInput } from '../connect-types.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
 import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input } from '../json-input.ts'
@@ -87,7 +88,8 @@ class Compiler {
     this.#records.set(type, entry)
     const fields = type.fields.map((field) => ({ name: field.name, write: ignoringMethod(field, this.#field(field)) }))
     const names = new Set(fields.map(({ name }) => name))
-    entry.write = (to, value) => {
+    entry.write = (to, given) => {
+      const value = type.isDecimal && isDecimalInput(given) ? decimalRecord(given) : given
       if (!isRecord(type, value)) throw wrongType(`an object (${type.name})`, value)
       for (const name in value) if (!names.has(name) && value[name] !== undefined) throw unknownField(name, type)
       for (const { name, write } of fields) {
@@ -229,6 +231,11 @@ function isRecord({ fields }: RecordType, value: unknown): value is Properties {
   return hasProperties(value) || (tagOf(value) === 'Error' && fields.some(({ name }) => name === 'message'))
 }
 
+function decimalRecord(value: unknown): Properties {
+  const { unscaled, scale } = decimalParts(value)
+  return { scale, value: bytesOfInteger(unscaled) }
+}
+
 function fullName(type: AvroType): string | null {
   return type.kind === 'record' ? type.name : null
 }
@@ -254,7 +261,7 @@ function testOf(type: AvroType): (value: unknown) => boolean {
     case 'array':
       return Array.isArray
     case 'record':
-      return (value) => isRecord(type, value)
+      return (value) => isRecord(type, value) || (type.isDecimal === true && isDecimalInput(value))
     case 'map':
       return hasProperties
     case 'enum':
@@ -399,7 +406,7 @@ function uuidFrom(value: unknown): string {
 }
 
 function decimalBytes(logical: Logical, value: unknown): Buffer {
-  if (logical.as !== 'decimal' || !['string', 'number', 'bigint'].includes(typeof rounded(value))) {
+  if (logical.as !== 'decimal' || !isDecimalInput(value)) {
     throw wrongType('a decimal number as a string', value)
   }
   const { scale, precision } = logical

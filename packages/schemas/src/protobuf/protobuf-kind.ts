@@ -4,7 +4,7 @@ import protobuf from 'protobufjs'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import type { Input } from '../json-input.ts'
-import { plainValues } from '../plain-values.ts'
+import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { compiled, type Decode, type KindOptions, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
 import { type Check, resolutionCheck } from './protobuf-match.ts'
@@ -19,10 +19,11 @@ export class ProtobufKind implements SchemaKind {
   readonly #reader: MessageReader<unknown>
   readonly #wanted: protobuf.Type | null
 
-  constructor({ wanted, longs, message, fieldNames = 'json', input = 'values' }: KindOptions) {
+  constructor(options: KindOptions) {
+    const { wanted, message, fieldNames = 'json', input = 'values', connectTypes = false } = options
     this.#input = input
     this.#message = message
-    this.#reader = new MessageReader(plainValues(longs), { names: fieldNames, showsEmpty: true })
+    this.#reader = new MessageReader(plainValuesOf(options), { names: fieldNames, showsEmpty: true, connectTypes })
     this.#wanted = wanted === null ? null : this.#own(wanted).type
   }
 

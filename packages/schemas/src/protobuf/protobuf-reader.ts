@@ -1,5 +1,6 @@
 /** Decodes Protobuf messages with protobufjs. The decoded values are converted by a ValueMaker. */
 import protobuf, { type Field, type Message } from 'protobufjs'
+import { variableDecimal } from '../connect-types.ts'
 import { legacyAccessors } from '../legacy/field-names.ts'
 import type { ValueMaker } from '../value-maker.ts'
 import { fieldNames, type NameStyle } from './field-names.ts'
@@ -8,6 +9,8 @@ export interface MessageStyle {
   readonly names: NameStyle
   /** Whether empty lists and maps are included rather than omitted. */
   readonly showsEmpty: boolean
+  /** Whether the decimals of Kafka Connect and Debezium are converted. Default: true. */
+  readonly connectTypes?: boolean
 }
 
 type Stored = Readonly<Record<string, unknown>>
@@ -63,7 +66,7 @@ export class MessageReader<T> {
       key: field.name,
       name: nameOf.get(field)!,
       absent: this.#default(field),
-      read: this.#fieldReader(field),
+      read: this.#forField(field.name, nameOf.get(field)!).#fieldReader(field),
     }))
     const readFields = (stored: Stored): T => {
       const names: string[] = []
@@ -77,10 +80,20 @@ export class MessageReader<T> {
       const message = this.#make.map(names, values)
       return accessors === null ? message : Object.defineProperties(message, accessors)
     }
-    const read =
-      type.fullName === '.google.protobuf.Timestamp' ? (stored: Stored) => this.#timestamp(stored) : readFields
+    const read = this.#logicalReader(type) ?? readFields
     this.#readers.set(type, read)
     return read
+  }
+
+  #logicalReader(type: protobuf.Type): ((stored: Stored) => T) | null {
+    if (type.fullName === '.google.protobuf.Timestamp') return (stored) => this.#timestamp(stored)
+    if (this.#style.connectTypes === false || !isDecimalMessage(type)) return null
+    return ({ value, scale }) => variableDecimal(this.#make, Buffer.from(value as Uint8Array), Number(scale))
+  }
+
+  #forField(name: string, jsonName: string): MessageReader<T> {
+    const make = this.#make.forField?.(name) ?? this.#make.forField?.(jsonName) ?? null
+    return make === null ? this : new MessageReader(make, this.#style)
   }
 
   /** Returns the default of a field, because proto3 does not serialize a field that has its default value. */
@@ -137,6 +150,13 @@ export class MessageReader<T> {
     const time = BigInt(String(seconds ?? 0)) * NANOS_PER_SECOND + BigInt(String(nanos ?? 0))
     return this.#make.time(time, { of: 'instant', digits: 9 })
   }
+}
+
+/** Confluent's ProtobufConverter writes Connect's decimals as its own message, and declares Debezium's in each schema. */
+export function isDecimalMessage({ name, fullName, fields, fieldsArray }: protobuf.Type): boolean {
+  const isNamed =
+    fullName === '.confluent.type.Decimal' || (name === 'VariableScaleDecimal' && fieldsArray.length === 2)
+  return isNamed && fields['value']?.type === 'bytes' && fields['scale']?.type === 'int32'
 }
 
 /** In schemas that a registry generated from a descriptor, a map is a list of entry messages, which are included in message indexes. */

@@ -2,6 +2,8 @@
 import { getOrInsert, nearest } from '@ottla/base'
 import { msOfDate } from '@ottla/base/time'
 import protobuf, { type Field } from 'protobufjs'
+import { decimalParts, isDecimalInput } from '../connect-types.ts'
+import { bytesOfInteger } from '../decimal-text.ts'
 import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input } from '../json-input.ts'
 import { overridingNames } from '../legacy/field-names.ts'
@@ -9,7 +11,7 @@ import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { rounded } from '../written-number.ts'
 import { fieldNames } from './field-names.ts'
-import { isMapEntry } from './protobuf-reader.ts'
+import { isDecimalMessage, isMapEntry } from './protobuf-reader.ts'
 import { isClosed } from './protobuf-schema.ts'
 
 const NANOS_PER_MS = 1_000_000n
@@ -40,6 +42,7 @@ export class MessageWriter {
   #message(type: protobuf.Type, value: unknown, depth: number): Properties {
     if (depth > DEPTH_MAX) throw new ValueError('the values are nested too deeply')
     if (type.fullName === '.google.protobuf.Timestamp' && !hasProperties(value)) return timestamp(value)
+    if (isDecimalInput(value) && isDecimalMessage(type)) return decimal(type, value)
     if (!hasProperties(value)) throw wrongType(`an object (${type.name})`, value)
     const names = getOrInsert(this.#names, type, () => namesOf(type))
     // Without a prototype, protobufjs cannot mistake an inherited `constructor` for a field.
@@ -87,6 +90,12 @@ export class MessageWriter {
     if (resolvedType instanceof protobuf.Enum) return enumValue(resolvedType, value)
     return scalar(type, this.#input === 'json' ? fromJson(type, value) : value)
   }
+}
+
+function decimal(type: protobuf.Type, value: unknown): Properties {
+  const { unscaled, scale } = decimalParts(value)
+  const precision = 'precision' in type.fields ? { precision: String(unscaled).replace('-', '').length } : {}
+  return { value: bytesOfInteger(unscaled), scale, ...precision }
 }
 
 function namesOf(type: protobuf.Type): Names {

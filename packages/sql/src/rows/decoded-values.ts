@@ -1,5 +1,13 @@
 /** Converts Avro and Protobuf values to JSON text that DuckDB can cast losslessly to the column types. */
-import { decimalText, FormatError, isInRange, type StoredTime, timeText, type ValueMaker } from '@ottla/schemas'
+import {
+  decimalText,
+  FormatError,
+  isInRange,
+  type StoredTime,
+  type Temporal,
+  timeText,
+  type ValueMaker,
+} from '@ottla/schemas'
 import { numberJson } from '@ottla/schemas/display'
 import { type Digits, KIND, type Shape, widen } from './shape.ts'
 
@@ -19,9 +27,10 @@ export interface Members {
 }
 
 const NEEDS_ESCAPE = /[^ !#-[\]-\ud7ff]/
-const SECONDS_PER_DAY = 86_400
-/** The range of a 64-bit nanosecond timestamp, in seconds before and after the Unix epoch. */
-const NANOS_SECONDS_MAX = 9.2e9
+/** The range of a 64-bit nanosecond timestamp, before and after the Unix epoch. */
+const NANOS_MAX = 9.2e18
+const ISO_INTERVAL =
+  /^P(?:(?<years>-?\d+)Y)?(?:(?<months>-?\d+)M)?(?:(?<days>-?\d+)D)?(?:T(?:(?<hours>-?\d+)H)?(?:(?<minutes>-?\d+)M)?(?:(?<seconds>-?[\d.]+)S)?)?$/
 
 export function stringJson(text: string): string {
   return NEEDS_ESCAPE.test(text) ? JSON.stringify(text.toWellFormed()) : `"${text}"`
@@ -38,6 +47,7 @@ export function decodedValues({ keepsNanos }: { readonly keepsNanos: boolean }):
     string: stringJson,
     decimal: decimalOf,
     time: (value, time) => timeOf(value, time, keepsNanos),
+    temporal: (text, type) => stringJson(temporalText(text, type)),
     list: (items) => items,
     map: (names, values) => ({ is: 'members', names, values }),
     record: (names) => (values) => ({ is: 'members', names, values }),
@@ -84,12 +94,19 @@ function decimalOf(unscaled: bigint, scale: number): Decoded {
 }
 
 function timeOf(value: number | bigint, time: StoredTime, keepsNanos: boolean): Decoded {
-  const seconds = Number(value) / 10 ** time.digits
-  // Like PostgreSQL, DuckDB has a time of day 24:00:00.
-  if (time.of === 'clock' && seconds === SECONDS_PER_DAY) return '"24:00:00"'
-  const hasNanos = time.digits === 9
-  if (!isInRange(value, time) || (hasNanos && keepsNanos && Math.abs(seconds) > NANOS_SECONDS_MAX))
-    throw new FormatError('a date or time is out of range')
+  if (!isInRange(value, time)) throw new FormatError('a date or time is out of range')
   const text = timeText(value, time).replace('+', '')
-  return hasNanos && !keepsNanos && !/000Z?$/.test(text) ? { is: 'truncated', text } : `"${text}"`
+  if (time.digits < 9 || !text.includes('.')) return `"${text}"`
+  if (!keepsNanos) return /000Z?$/.test(text) ? `"${text}"` : { is: 'truncated', text }
+  if (Math.abs(Number(value)) > NANOS_MAX) throw new FormatError('a time is out of range for nanoseconds')
+  return `"${text}"`
+}
+
+/** Converts the text to DuckDB's notation. DuckDB fails the query if it is invalid. */
+function temporalText(text: string, type: Temporal): string {
+  if (type === 'microseconds') return `${text} microseconds`
+  if (type !== 'interval') return text.replace(/^\+/, '').replace(/Z$/, type === 'date' ? '' : '+00')
+  const parts = ISO_INTERVAL.exec(text)?.groups ?? {}
+  const units = Object.entries(parts).flatMap(([unit, count]) => (count === undefined ? [] : `${count} ${unit}`))
+  return units.length === 0 ? text : units.join(' ')
 }

@@ -7,7 +7,7 @@ import { type AvroType, avroReader, parseAvro } from '@ottla/schemas/avro'
 import { evolved, namesOf, withRenamedFields } from './avro-evolution.ts'
 import { type Decoded, decodedValues } from './decoded-values.ts'
 import { TOO_MANY_COLUMNS } from './json-copier.ts'
-import { declareAvro, declareJson, declareProtobuf, PROTOBUF_TIMESTAMP } from './schema-shapes.ts'
+import { declareAvro, declareJson } from './schema-shapes.ts'
 import type { Shape } from './shape.ts'
 
 export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'> {
@@ -121,9 +121,10 @@ export class SchemaDecoders {
       return make.map(names, values)
     }
     const isRead = ({ name }: { name: string }): boolean => row === null || namesOf(name).some((one) => row.reads(one))
-    const wanted = type.kind === 'record' ? { ...type, fields: type.fields.filter(isRead) } : type
+    const record = type.kind === 'record' && !type.isDecimal ? type : null
+    const wanted = record === null ? type : { ...record, fields: record.fields.filter(isRead) }
     const read = avroReader({ ...make, map }, written, wanted)
-    const names = type.kind === 'record' ? type.fields.flatMap(({ name }) => namesOf(name)) : null
+    const names = record?.fields.flatMap(({ name }) => namesOf(name)) ?? null
     const asRow = this.#rowMaker(names, (shape) => declareAvro(shape, type, { keepsNanos, outer: [] }))
     if (declaresNow) asRow('null')
     return (_head, body) => {
@@ -148,13 +149,14 @@ export class SchemaDecoders {
 
   async #protobuf({ text, references }: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
     const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
+    const { declareProtobuf, isScalarMessage } = await import('./protobuf-shapes.ts')
     const { keepsNanos } = this.#options
     const schema = parseProtobuf(text, references)
     const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
     type Message = ReturnType<typeof messageAt>
     const rowMakers = new Map<Message, (value: Decoded) => Decoded>()
     const rowMaker = (type: Message) =>
-      this.#rowMaker(type.fullName === PROTOBUF_TIMESTAMP ? null : type.fieldsArray.map(({ name }) => name), (shape) =>
+      this.#rowMaker(isScalarMessage(type) ? null : type.fieldsArray.map(({ name }) => name), (shape) =>
         declareProtobuf(shape, type, { keepsNanos, outer: [] }),
       )
     if (declaresNow) rowMaker(messageAt(schema, [0]))('null')

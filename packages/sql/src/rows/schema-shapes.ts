@@ -1,13 +1,11 @@
-/** Derives column types from Avro, Protobuf and JSON schemas. A recursive type reference is read as JSON. */
-import type { RegisteredSchema, StoredTime } from '@ottla/schemas'
+/** Derives column types from Avro and JSON schemas. A recursive type reference is read as JSON. */
+import type { RegisteredSchema, Temporal } from '@ottla/schemas'
 import type { AvroType } from '@ottla/schemas/avro'
-import type protobuf from 'protobufjs'
 import { namesOf } from './avro-evolution.ts'
 import { KIND, type Shape, widen } from './shape.ts'
 
-const INT32_DIGITS = 10
-const INT64_DIGITS = 19
-const UINT64_DIGITS = 20
+export const INT32_DIGITS = 10
+export const INT64_DIGITS = 19
 
 const AVRO_KINDS: Readonly<Record<string, number>> = {
   null: 0,
@@ -19,11 +17,14 @@ const AVRO_KINDS: Readonly<Record<string, number>> = {
   string: KIND.text,
   enum: KIND.text,
 }
-const TIME_KINDS: Readonly<Record<StoredTime['of'], number>> = {
+const TIME_KINDS: Readonly<Record<Temporal, number>> = {
   instant: KIND.timestamp,
   local: KIND.localTimestamp,
   clock: KIND.time,
   date: KIND.date,
+  'zoned-clock': KIND.zonedTime,
+  interval: KIND.interval,
+  microseconds: KIND.interval,
 }
 
 export interface DeclareOptions<Type> {
@@ -33,7 +34,7 @@ export interface DeclareOptions<Type> {
 }
 
 /** The shape of a field of a record. Null for a column that the statement does not read. */
-function memberOf(shape: Shape, name: string): Shape | null {
+export function memberOf(shape: Shape, name: string): Shape | null {
   const field = shape.field(name)
   if (field === null) return shape.isRow ? null : shape.overflow()
   return field.isRead ? field.shape : null
@@ -44,6 +45,7 @@ export function declareAvro(shape: Shape | null, type: AvroType, options: Declar
   if (shape === null) return
   shape.isTyped = true
   if (options.outer.includes(type)) shape.kinds |= KIND.json
+  else if (type.kind === 'record' && type.isDecimal) declareVariableDecimal(shape)
   else if (type.kind === 'record') {
     shape.kinds |= KIND.struct
     const inner = { ...options, outer: [...options.outer, type] }
@@ -67,7 +69,8 @@ function declareAvroScalar(shape: Shape, type: AvroType, keepsNanos: boolean): v
   if (logical?.as === 'decimal') {
     shape.kinds |= KIND.decimal
     widen(shape.digits, { integer: logical.precision - logical.scale, scale: logical.scale })
-  } else if (logical?.as === 'uuid') shape.kinds |= KIND.text
+  } else if ('temporal' in type) shape.kinds |= TIME_KINDS[type.temporal!]
+  else if (logical?.as === 'uuid') shape.kinds |= KIND.text
   else if (logical?.as === 'time')
     shape.kinds |= TIME_KINDS[logical.time.of] | (keepsNanos && logical.time.digits === 9 ? KIND.nanos : 0)
   else if (type.kind === 'int') shape.addNumber(KIND.int32, INT32_DIGITS)
@@ -75,51 +78,10 @@ function declareAvroScalar(shape: Shape, type: AvroType, keepsNanos: boolean): v
   else shape.kinds |= AVRO_KINDS[type.kind]!
 }
 
-export const PROTOBUF_TIMESTAMP = '.google.protobuf.Timestamp'
-const PROTOBUF_KINDS: Readonly<Record<string, number>> = {
-  bool: KIND.boolean,
-  float: KIND.float,
-  double: KIND.double,
-  bytes: KIND.bytes,
-  string: KIND.text,
-}
-
-export function declareProtobuf(
-  shape: Shape | null,
-  type: protobuf.Type,
-  options: DeclareOptions<protobuf.Type>,
-): void {
-  if (shape === null) return
-  shape.isTyped = true
-  if (type.fullName === PROTOBUF_TIMESTAMP) shape.kinds |= KIND.timestamp | (options.keepsNanos ? KIND.nanos : 0)
-  else if (options.outer.includes(type)) shape.kinds |= KIND.json
-  else {
-    shape.kinds |= KIND.struct
-    const inner = { ...options, outer: [...options.outer, type] }
-    for (const field of type.fieldsArray) declareField(memberOf(shape, field.name), field, inner)
-  }
-}
-
-function declareField(shape: Shape | null, field: protobuf.Field, options: DeclareOptions<protobuf.Type>): void {
-  if (shape === null) return
-  // A registry that generates the schema from a descriptor writes a map as a list of entry messages.
-  const entry = field.repeated && field.resolvedType?.options?.['map_entry'] === true ? messageOf(field) : null
-  if (field.map || field.repeated) shape.kinds |= field.map || entry !== null ? KIND.map : KIND.list
-  const target = field.map || field.repeated ? shape.items() : shape
-  if (target === null) return
-  target.isTyped = true
-  const value = entry?.fields['value'] ?? field
-  const message = messageOf(value)
-  if (message !== null) declareProtobuf(target, message, options)
-  else if (value.resolvedType !== null) target.kinds |= KIND.text
-  else if (/^(uint|fixed)64$/.test(value.type)) target.addNumber(KIND.uint64, UINT64_DIGITS)
-  else if (/64$|^(uint|fixed)32$/.test(value.type)) target.addNumber(KIND.int64, INT64_DIGITS)
-  else if (value.type.endsWith('32')) target.addNumber(KIND.int32, INT32_DIGITS)
-  else target.kinds |= PROTOBUF_KINDS[value.type]!
-}
-
-function messageOf({ resolvedType }: protobuf.Field): protobuf.Type | null {
-  return resolvedType !== null && 'fieldsArray' in resolvedType ? resolvedType : null
+/** The scale of such a column is that of its values. */
+export function declareVariableDecimal(shape: Shape): void {
+  shape.kinds |= KIND.decimal
+  shape.digits.integer = Infinity
 }
 
 const JSON_KINDS = new Map<unknown, number>([

@@ -29,6 +29,8 @@ export const KIND = {
   map: 1 << 17,
   struct: 1 << 18,
   json: 1 << 19,
+  zonedTime: 1 << 20,
+  interval: 1 << 21,
 } as const
 
 export const COLUMNS_MAX = 1_000

@@ -47,6 +47,8 @@ const SCALAR_TYPES: readonly (readonly [kinds: number, type: string])[] = [
   [KIND.bytes, 'BLOB'],
   [KIND.date, 'DATE'],
   [KIND.time, 'TIME'],
+  [KIND.zonedTime, 'TIMETZ'],
+  [KIND.interval, 'INTERVAL'],
   [KIND.localTimestamp, 'TIMESTAMP'],
   [KIND.timestamp, 'TIMESTAMPTZ'],
   [KIND.time | KIND.nanos, 'TIME_NS'],
