@@ -173,12 +173,14 @@ const PROTOBUF_COLUMNS: typeof AVRO_COLUMNS = [
   ['repeated sint32', 'INTEGER[]', listOf(INT32)],
   ['map<string, uint64>', 'MAP(VARCHAR, UBIGINT)', memberOf(UINT64, 'map ')],
   ['Nested', 'STRUCT(k TIMESTAMPTZ)', nullable(memberOf(PROTOBUF_TIME))],
+  ['VariableScaleDecimal', 'DECIMAL(38,2)', mapped(decimal(30n), (value: Buffer) => ({ scale: 2, value }))],
   ['google.protobuf.Timestamp', 'TIMESTAMPTZ', PROTOBUF_TIME],
 ]
 
 const protobufSchema = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
   message Row { ${PROTOBUF_COLUMNS.map(([type], i) => `${type} c${i} = ${i + 1};`).join(' ')} }
   message Nested { google.protobuf.Timestamp k = 1; }
+  message VariableScaleDecimal { int32 scale = 1; bytes value = 2; }
   enum E { B = 0; A = 1; }`
 const root = protobuf.Root.fromJSON(protobuf.common.get('google/protobuf/timestamp.proto')!)
 const message = protobuf.parse(protobufSchema, root).root.lookupType('Row')

@@ -345,6 +345,74 @@ test('an Avro decimal is a number, whatever its declared precision', async () =>
   }
 })
 
+test("Debezium's types get their SQL types, from Avro and from the envelopes of JsonConverter", async () => {
+  const times = [
+    ['int32', 'Date', 20_574, 'DATE', '2026-05-01'],
+    ['int32', 'Date', 2_146_033_979, 'DATE', 'infinity'],
+    ['int64', 'MicroTime', 86_400_000_000, 'TIME', '24:00:00'],
+    ['int64', 'NanoTimestamp', 1_000, 'TIMESTAMP', '1970-01-01 00:00:00.000001'],
+    ['int64', 'MicroDuration', 1_500_000, 'INTERVAL', '00:00:01.5'],
+    ['string', 'Interval', 'P0Y1M-2DT3H0M0.5S', 'INTERVAL', '1 month -2 days 03:00:00.5'],
+    ['string', 'ZonedTime', '10:00:00Z', 'TIME WITH TIME ZONE', '10:00:00+00'],
+    ['string', 'ZonedTimestamp', '+12000-01-01T00:00:00Z', 'TIMESTAMP WITH TIME ZONE', '12000-01-01 00:00:00+00'],
+    ['string', 'IsoDate', '2026-05-01Z', 'DATE', '2026-05-01'],
+    ['string', 'IsoTime', '10:00:00.5Z', 'TIME', '10:00:00.5'],
+    ['string', 'IsoTimestamp', '2026-05-01T10:00:00Z', 'TIMESTAMP', '2026-05-01 10:00:00'],
+  ] as const
+  const fields = times.map(([type, name], i) => ({
+    type,
+    optional: true,
+    name: `io.debezium.time.${name}`,
+    field: `c${i}`,
+  }))
+  const row = Object.fromEntries(times.map(([, , stored], i) => [`c${i}`, stored]))
+  const decimal = 'io.debezium.data.VariableScaleDecimal'
+  const encode = encoder('changes-value', 'AVRO', {
+    type: 'record',
+    name: 'Value',
+    fields: [
+      ...fields.map(({ type, name, field }) => ({
+        name: field,
+        type: ['null', { type: { int32: 'int', int64: 'long', string: 'string' }[type], 'connect.name': name }],
+      })),
+      {
+        name: 'n',
+        type: {
+          type: 'record',
+          name: decimal,
+          fields: [
+            { name: 'scale', type: 'int' },
+            { name: 'value', type: 'bytes' },
+          ],
+        },
+      },
+    ],
+  })
+  await fill('changes', [encode({ ...row, n: { scale: 3, value: Buffer.from('01e240', 'hex') } })])
+  const parts = [
+    { type: 'int32', optional: false, field: 'scale' },
+    { type: 'bytes', optional: false, field: 'value' },
+  ]
+  const n = { type: 'struct', fields: parts, optional: false, name: decimal, field: 'n' }
+  const schema = { type: 'struct', fields: [...fields, n], optional: false }
+  await fill('enveloped', [JSON.stringify({ schema, payload: { ...row, n: { scale: 3, value: 'AeJA' } } })])
+  const expected = [...times.map(([, , , type, text]) => `${type}=${text}`), 'DECIMAL(38,3)=123.456']
+  for (const table of ['changes', '(select payload.* from enveloped)']) {
+    const cells = [...Object.keys(row), 'n'].map((name) => `typeof(${name}) || '=' || ${name}::varchar`)
+    assert.deepEqual(JSON.parse((await jsonl(`select [${cells}] as cells from ${table}`))[0]!).cells, expected)
+  }
+  assert.deepEqual(await csv('select schema.type from enveloped'), ['type', 'struct'])
+  for (const topic of ['changes', 'enveloped'])
+    assert.match(
+      await ottla(['consume', topic, '--decode', ...REGISTRY]),
+      /{"c0":"2026-05-01","c1":"infinity".*"n":123.456}/,
+    )
+
+  // A payload that does not match its schema is ordinary JSON.
+  await fill('lookalike', [JSON.stringify({ schema, payload: { c0: 1, other: 2 } })])
+  assert.deepEqual(await jsonl('select payload from lookalike'), ['{"payload":{"c0":1,"other":2}}'])
+})
+
 test('Protobuf and JSON Schema produce typed columns, and the query fails if the registry cannot be used', async () => {
   const schema = `syntax = "proto3"; import "google/protobuf/timestamp.proto";
     message M { uint64 id = 1; enum E { A = 0; B = 1; } E e = 2; map<int32, string> m = 3; repeated sint32 r = 4;

@@ -1,7 +1,7 @@
 /** Decodes the keys and values to JSON text for `ottla consume --decode`. Bytes without a usable schema are left unchanged. */
 import { printable } from '@ottla/base'
 import { fetchSchema, schemaOf } from '@ottla/client/registry'
-import { decoderOf, type SchemaDecoder } from '@ottla/insight/records'
+import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/records'
 import { FormatError, readMark } from '@ottla/schemas'
 import type { CommandContext } from '../context.ts'
 import type { PrintableRecord } from '../format.ts'
@@ -16,6 +16,7 @@ export class RecordDecoder {
   readonly #warn: (text: string) => void
   /** Caches the decoder of each schema, or the reason why it is unavailable. See `keyOf`. */
   readonly #decoders = new Map<string, SchemaDecoder | string>()
+  readonly #envelopeJson = envelopeDecoder()
   #warnings = 0
 
   static async open(context: CommandContext, options: RegistryOptions): Promise<RecordDecoder> {
@@ -38,15 +39,17 @@ export class RecordDecoder {
 
   async #json(record: PrintableRecord, part: 'key' | 'value'): Promise<Buffer | null> {
     const mark = markOf(record, part)
-    if (mark === null) return null
+    if (mark === null) {
+      const json = record[part] && this.#envelopeJson(record[part])
+      return json === null ? null : oneLine(json)
+    }
     const subject = `${record.topic}-${part}`
     const decoder = this.#decoders.get(keyOf(mark.schema, subject)) ?? (await this.#load(mark.schema, subject))
     if (typeof decoder === 'string') return this.#undecoded(record, part, decoder)
     const { head, body } = mark
     try {
       const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left))
-      // Replace line breaks to keep the record on one line. In valid JSON they can only be whitespace.
-      return Buffer.from(json.replaceAll(/[\r\n]/g, ' '))
+      return oneLine(json)
     } catch (error) {
       return this.#undecoded(record, part, `it does not match the schema ${mark.schema}: ${(error as Error).message}`)
     }
@@ -69,6 +72,11 @@ export class RecordDecoder {
     if (this.#warnings === WARNINGS_MAX) this.#warn('Further decoding failures will not be reported.\n')
     return null
   }
+}
+
+/** In valid JSON, line breaks can only be whitespace. */
+function oneLine(json: string): Buffer {
+  return Buffer.from(json.replaceAll(/[\r\n]/g, ' '))
 }
 
 /** The subject is part of the cache key, because different schema contexts use the same ids for different schemas. */

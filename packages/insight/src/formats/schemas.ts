@@ -15,7 +15,7 @@ import {
   timeText,
   type ValueMaker,
 } from '@ottla/schemas'
-import { bytesJson, floatJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
+import { bytesJson, ConnectJson, floatJson, listJson, numberJson, objectJson } from '@ottla/schemas/display'
 import { dropOldest } from '../drop-oldest.ts'
 import type { Content, ReasonCode } from '../views.ts'
 
@@ -43,6 +43,15 @@ const jsonMaker: ValueMaker<string> = {
     }
   },
   named: (type, value) => objectJson([[type, value]]),
+}
+
+/** Returns a function that shows an envelope of Connect's JsonConverter with its logical types, and returns null for other bytes. */
+export function envelopeDecoder(): (bytes: Buffer) => string | null {
+  const envelopes = new ConnectJson(jsonMaker)
+  return (bytes) => {
+    const envelope = envelopes.read(bytes)
+    return envelope && `{"schema":${envelope.schema},"payload":${envelope.payload}}`
+  }
 }
 
 export interface SchemaDecoder {

@@ -1,6 +1,13 @@
 /** The entry point for records: search, live view, decoding by schema, and masked fields. */
 export { type JsonEncoder, jsonEncoder } from '../formats/json-encoder.ts'
-export { decoderOf, NoRegistryError, type SchemaDecoder, Schemas, type SchemasTime } from '../formats/schemas.ts'
+export {
+  decoderOf,
+  envelopeDecoder,
+  NoRegistryError,
+  type SchemaDecoder,
+  Schemas,
+  type SchemasTime,
+} from '../formats/schemas.ts'
 export { liveLines } from './live-view.ts'
 export { fieldsIn, type MaskRules, Masks } from './masks.ts'
 export { NewestRecords } from './newest-records.ts'

@@ -6,8 +6,8 @@ import { isUtf8 } from 'node:buffer'
 import { truncatedText } from '@ottla/base'
 import { RecordCursor } from '@ottla/protocol/records'
 import { ByteReader, FormatError, readSchema, schemaHeader } from '@ottla/schemas'
-import { mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
-import { type Schemas, schemaName, type Unreadable, unreadable } from '../formats/schemas.ts'
+import { mayBeConnectJson, mayBeMessagePack, messagePackJson, plainText } from '@ottla/schemas/display'
+import { envelopeDecoder, type Schemas, schemaName, type Unreadable, unreadable } from '../formats/schemas.ts'
 import { fieldText, readJson, UNKNOWN_FIELD } from '../json-text.ts'
 import type { Content, ReasonCode, RecordRow } from '../views.ts'
 import type { Masks } from './masks.ts'
@@ -69,6 +69,7 @@ type Undecoded = Unreadable & { readonly schemaId?: number }
 export class RecordReader {
   readonly #schemas: Schemas
   readonly #masks: Masks | null
+  readonly #envelopeJson = envelopeDecoder()
 
   constructor(schemas: Schemas, masks: Masks | null) {
     this.#schemas = schemas
@@ -225,6 +226,8 @@ export class RecordReader {
   #decoded(bytes: Buffer, { topic, part, headers }: Shown): Decoded | Undecoded | null {
     const mark = markOf(bytes, part, headers)
     if (mark === null) {
+      const envelope = this.#envelopeJson(bytes)
+      if (envelope !== null) return { as: 'json', text: envelope }
       const text = messagePackJson(bytes)
       return text === null ? null : { as: 'message-pack', text }
     }
@@ -298,7 +301,11 @@ function isLong(reasonCode: ReasonCode): boolean {
 
 /** Whether the bytes at this position may need decoding before they are displayed. */
 function isEncoded(bytes: Buffer, at: number): boolean {
-  return bytes[at] === 0 || (bytes[at]! > 0x7f && mayBeMessagePack(bytes.subarray(at, at + 1)))
+  return (
+    bytes[at] === 0 ||
+    mayBeConnectJson(bytes, at) ||
+    (bytes[at]! > 0x7f && mayBeMessagePack(bytes.subarray(at, at + 1)))
+  )
 }
 
 function isObject(payload: Buffer): boolean {

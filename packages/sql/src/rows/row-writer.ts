@@ -5,11 +5,11 @@
 import { decodeText, markedEncoding } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import { readMark, schemaHeader } from '@ottla/schemas'
-import { bytesJson, plainText } from '@ottla/schemas/display'
+import { bytesJson, mayBeConnectJson, plainText } from '@ottla/schemas/display'
 import type { Projection } from '../query/projection.ts'
 import { jsonOf, type Members, stringJson } from './decoded-values.ts'
 import { JsonCopier } from './json-copier.ts'
-import { type Decoder, type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
+import { type Decoder, PAYLOAD_COLUMN, type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
 import { Shape } from './shape.ts'
 import type { Spool } from './spool.ts'
 import { type Column, columnsOf, fieldsOfColumns } from './sql-type.ts'
@@ -164,10 +164,18 @@ export class RowWriter {
       const decode = this.#values.get(schema)
       if (decode === undefined) return this.#values.load(schema)
       decoded = decode(head, body)
-    }
+    } else if (mayBeConnectJson(value) && this.#row.reads(PAYLOAD_COLUMN)) decoded = this.#openEnvelope(value)
     if (!Buffer.isBuffer(decoded)) this.#writeFields(decoded as Members)
     else this.#copier.copy(markedEncoding(decoded) === null ? decoded : Buffer.from(decodeText(decoded).text))
     return null
+  }
+
+  /** Copies the `schema` member of an envelope of Kafka Connect, and returns its payload as a row. Returns other JSON unchanged. */
+  #openEnvelope(value: Buffer): ReturnType<Decoder> {
+    const envelope = this.#values.envelope(value)
+    if (envelope === null) return value
+    if (this.#row.reads('schema')) this.#copier.copy(envelope.schema())
+    return envelope.payload()
   }
 
   #writeFields({ names, values }: Members): void {

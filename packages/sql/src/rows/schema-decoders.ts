@@ -4,6 +4,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
 import { type AvroType, avroReader, parseAvro } from '@ottla/schemas/avro'
+import { ConnectJson } from '@ottla/schemas/display'
 import { evolved, namesOf, withRenamedFields } from './avro-evolution.ts'
 import { type Decoded, decodedValues } from './decoded-values.ts'
 import { TOO_MANY_COLUMNS } from './json-copier.ts'
@@ -31,7 +32,8 @@ export interface DecoderOptions {
 }
 
 /** The name of the column that holds a value that is not a record. */
-export const VALUE_COLUMN = '_value'
+const VALUE_COLUMN = '_value'
+export const PAYLOAD_COLUMN = 'payload'
 /** Limits the schema lookups of a scan. Otherwise, each binary value that happens to start with a zero byte would cause a request. */
 const SCHEMAS_MAX = 2_000
 
@@ -42,6 +44,8 @@ export class SchemaDecoders {
   readonly #options: DecoderOptions
   readonly #make: ValueMaker<Decoded>
   readonly #decoders = new Map<string, Decoder>()
+  readonly #envelopes: ConnectJson<Decoded>
+  readonly #payloadRowMakers = new WeakMap<AvroType, (value: Decoded) => Decoded>()
   /** The latest schema of the subject if it is an Avro schema. Undefined until it is needed. */
   #latestAvro: AvroType | null | undefined
 
@@ -49,6 +53,23 @@ export class SchemaDecoders {
     this.#registry = registry
     this.#options = options
     this.#make = decodedValues(options)
+    this.#envelopes = new ConnectJson(this.#make)
+  }
+
+  /**
+   * Decodes an envelope of Kafka Connect's JsonConverter, or returns null for other bytes. `schema` is a JSON object with only that member,
+   * and `payload` declares the column of that name and returns the row.
+   */
+  envelope(bytes: Buffer): { schema: () => Buffer; payload: () => Decoded } | null {
+    const envelope = this.#envelopes.read(bytes)
+    if (envelope === null) return null
+    const { schema, type, payload } = envelope
+    const { keepsNanos } = this.#options
+    const asRow =
+      this.#payloadRowMakers.get(type) ??
+      this.#rowMaker(PAYLOAD_COLUMN, (shape) => declareAvro(shape, type, { keepsNanos, outer: [] }))
+    this.#payloadRowMakers.set(type, asRow)
+    return { schema: () => Buffer.from(`{"schema":${schema}}`), payload: () => asRow(payload) }
   }
 
   /** Returns the decoder for a schema id as parsed by `readMark`, or undefined if `load` must be called first. */
@@ -124,7 +145,7 @@ export class SchemaDecoders {
     const record = type.kind === 'record' && !type.isDecimal ? type : null
     const wanted = record === null ? type : { ...record, fields: record.fields.filter(isRead) }
     const read = avroReader({ ...make, map }, written, wanted)
-    const names = record?.fields.flatMap(({ name }) => namesOf(name)) ?? null
+    const names = record?.fields.flatMap(({ name }) => namesOf(name)) ?? VALUE_COLUMN
     const asRow = this.#rowMaker(names, (shape) => declareAvro(shape, type, { keepsNanos, outer: [] }))
     if (declaresNow) asRow('null')
     return (_head, body) => {
@@ -156,7 +177,7 @@ export class SchemaDecoders {
     type Message = ReturnType<typeof messageAt>
     const rowMakers = new Map<Message, (value: Decoded) => Decoded>()
     const rowMaker = (type: Message) =>
-      this.#rowMaker(isScalarMessage(type) ? null : type.fieldsArray.map(({ name }) => name), (shape) =>
+      this.#rowMaker(isScalarMessage(type) ? VALUE_COLUMN : type.fieldsArray.map(({ name }) => name), (shape) =>
         declareProtobuf(shape, type, { keepsNanos, outer: [] }),
       )
     if (declaresNow) rowMaker(messageAt(schema, [0]))('null')
@@ -167,16 +188,19 @@ export class SchemaDecoders {
     }
   }
 
-  /** Returns a function that declares the columns of a type, and converts a value to a row. `fields` is null unless the type is a record. */
-  #rowMaker(fields: readonly string[] | null, declare: (shape: Shape | null) => void): (value: Decoded) => Decoded {
-    const names = fields ?? [VALUE_COLUMN]
+  /**
+   * Returns a function that declares the columns of a type, and converts a value to a row. `columns` are the fields of a record, or the one
+   * column that holds the whole value.
+   */
+  #rowMaker(columns: readonly string[] | string, declare: (shape: Shape | null) => void): (value: Decoded) => Decoded {
+    const names = [columns].flat()
     const declareColumns = this.#oncePerPartition((row) => {
       const own = row.emptyRow()
       if (names.some((name) => own.field(name) === null && own.reads(name)) || !row.hasRoomFor(own))
         throw new FormatError(TOO_MANY_COLUMNS)
-      declare(fields === null ? (row.field(VALUE_COLUMN)?.shape ?? null) : row)
+      declare(typeof columns === 'string' ? (row.field(columns)?.shape ?? null) : row)
     })
-    const isWrapped = fields === null && this.#options.row !== null
+    const isWrapped = typeof columns === 'string' && this.#options.row !== null
     return (value) => {
       declareColumns()
       return isWrapped ? { is: 'members', names, values: [value] } : value

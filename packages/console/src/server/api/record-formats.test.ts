@@ -174,6 +174,13 @@ test('decodes a value whose schema id is in a record header instead of a payload
   assert.equal((await one.found('value=9223372036854775807')).length, 2)
 })
 
+test("shows and searches the logical types in an envelope of Kafka Connect's JsonConverter", async () => {
+  const schema = '{"type":"int32","optional":false,"name":"io.debezium.time.Date"}'
+  await using one = await open([{ value: `{"schema":${schema},"payload":20574}` }])
+  const [row] = await one.search('value=2026-05-01')
+  assert.equal(row?.value.text, `{"schema":${schema},"payload":"2026-05-01"}`)
+})
+
 test('truncates a list of thousands of headers, and reports the number omitted', async () => {
   const reader = new RecordReader(new Schemas(null), null)
   const rowOf = async (headers: ProducerRecord['headers'], options = {}): Promise<RecordRow> => {
