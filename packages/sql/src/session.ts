@@ -137,7 +137,8 @@ export class SqlSession implements Disposable {
     await database.rows('begin')
     try {
       bound = await this.#createViews(execution)
-      const losses = bound.notices.filter(({ isLoss }) => isLoss && !this.#options.allowsMissing)
+      const mustBeComplete = statement.readsRows && !this.#options.allowsMissing
+      const losses = bound.notices.filter(({ isLoss }) => isLoss && mustBeComplete)
       if (losses.length > 0) {
         bound = null
         throw new Error([...new Set(losses.map(({ text }) => text)), MISSING_ADVICE].join('\n'))

@@ -45,6 +45,11 @@ export class Statement {
     return this.#tree !== null || QUERY.test(this.outline)
   }
 
+  /** False for a statement that needs only the columns of its tables. */
+  get readsRows(): boolean {
+    return !/^desc(ribe)? /.test(this.outline) && this.definedName === null
+  }
+
   /** The name of the view, macro or prepared statement that this statement creates or renames, in lower case. */
   get definedName(): string | null {
     if (/^alter view .* rename to \S+$/.test(this.outline)) return this.tokens.at(-1)!.text.toLowerCase()

@@ -261,6 +261,7 @@ test('undecodable records fail the query unless it allows that, and can be queri
     assert.match(failure, /omits 3 records.*add --allow-missing\n$/s)
   }
   assert.deepEqual(await csv('select a from dirty where _offset > 4'), ['a', '2'])
+  assert.match((await csv('describe dirty')).join('\n'), /omits 3 records.*\na,BIGINT/s)
 })
 
 test('an Avro table has the columns of all its schema versions, with their logical types', async () => {

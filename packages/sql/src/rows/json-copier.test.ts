@@ -62,6 +62,12 @@ test('accepts exactly the valid UTF-8 sequences', () => {
   }
 })
 
+test('null is a row without fields', () => {
+  const { copy } = fixture()
+  assert.deepEqual(copy(' null\n'), {})
+  assert.throws(() => copy('null 1'), /not a JSON object/)
+})
+
 test('rejects JSON that DuckDB cannot read', () => {
   const { copy } = fixture()
   assert.throws(() => copy('{"a":"\\ud800"}'), /lone surrogate/)

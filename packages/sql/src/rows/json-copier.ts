@@ -60,6 +60,8 @@ export class JsonCopier {
     this.#bytes = bytes
     this.#isValidated = this.#spool === DISCARD
     const start = skipSpace(bytes, 0)
+    // As in DuckDB, `null` is a row of NULLs.
+    if (isNull(bytes, start) && skipSpace(bytes, skipWord(bytes, start)) === bytes.length) return
     if (bytes[start] !== OPEN_BRACE) throw new FormatError('the value is not a JSON object')
     if (skipSpace(bytes, this.#object(start, this.#row, 0)) < bytes.length) throw invalid()
   }
