@@ -15,7 +15,7 @@ export function addSql(program: Command, run: Runner): void {
     '--format <format>',
     'result format (default: derived from the extension of --output, otherwise table)',
   )
-  const strict = new Option('--strict', 'also fail if latest.TOPIC omits records without a key')
+  const strict = new Option('--strict', 'also fail for empty values, and for records without a key in latest.TOPIC')
   const partialScan = new Option(
     '--partial-scan',
     'infer the columns only from the records that WHERE and LIMIT select; faster, but columns and types may differ',

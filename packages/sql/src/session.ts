@@ -26,7 +26,7 @@ export interface SessionOptions extends Omit<TopicTablesOptions, 'directory'> {
   readonly memory: string
   /** The parent of the session's private directory. Default: the system's temporary directory. */
   readonly tempDirectory?: string | undefined
-  /** Whether a statement fails if a `latest` view omits records without a key. */
+  /** Whether a statement fails if a table omits empty values, or a `latest` view omits records without a key. */
   readonly isStrict: boolean
   /** Whether a scan may skip the records and columns that a statement does not need. */
   readonly narrows: boolean

@@ -3,6 +3,7 @@ import type { Database } from './database.ts'
 import { appendTo, removeFile } from './files.ts'
 import { covers, type Projection } from './query/projection.ts'
 import { identifier, literal } from './query/sql-text.ts'
+import { EMPTY_VALUE } from './rows/json-copier.ts'
 import { MEMBER, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
 import { Spool } from './rows/spool.ts'
 import { type Caveat, type Column, RECORD_COLUMNS } from './rows/sql-type.ts'
@@ -146,18 +147,19 @@ export class TopicSnapshot implements Disposable {
     return `(${partition}, ${offset}) in (${lasts} group by ${partition}, ${key}, ${keyBytes})`
   }
 
-  /** `columns` are those that the statement reads. With `isStrict`, a record without a key is a loss for the `latest` view. */
+  /** `columns` are those that the statement reads. `isStrict` makes a loss of the records that have no value or key to show. */
   async notices(
     view: View,
     { database, columns, isStrict }: { database: Database; columns: Projection; isStrict: boolean },
   ): Promise<Notice[]> {
     const name = identifier(this.#topic)
-    const { keylessCount, undecodedKeys } = this.#writer
+    const { emptyCount, keylessCount, undecodedKeys } = this.#writer
     const losses = this.#deleted.map(
       ({ partition, from, until }) =>
         `Offsets ${from} to ${until - 1} of partition ${partition} of ${name} were deleted during the scan`,
     )
-    if (await this.#lacksRejected(view, database)) losses.push(this.#rejectionsText())
+    const lacksRejected = await this.#lacksRejected(view, database)
+    if (lacksRejected) losses.push(this.#rejectionsText())
     const isDecoded = view === 'topics' || view === 'latest'
     const read = this.#columns.filter((column) => isDecoded && covers(columns, new Set([column.name.toLowerCase()])))
     const remarks = read.flatMap(({ name: column, field, type, caveats }) => [
@@ -166,15 +168,20 @@ export class TopicSnapshot implements Disposable {
     ])
     if (undecodedKeys !== null)
       remarks.push(`The _key column of ${name} could not be decoded in ${rejectionText(undecodedKeys)}`)
+    const skipped = isStrict ? losses : remarks
+    if (isDecoded && emptyCount > 0 && !lacksRejected)
+      skipped.push(`The table ${name} omits ${records(emptyCount)} with an empty value`)
     if (view === 'latest' && keylessCount > 0)
-      (isStrict ? losses : remarks).push(`latest.${name} omits ${records(keylessCount)} without a key`)
+      skipped.push(`latest.${name} omits ${records(keylessCount)} without a key`)
     return [...losses.map((text) => ({ text, isLoss: true })), ...remarks.map((text) => ({ text, isLoss: false }))]
   }
 
-  /** The `latest` view does not lack a rejected record that a later one supersedes. */
+  /** Like DuckDB's reader of files, a table skips empty values. The `latest` view does not lack a record that a later one supersedes. */
   async #lacksRejected(view: View, database: Database): Promise<boolean> {
-    if (!this.hasRejections || view !== 'latest') return this.hasRejections && view === 'topics'
-    const lost = `select 1 from ${this.#file()} where ${MEMBER.error} is not null and ${this.#isLatest()} limit 1`
+    const hasInvalid = this.#writer.rejectedCount > this.#writer.emptyCount
+    if (!hasInvalid || view !== 'latest') return hasInvalid && view === 'topics'
+    const isInvalid = `${MEMBER.error} <> ${literal(EMPTY_VALUE)}`
+    const lost = `select 1 from ${this.#file()} where ${isInvalid} and ${this.#isLatest()} limit 1`
     return (await database.rows(lost)).length > 0
   }
 

@@ -264,6 +264,13 @@ test('undecodable records fail the query unless it allows that, and can be queri
   assert.match((await csv('describe dirty')).join('\n'), /omits 3 records.*\na,BIGINT/s)
 })
 
+test('the empty lines of a file are skipped with a warning', async () => {
+  await fill('gaps', ['{"a":1}', '', ' \r', '{"a":2}'])
+  const query = 'select count(*) as n from gaps'
+  assert.deepEqual(await csv(query), ['ottla: The table "gaps" omits 2 records with an empty value', 'n', '2'])
+  await ottla(['sql', query, '--strict'], { code: 1 })
+})
+
 test('an Avro table has the columns of all its schema versions, with their logical types', async () => {
   const record = (fields: object) => ({
     type: 'record',

@@ -36,6 +36,7 @@ import type { Spool } from './spool.ts'
 const SAFE_DIGITS = 15
 const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
+export const EMPTY_VALUE = 'the value is empty'
 export const TOO_MANY_COLUMNS = `the table would have more than ${COLUMNS_MAX} columns`
 
 type Output = Pick<Spool, 'ascii' | 'json'>
@@ -60,6 +61,7 @@ export class JsonCopier {
     this.#bytes = bytes
     this.#isValidated = this.#spool === DISCARD
     const start = skipSpace(bytes, 0)
+    if (start === bytes.length) throw new FormatError(EMPTY_VALUE)
     // As in DuckDB, `null` is a row of NULLs.
     if (isNull(bytes, start) && skipSpace(bytes, skipWord(bytes, start)) === bytes.length) return
     if (bytes[start] !== OPEN_BRACE) throw new FormatError('the value is not a JSON object')

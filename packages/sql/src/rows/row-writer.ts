@@ -8,7 +8,7 @@ import { readMark, schemaHeader } from '@ottla/schemas'
 import { bytesJson, mayBeConnectJson, plainText } from '@ottla/schemas/display'
 import type { Projection } from '../query/projection.ts'
 import { jsonOf, type Members, stringJson } from './decoded-values.ts'
-import { JsonCopier } from './json-copier.ts'
+import { EMPTY_VALUE, JsonCopier } from './json-copier.ts'
 import { type Decoder, PAYLOAD_COLUMN, type RegistrySource, SchemaDecoders } from './schema-decoders.ts'
 import { Shape } from './shape.ts'
 import type { Spool } from './spool.ts'
@@ -60,6 +60,8 @@ export class RowWriter {
   /** The number of records that were not rejected, including tombstones. */
   rowCount = 0
   rejectedCount = 0
+  /** The number of rejected records whose value is empty, such as the empty lines of a file. */
+  emptyCount = 0
   keylessCount = 0
   /** The rejected records grouped by reason, limited to the first few distinct reasons. */
   readonly rejections: Rejection[] = []
@@ -238,6 +240,7 @@ export class RowWriter {
       return
     }
     this.rejectedCount++
+    if (reason === EMPTY_VALUE) this.emptyCount++
     const known = this.rejections.find((rejection) => rejection.reason === reason)
     if (known !== undefined) known.count++
     else if (this.rejections.length < REASONS_MAX) this.rejections.push({ reason, partition, offset, count: 1 })
