@@ -47,16 +47,12 @@ async function withCompleteRecords(source: Source, ranges: readonly OffsetRange[
   if (ranges.length === 0) return []
   const { client, topic, signal } = source
   const assignments = ranges.map((range) => ({ ...range, topic }))
-  const described = await describeProducers(
-    client,
-    ranges.map(({ partition }) => ({ topic, partition })),
-    { signal },
-  )
+  // If the producers cannot be described, as before Kafka 2.8, every batch counts as complete.
+  const described = await describeProducers(client, assignments, { signal }).catch(() => [])
   const found = new Set<number>()
   await using consumer = await AssignedConsumer.open(client, { assignments }, { signal })
   for await (const { partition, header } of consumer.batches({ signal })) {
-    // If the producers cannot be described, the list is empty, and every batch counts as complete.
-    const { producers } = described.find((one) => one.partition === partition)!
+    const producers = described.find((one) => one.partition === partition)?.producers ?? []
     const start = producers.find(({ producerId }) => producerId === header.producerId)?.transactionStartOffset ?? -1
     if (start < 0 || header.baseOffset < start) found.add(partition)
     if (found.size === ranges.length) break

@@ -53,16 +53,26 @@ export class MessageReader<T> {
     return this.#message(type, decodeMessage(type, body))
   }
 
+  /** Returns a function like `read` that converts only some of the message's own fields. */
+  partialReader(type: protobuf.Type, isWanted: (field: Field) => boolean): (body: Buffer) => T {
+    const read = this.#compile(type, type.fieldsArray.filter(isWanted))
+    return (body) => read(decodeMessage(type, body) as unknown as Stored)
+  }
+
   #message(type: protobuf.Type, message: Message): T {
-    const read = this.#readers.get(type) ?? this.#compile(type)
+    let read = this.#readers.get(type)
+    if (read === undefined) {
+      read = this.#compile(type, type.fieldsArray)
+      this.#readers.set(type, read)
+    }
     return read(message as unknown as Stored)
   }
 
   /** Inspects the type once, because protobufjs computes names and features on each access. */
-  #compile(type: protobuf.Type): (stored: Stored) => T {
+  #compile(type: protobuf.Type, wanted: readonly Field[]): (stored: Stored) => T {
     const nameOf = fieldNames(type, this.#style.names)
     const accessors = this.#style.names === 'json' ? legacyAccessors(nameOf) : null
-    const fields = type.fieldsArray.map((field) => ({
+    const fields = wanted.map((field) => ({
       key: field.name,
       name: nameOf.get(field)!,
       absent: this.#default(field),
@@ -80,9 +90,7 @@ export class MessageReader<T> {
       const message = this.#make.map(names, values)
       return accessors === null ? message : Object.defineProperties(message, accessors)
     }
-    const read = this.#logicalReader(type) ?? readFields
-    this.#readers.set(type, read)
-    return read
+    return this.#logicalReader(type) ?? readFields
   }
 
   #logicalReader(type: protobuf.Type): ((stored: Stored) => T) | null {

@@ -171,20 +171,23 @@ export class SchemaDecoders {
   async #protobuf({ text, references }: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
     const { MessageReader, messageAt, parseProtobuf, readMessageType } = await import('@ottla/schemas/protobuf')
     const { declareProtobuf, isScalarMessage } = await import('./protobuf-shapes.ts')
-    const { keepsNanos } = this.#options
+    const { row, keepsNanos } = this.#options
     const schema = parseProtobuf(text, references)
     const reader = new MessageReader(this.#make, { names: 'proto', showsEmpty: true })
     type Message = ReturnType<typeof messageAt>
-    const rowMakers = new Map<Message, (value: Decoded) => Decoded>()
+    const rowReaders = new Map<Message, (body: Buffer) => Decoded>()
     const rowMaker = (type: Message) =>
       this.#rowMaker(isScalarMessage(type) ? VALUE_COLUMN : type.fieldsArray.map(({ name }) => name), (shape) =>
         declareProtobuf(shape, type, { keepsNanos, outer: [] }),
       )
+    const rowReader = (type: Message) => {
+      const [read, asRow] = [reader.partialReader(type, ({ name }) => row?.reads(name) ?? true), rowMaker(type)]
+      return (body: Buffer) => asRow(read(body))
+    }
     if (declaresNow) rowMaker(messageAt(schema, [0]))('null')
     return (head, body) => {
       const type = readMessageType(schema, head, body)
-      const value = reader.read(type, body.take(body.left))
-      return getOrInsert(rowMakers, type, () => rowMaker(type))(value)
+      return getOrInsert(rowReaders, type, () => rowReader(type))(body.take(body.left))
     }
   }
 
