@@ -95,7 +95,7 @@ const REASONS: Readonly<Record<SchemaRegistryError['code'], ReasonCode>> = {
   failing: 'registry-refuses',
   refused: 'registry-refuses',
   incompatible: 'registry-refuses',
-  invalid: 'registry-refuses',
+  invalid: 'schema-unreadable',
 }
 
 /** A schema lookup in flight. */
