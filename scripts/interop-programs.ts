@@ -54,6 +54,13 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [LIBRDKAFKA, 'a C compiler for --power'],
   },
   {
+    name: 'debezium',
+    path: 'compat/debezium/run.ts',
+    usage: '[--avro-converter CLASS_PATH]',
+    summary: 'Follows docs/develop/change-data.md, and compares the values in ottla sql with those in PostgreSQL',
+    needs: ['PostgreSQL', KAFKA],
+  },
+  {
     name: 'disaster',
     path: 'chaos/objects/disaster-run.ts',
     usage: '',
