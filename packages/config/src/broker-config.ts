@@ -245,6 +245,16 @@ export class BrokerConfig {
     return text === undefined ? Number.POSITIVE_INFINITY : Number(text)
   }
 
+  /** The throttle of moves between log directories. Like `throttledRate`, it can only be set dynamically. */
+  get logDirMoveQuota(): { readonly bytesPerSecond: number; readonly windows: number; readonly windowMs: number } {
+    const text = this.#override('replica.alter.log.dirs.io.max.bytes.per.second')
+    return {
+      bytesPerSecond: text === undefined ? Number.POSITIVE_INFINITY : Number(text),
+      windows: this.int('alter.log.dirs.replication.quota.window.num'),
+      windowMs: this.int('alter.log.dirs.replication.quota.window.size.seconds') * 1000,
+    }
+  }
+
   get clientQuotaWindows(): { readonly windows: number; readonly windowMs: number } {
     return { windows: this.int('quota.window.num'), windowMs: this.int('quota.window.size.seconds') * 1000 }
   }

@@ -9,6 +9,10 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The maximum backoff between attempts to add a partition to a transaction. The backoff starts at 1 ms and doubles.',
   'advertised.listeners': 'The addresses that the broker advertises to clients, if they differ from listeners.',
   'allow.everyone.if.no.acl.found': 'Whether all principals may access a resource that has no ACL.',
+  'alter.log.dirs.replication.quota.window.num':
+    'The number of sample windows for the throttle of moves between log directories.',
+  'alter.log.dirs.replication.quota.window.size.seconds':
+    'The duration of a sample window for the throttle of moves between log directories.',
   'authorizer.class.name':
     'Enables ACLs when set to org.apache.kafka.metadata.authorizer.StandardAuthorizer. Any other class is rejected.',
   'auto.create.topics.enable': 'Whether a missing topic is created when a client requests its metadata.',
@@ -178,7 +182,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'remote.log.reader.threads': 'The maximum number of concurrent reads from the object store.',
   'remote.log.storage.system.enable': 'Enables tiered storage. Requires object.store.',
   'replica.alter.log.dirs.io.max.bytes.per.second':
-    "Accepted for compatibility with Kafka's tools. It has no effect, because replicas do not move between log directories.",
+    'The maximum rate at which this broker copies replicas between its log directories.',
   'replica.fetch.backoff.ms': 'How long a follower waits after a failed fetch.',
   'replica.fetch.max.bytes':
     'The maximum size that a follower fetches for one partition. A single larger batch is still returned. If not set, a partition may also use an equal share of replica.fetch.response.max.bytes.',

@@ -1,86 +1,97 @@
 /**
- * AlterReplicaLogDirs (34): succeeds only for a replica that is already in the requested log directory, because Ottla does not move
- * replicas between directories. Kafka's reassignment tool sends this request for each replica when it executes a plan that specifies log
- * directories, as its own rollback plans do.
+ * AlterReplicaLogDirs (34): starts to move replicas to other log directories of this broker (partition/storage/replica-moves.ts). Responds
+ * when the requests are durable; DescribeLogDirs shows the progress. Naming a replica's current directory cancels its move.
+ *
+ * As in Kafka, the request fails for a replica that this broker does not host yet, but the replica is later created in the requested
+ * directory.
  */
 import { resolve } from 'node:path'
+import { DiskError } from '@ottla/base/disk'
 import { type ErrorName, errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
-import type { Partition } from '../partition/partition.ts'
-import type { LogDirectory } from '../partition/storage/log-directories.ts'
+import { isMovable } from '../partition/storage/partition-directories.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { findPartition } from './partitions/partition-errors.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
 
-type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'logger'>
-
+type Parts = Pick<BrokerParts, 'image' | 'config' | 'partitions' | 'logger'>
 type Request = RequestOf<typeof AlterReplicaLogDirs>
-type ErrorCodeOf = (placement: { readonly path: string; readonly topic: string; readonly index: number }) => number
+
+interface Placement {
+  readonly path: string
+  readonly topicName: string
+  readonly index: number
+}
+
+/** The number of moves that are started together. They share one fsync of the destination. */
+const STARTED_TOGETHER_MAX = 100
 
 export function alterReplicaLogDirs(parts: Parts): ServedApi<typeof AlterReplicaLogDirs> {
   return serve(
     AlterReplicaLogDirs,
-    (context, request) => {
+    async (context, request) => {
       if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
         throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
       }
-      const check = new LogDirCheck(parts)
-      return resultsOf(request, (placement) => errorCode(check.errorOf(placement)))
+      const placements = placementsOf(request)
+      const errors: ErrorName[] = []
+      for (let at = 0; at < placements.length; at += STARTED_TOGETHER_MAX) {
+        const some = placements.slice(at, at + STARTED_TOGETHER_MAX)
+        errors.push(...(await Promise.all(some.map((placement) => place(parts, placement)))))
+      }
+      return resultsOf(request, (position) => errorCode(errors[position]!))
     },
     (request, { code }) => resultsOf(request, () => code),
   )
 }
 
-function resultsOf({ dirs }: Request, codeOf: ErrorCodeOf) {
-  const results = dirs.flatMap(({ path, topics }) =>
+function placementsOf({ dirs }: Request): Placement[] {
+  return dirs.flatMap(({ path, topics }) =>
+    topics.flatMap(({ name: topicName, partitions }) => partitions.map((index) => ({ path, topicName, index }))),
+  )
+}
+
+/** `codeAt` receives the position of the replica in `placementsOf`. */
+function resultsOf({ dirs }: Request, codeAt: (position: number) => number) {
+  let position = 0
+  const results = dirs.flatMap(({ topics }) =>
     topics.map(({ name, partitions }) => ({
       topicName: name,
-      partitions: partitions.map((index) => ({
-        partitionIndex: index,
-        errorCode: codeOf({ path, topic: name, index }),
-      })),
+      partitions: partitions.map((index) => ({ partitionIndex: index, errorCode: codeAt(position++) })),
     })),
   )
   return { results }
 }
 
-/** Checks whether the replicas in one request are in the requested log directories. */
-class LogDirCheck {
-  readonly #parts: Parts
-  readonly #held = new Map<LogDirectory, ReadonlySet<Partition>>()
-
-  constructor(parts: Parts) {
-    this.#parts = parts
+async function place({ image, config, partitions, logger }: Parts, placement: Placement): Promise<ErrorName> {
+  const { path, topicName, index } = placement
+  const directory = partitions.directories.find((one) => resolve(one.path) === path)
+  if (directory === undefined) return 'LOG_DIR_NOT_FOUND'
+  if (directory.isOffline || directory.journal?.isRead === false) return 'KAFKA_STORAGE_ERROR'
+  const topic = image().topicsByName.get(topicName)
+  const partition = topic ? findPartition(partitions, topic, index) : 'UNKNOWN_TOPIC_OR_PARTITION'
+  // Unlike in Kafka, a move can always be cancelled, even if the replica's current directory is cordoned.
+  const isThere = typeof partition !== 'string' && partitions.directoryOf(partition) === directory
+  if (!isThere && !isMovable(placement)) return 'INVALID_TOPIC_EXCEPTION'
+  if (!isThere && config().isCordoned(directory.path)) return 'INVALID_REPLICA_ASSIGNMENT'
+  if (typeof partition === 'string') {
+    partitions.prefer(placement, directory)
+    // Kafka's reassignment tool retries on REPLICA_NOT_AVAILABLE until the replica has been created.
+    return partition === 'NOT_LEADER_OR_FOLLOWER' ? 'REPLICA_NOT_AVAILABLE' : partition
   }
-
-  errorOf({ path, topic, index }: Parameters<ErrorCodeOf>[0]): ErrorName {
-    const { image, partitions, logger } = this.#parts
-    const directory = partitions.directories.find((one) => resolve(one.path) === path)
-    if (directory === undefined) return 'LOG_DIR_NOT_FOUND'
-    if (directory.isOffline) return 'KAFKA_STORAGE_ERROR'
-    const known = image().topicsByName.get(topic)
-    if (known === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-    const partition = findPartition(partitions, known, index)
-    // Return REPLICA_NOT_AVAILABLE, so that Kafka's reassignment tool retries until the replica has been created.
-    if (partition === 'NOT_LEADER_OR_FOLLOWER') return 'REPLICA_NOT_AVAILABLE'
-    if (typeof partition === 'string') return partition
-    if (this.#heldIn(directory).has(partition)) return 'NONE'
-    logger.info(
-      'Replica stays in its current log directory: moving replicas between log directories is not supported',
-      {
-        event: 'replica.move-rejected',
-        topic,
-        partition: index,
-        wanted: path,
-      },
-    )
-    return 'UNSUPPORTED_VERSION'
-  }
-
-  #heldIn(directory: LogDirectory): ReadonlySet<Partition> {
-    const held = this.#held.get(directory) ?? new Set(this.#parts.partitions.heldIn(directory))
-    this.#held.set(directory, held)
-    return held
+  if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
+  try {
+    await partitions.move(partition, directory)
+    return 'NONE'
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error
+    logger.warn('Cannot move a replica to another log directory. Check that disk, or choose another one', {
+      event: 'replica.move-rejected',
+      topic: topicName,
+      partition: index,
+      error,
+    })
+    return 'KAFKA_STORAGE_ERROR'
   }
 }

@@ -1,12 +1,14 @@
 /**
  * DescribeLogDirs (35): returns the log directories and the partitions in each directory. Version 4 adds the total and free disk space, and
  * version 5 adds whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
+ * A moving replica is also listed in its destination, as a future replica.
  */
 import { resolve } from 'node:path'
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
+import type { MoveProgress } from '../partition/storage/replica-moves.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'
@@ -15,6 +17,7 @@ import { type ServedApi, serve } from './request/served-api.ts'
 type Request = RequestOf<typeof DescribeLogDirs>
 type Response = ResponseInputOf<typeof DescribeLogDirs>
 type DirectoryResult = Response['results'][number]
+type ReplicaResult = DirectoryResult['topics'][number]['partitions'][number]
 
 export function describeLogDirs(parts: Pick<BrokerParts, 'partitions' | 'config'>): ServedApi<typeof DescribeLogDirs> {
   const handle: Handler<Request, Response> = (context, request) => {
@@ -22,9 +25,15 @@ export function describeLogDirs(parts: Pick<BrokerParts, 'partitions' | 'config'
       return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] }
     }
     const wanted = wantedPartitions(request)
+    const moves = [...parts.partitions.moves.progress()].filter(({ partition }) => wanted(partition))
     const results = parts.partitions.directories.map((directory) => {
       const held = parts.partitions.heldIn(directory).filter((partition) => wanted(partition))
-      return { ...describe(directory, held), isCordoned: parts.config().isCordoned(directory.path) }
+      const closed = moves.filter(({ closedIn }) => closedIn === directory).map(({ partition }) => partition)
+      const future = moves.filter(({ destination }) => destination === directory)
+      return {
+        ...describe(directory, { current: [...held, ...closed], future }),
+        isCordoned: parts.config().isCordoned(directory.path),
+      }
     })
     return { results }
   }
@@ -42,17 +51,22 @@ function wantedPartitions({ topics }: Request): (partition: Partition) => boolea
   return (partition) => wanted.get(partition.topicName)?.has(partition.index) === true
 }
 
-function describe(directory: LogDirectory, held: readonly Partition[]): DirectoryResult {
-  const topics = new Map<string, DirectoryResult['topics'][number]['partitions'][number][]>()
-  for (const partition of held) {
-    const partitions = topics.get(partition.topicName) ?? []
-    topics.set(partition.topicName, partitions)
-    partitions.push({
-      partitionIndex: partition.index,
-      partitionSize: partition.log.bytes,
-      offsetLag: Math.max(partition.highWatermark - partition.logEndOffset, 0),
-      isFutureKey: false,
-    })
+function describe(
+  directory: LogDirectory,
+  { current, future }: { readonly current: readonly Partition[]; readonly future: readonly MoveProgress[] },
+): DirectoryResult {
+  const topics = new Map<string, ReplicaResult[]>()
+  const add = ({ topicName, index }: Partition, replica: Omit<ReplicaResult, 'partitionIndex'>): void => {
+    const partitions = topics.get(topicName) ?? []
+    topics.set(topicName, partitions)
+    partitions.push({ partitionIndex: index, ...replica })
+  }
+  for (const partition of current) {
+    const offsetLag = Math.max(partition.highWatermark - partition.logEndOffset, 0)
+    add(partition, { partitionSize: partition.log.bytes, offsetLag, isFutureKey: false })
+  }
+  for (const { partition, copiedBytes, offsetLag } of future) {
+    add(partition, { partitionSize: copiedBytes, offsetLag, isFutureKey: true })
   }
   const code = directory.isOffline ? errorCode('KAFKA_STORAGE_ERROR') : 0
   return {

@@ -38,6 +38,8 @@ export interface Replica {
 interface Opening {
   readonly replica: Replica
   readonly done: Promise<void>
+  /** Set if `reopen` has closed the log. */
+  readonly wasMoved?: true
   spansReload?: true
 }
 
@@ -94,7 +96,7 @@ export class LogOpener implements AsyncDisposable {
   readonly #opening = new Map<string, Opening>()
   /** The logs that could not be opened or have since failed. */
   readonly #offline: OfflineLogs
-  /** Maps the key of each log that failed to open at startup to its leader epoch at the last shutdown. */
+  /** Maps the key of each log that failed to open at startup, or was closed by `reopen`, to its leader epoch when it was closed. */
   readonly #stoppedIn = new Map<string, number>()
   /** The logs that are offline because they have lost durable records, by key, and whether any records remain. */
   readonly #withLostRecords = new Map<string, { readonly areSomeLeft: boolean }>()
@@ -224,11 +226,26 @@ export class LogOpener implements AsyncDisposable {
     }
   }
 
+  /**
+   * Opens a log again once `close` has resolved, as after a clean restart: a leader with followers waits for a new leader epoch. The log
+   * counts as being opened from now on, so changes to the image are applied afterwards. It is not opened if `close` resolves to false.
+   */
+  reopen(replica: Replica, close: () => Promise<boolean>): Promise<void> {
+    this.#stoppedIn.set(keyOfReplica(replica), failedEpochOf(replica.image))
+    const done = close().then((isClosed) => (isClosed ? this.#openAndContinue(replica) : this.#continue(replica)))
+    this.#opening.set(nameOf(replica), { replica, done, wasMoved: true })
+    return done
+  }
+
   async #openAndContinue(replica: Replica): Promise<void> {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
     await nextTurn(this.#options.timers)
     await this.#open(replica).catch((error) => this.#notOpened(replica, error))
+    this.#continue(replica)
+  }
+
+  #continue(replica: Replica): void {
     this.#opening.delete(nameOf(replica))
     this.#addAgain(replica)
     this.#progress?.opened()
@@ -358,6 +375,7 @@ export class LogOpener implements AsyncDisposable {
       reserve: this.#host.reserves.of(directory),
       isIntact: (cleanShutdown || this.#isStarted) && !this.isOffline(topic.id, image.index),
       isReopened: !this.#isStarted || this.isOffline(topic.id, image.index),
+      wasMoved: this.#opening.get(nameOf(replica))?.wasMoved === true,
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
       cluster: this.#host.cluster(),
@@ -440,7 +458,7 @@ export class LogOpener implements AsyncDisposable {
     return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
   }
 
-  /** Returns the partition's leader epoch at the last shutdown. Applies only to the first time that a log is opened after startup. */
+  /** Returns the partition's leader epoch at the last shutdown or `reopen`. Does not apply to a log that replaces a failed log. */
   #stoppedEpochOf(replica: Replica): number {
     if (!this.#isStarted) return failedEpochOf(replica.image)
     return this.#stoppedIn.get(keyOfReplica(replica)) ?? NEVER_FAILED

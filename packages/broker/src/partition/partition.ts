@@ -64,6 +64,8 @@ export interface PartitionOptions {
   readonly isIntact?: boolean
   /** Whether the replica was assigned to this broker before the broker started, or its log has since failed. */
   readonly isReopened?: boolean
+  /** Whether this process has closed the log cleanly, to move it to another log directory. */
+  readonly wasMoved?: boolean
   /** Called at most once, when a write or fsync has failed. The partition then rejects all requests. */
   readonly onOffline?: (partition: Partition) => void
   readonly log: LogOptions
@@ -100,6 +102,8 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly epochs: LeadingEpochs
   readonly removedTombstones: RemovedTombstones
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
+  /** See `PartitionOptions`. */
+  readonly wasMoved: boolean
   /** See `TieredPartition`. */
   recoveredEndOffset: number
   readonly #localBrokerId: number
@@ -151,6 +155,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.topicId = options.topicId
     this.topicName = options.topicName
     this.index = options.image.index
+    this.wasMoved = options.wasMoved === true
     this.#localBrokerId = options.localBrokerId
     this.#clock = options.clock
     this.#timers = options.timers

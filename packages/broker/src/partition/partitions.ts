@@ -11,7 +11,7 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
-import { type Held, lowerCheckpoints } from './held-partitions.ts'
+import { type Held, lowerCheckpoints, noteOffsets } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import { DeletionGate } from './maintenance/deletion-gate.ts'
 import { DirectoryHealth } from './maintenance/directory-health.ts'
@@ -24,8 +24,10 @@ import { type ClusterPorts, Replication } from './replication/replication.ts'
 import { DiskReserves } from './storage/disk-reserve.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
-import { type DeletedPartition, PartitionDirectories } from './storage/partition-directories.ts'
+import { type DeletedPartition, PartitionDirectories, type PartitionName } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
+import { ReplicaMoves } from './storage/replica-moves.ts'
+import { unlessRejected } from './storage/storage-failures.ts'
 import { TopicSettings } from './topic-settings.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
@@ -36,7 +38,7 @@ export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   readonly onFailure: (error: unknown) => void
   /** Called when a partition's log has been opened, in the same event loop iteration in which `find` starts to return the partition. */
   readonly onOpened?: (partition: Partition) => void
-  /** Called before a partition is removed. */
+  /** Called before a partition is removed, or closed to be moved. */
   readonly onGone?: (partition: Partition) => void
 }
 
@@ -63,6 +65,7 @@ export class Partitions implements AsyncDisposable {
   readonly health: DirectoryHealth
   readonly lostFiles: LostFiles
   readonly reserves: DiskReserves
+  readonly moves: ReplicaMoves
   #disposing: Promise<void> | null = null
   #closedCleanly = false
 
@@ -75,8 +78,24 @@ export class Partitions implements AsyncDisposable {
       configuredBytes: () => this.#config!.int('log.disk.reserve.bytes'),
       onLow: () => this.#removals.skipDelays(),
     })
+    const deleteDelayMs = (): number => this.#config!.int('log.segment.delete.delay.ms')
     const isLow = (directory: LogDirectory): boolean => this.reserves.of(directory).isLow
-    this.#directories = new PartitionDirectories({ ...options, removals: this.#removals, isCordoned, isLow })
+    this.#directories = new PartitionDirectories({
+      ...options,
+      removals: this.#removals,
+      isCordoned,
+      isLow,
+      deleteDelayMs,
+    })
+    this.moves = new ReplicaMoves({
+      ...options,
+      partitionDirectories: this.#directories,
+      reserves: this.reserves,
+      config: () => this.#config!,
+      isAssigned: (topicId, index) => this.#replicaOf(topicId, index) !== null,
+      heldAt: (topicId, index) => this.#held.get(topicId)?.[index],
+      reopen: (held, whileClosed) => this.#reopen(held, whileClosed),
+    })
     this.missing = new MissingDirectories(options)
     const held = (): Iterable<Held> => this.#allHeld()
     this.#deletionGate = new DeletionGate({ ...options, confirm: options.cluster.confirm })
@@ -207,6 +226,7 @@ export class Partitions implements AsyncDisposable {
     if (before === null) this.#opener.showProgress()
     this.#opener.openNext()
     this.#replication.published()
+    this.moves.published()
   }
 
   get #settings(): TopicSettings {
@@ -224,6 +244,17 @@ export class Partitions implements AsyncDisposable {
     await this.#directories.renameStrays((id) => this.#image!.topicsById.has(id))
     for (const directory of this.directories) directory.remembered = new Map()
     this.#opener.started()
+    this.moves.resume()
+  }
+
+  /** See `ReplicaMoves.request`. */
+  move(partition: Partition, destination: LogDirectory): Promise<void> {
+    return this.moves.request(this.#heldOf(partition), destination)
+  }
+
+  /** Chooses the log directory for a replica that this broker does not host yet. */
+  prefer(partition: PartitionName, directory: LogDirectory): void {
+    this.#directories.prefer(partition, directory)
   }
 
   /** Executes DeleteRecords. Resolves to the new log start offset when it is durable. Throws ProtocolError. */
@@ -245,6 +276,14 @@ export class Partitions implements AsyncDisposable {
   stopDeleting(): void {
     this.retention.stop()
     this.#deletionGate[Symbol.dispose]()
+  }
+
+  isMoving(partition: Partition): boolean {
+    return this.moves.has(partition)
+  }
+
+  directoryOf(partition: Partition): LogDirectory {
+    return this.#heldOf(partition).directory
   }
 
   /** The checkpoints of the partition's log directory. */
@@ -351,6 +390,31 @@ export class Partitions implements AsyncDisposable {
     this.#options.onOpened?.(partition)
   }
 
+  /** See `ReplicaMovesOptions`. Produce requests wait for the log as they do for a new one. */
+  #reopen(held: Held, whileClosed: () => Promise<void>): Promise<void> | null {
+    const { partition } = held
+    const { topicId, index, log } = partition
+    const replica = this.#replicaOf(topicId, index)
+    const isOpen = this.#held.get(topicId)?.[index] === held && log.isUsable && !partition.awaitsNewEpoch
+    if (replica === null || !isOpen || this.#opener.isOpening(replica.topic, index)) return null
+    delete this.#held.get(topicId)![index]
+    this.#options.onGone?.(partition)
+    return this.#opener.reopen(replica, async () => {
+      // A sole replica first acknowledges what it has appended, so that producers do not send it again.
+      if (replica.image.replicas.length === 1) await unlessRejected(log.whenSynced())
+      this.#resign(partition)
+      await unlessRejected(partition[Symbol.asyncDispose]())
+      if (partition.isOffline) {
+        // The log is recovered like any other that has failed.
+        await this.#hold(held)
+        return false
+      }
+      noteOffsets(held)
+      await whileClosed()
+      return true
+    })
+  }
+
   /** The partition in the latest image; null if this broker is not one of its replicas. */
   #replicaOf(topicId: string, index: number): Replica | null {
     const topic = this.#image?.topicsById.get(topicId)
@@ -435,7 +499,7 @@ export class Partitions implements AsyncDisposable {
     this.lostFiles[Symbol.dispose]()
     this.reserves[Symbol.dispose]()
     this.health[Symbol.dispose]()
-    await this.#replication[Symbol.asyncDispose]()
+    await Promise.all([this.moves[Symbol.asyncDispose](), this.#replication[Symbol.asyncDispose]()])
     await this.#opener[Symbol.asyncDispose]()
     await this.#directories.closed()
     await this.retention[Symbol.asyncDispose]()

@@ -188,7 +188,7 @@ function sizesOf({
   return sums(
     directories.flatMap(({ nodeId, replicas }) =>
       replicas
-        .filter(({ topic, partition }) => leaders.get(topic)?.[partition] === nodeId)
+        .filter(({ topic, partition, isFuture }) => !isFuture && leaders.get(topic)?.[partition] === nodeId)
         .map(({ topic, sizeBytes }) => [topic, sizeBytes] as const),
     ),
   )

@@ -73,7 +73,9 @@ async function statsOf(
   ])
   const sizes = new Map(
     directories.flatMap(({ nodeId, replicas }) =>
-      replicas.map(({ topic, partition, sizeBytes }) => [`${nodeId} ${partition} ${topic}`, sizeBytes]),
+      replicas
+        .filter(({ isFuture }) => !isFuture)
+        .map(({ topic, partition, sizeBytes }) => [`${nodeId} ${partition} ${topic}`, sizeBytes]),
     ),
   )
   const stats = new Map(topics.map(({ name }) => [name, new Map<number, PartitionStats>()]))

@@ -212,6 +212,16 @@ export class LogDirectoryCheckpoints {
     for (const checkpoint of this.#all()) checkpoint.remove(topic, partition)
   }
 
+  /** Replaces the partition's offsets with those in the checkpoints of another log directory. */
+  copyFrom(other: LogDirectoryCheckpoints, { topic, partition }: PartitionName): void {
+    const sources = other.#all()
+    for (const [index, checkpoint] of this.#all().entries()) {
+      const offset = sources[index]!.get(topic, partition)
+      if (offset === undefined) checkpoint.remove(topic, partition)
+      else checkpoint.set(topic, partition, offset)
+    }
+  }
+
   /** Lowers the partition's checkpointed offsets to at most `offset`. Resolves when that is durable. Rejects with DiskError. */
   async lower({ topic, partition }: PartitionName, offset: number): Promise<void> {
     // Records that were deleted from the object store stay deleted, even if the local log restarts from scratch.

@@ -51,6 +51,11 @@ export interface FailedLog {
    * partition needs a higher epoch. A controller of an earlier version treats the report as a failure, and bumps the epoch by one.
    */
   readonly isCopied?: boolean
+  /**
+   * True if the log has not failed, but the leader has closed it cleanly in `failedEpoch` and reopened it in another log directory. It
+   * remains the leader, in a new epoch. A controller of an earlier version treats the report as a failure, and elects another replica.
+   */
+  readonly isMoved?: boolean
 }
 
 export interface AlterReassignments {

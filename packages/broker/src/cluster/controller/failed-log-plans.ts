@@ -9,6 +9,9 @@
  *
  * A log that was copied from another cluster contains that cluster's leader epochs. Its partition gets an epoch above all of them, because
  * replicas use the epochs of their records to find where their logs diverge.
+ *
+ * A leader that has moved its log to another log directory keeps its records, but has forgotten its pending ISR change. A new leader epoch
+ * invalidates that change.
  */
 
 import type { BrokerConfig } from '@ottla/config'
@@ -48,6 +51,11 @@ export function planFailedLogs(
       continue
     }
     if (partition.replicas.length === 1) continue
+    if (log.isMoved === true) {
+      const isDue = partition.leader === brokerId && partition.leaderEpoch <= log.failedEpoch
+      if (isDue) changes.set(topicId, changePartition(partition, { leader: 'renewed' }, rulesOf(topic)))
+      continue
+    }
     const isDamaged = log.isLost === true && log.isDamaged === true
     const next = withoutLog(partition, { brokerId, ...log, isDamaged }, rulesOf(topic))
     // Earlier versions cannot read a damaged replica. Without it, the partition waits for an operator.

@@ -5,8 +5,8 @@
  *
  * A coordinator shard exists while this broker leads a partition without interruption. It is dropped when another broker may have led the
  * partition, or when the topic is deleted. The state is then discarded, and reloaded from the log when this broker is elected again. An
- * existing shard is reloaded in only three cases: after a bug in its state machine, after a failed read of its log, and after a failed log
- * is reopened.
+ * existing shard is reloaded in only three cases: after a bug in its state machine, after a failed read of its log, and after a failed or
+ * moved log is reopened.
  *
  * A shard survives a leader epoch bump if this broker is also the leader in the new epoch, for example when another replica was removed.
  * Every election increments the epoch by one, so no other broker has led in between. This broker wrote the log itself, and a
@@ -120,6 +120,11 @@ export class Coordinator<M extends Machine> implements AsyncDisposable {
   opened(partition: Partition): void {
     const shard = this.#shards.get(partition.index)
     if (shard?.topicId !== partition.topicId || !partition.isLeader) return
+    // The replica has moved to another log directory, so whatever still uses its closed log is abandoned.
+    if (shard.partition !== null && shard.partition !== partition && !shard.partition.isOffline) {
+      this.#end(shard)
+      return this.#begin(shard.index, shard.topicId, shard.leaderEpoch)
+    }
     // If the state is `loading`, the old, failed log is still being read; `#loadFailed` then continues with the new log.
     if (shard.state === 'opening' || shard.state === 'failed') this.#load(shard, partition)
   }

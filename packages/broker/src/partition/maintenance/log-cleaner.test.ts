@@ -79,7 +79,7 @@ class Fixture {
     const { disk, time, logger, partitions } = this
     const config = brokerConfig(this.settings)
     return new LogCleaner({
-      partitions: { all, checkpointsOf: (partition) => partitions.checkpointsOf(partition) },
+      partitions: { all, isMoving: () => false, checkpointsOf: (partition) => partitions.checkpointsOf(partition) },
       clock: time,
       timers: time,
       logger,

@@ -47,6 +47,8 @@ export interface LogCleanerOptions extends WithProbes {
   readonly partitions: {
     all(): Iterable<Partition>
     checkpointsOf(partition: Partition): LogDirectoryCheckpoints
+    /** A replica that is moving to another log directory is not compacted, because its segments would have to be copied again. */
+    isMoving(partition: Partition): boolean
   }
   readonly threads: Threads
   readonly clock: Clock
@@ -156,6 +158,7 @@ export class LogCleaner implements AsyncDisposable {
     let turnMs = sinceMs
     for (const partition of partitions.all()) {
       if (!partition.rules.compacted || tried.has(partition) || this.#uncleanable.has(partition)) continue
+      if (partitions.isMoving(partition)) continue
       if (clock.monotonicMs() - turnMs >= TURN_MS_MAX) {
         await nextTurn(this.#options.timers)
         turnMs = clock.monotonicMs()

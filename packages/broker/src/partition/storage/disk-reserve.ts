@@ -118,6 +118,12 @@ export class DiskReserve {
     return this.#admit(bytes, RESUME_AT)
   }
 
+  /** Whether a replica of this size can currently move to this directory. */
+  hasSpaceForMove(bytes: number): boolean {
+    this.#measureIfDue()
+    return this.#freeBytes - bytes >= this.#bytes * RESUME_AT
+  }
+
   measure(): void {
     const configured = this.#options.configuredBytes()
     const { totalBytes = 0, usableBytes = 0 } = configured === 0 ? {} : this.#directory.space()

@@ -5,7 +5,10 @@
  * | name                             | content                                                                    |
  * | -------------------------------- | -------------------------------------------------------------------------- |
  * | `<topic>-<partition>`            | a partition; `partition.metadata` holds the topic id, and the file         |
- * |                                  | `.ottla_created_after_N` marks a copy with lower precedence                |
+ * |                                  | `.ottla_created_after_N` marks a copy with lower precedence, and           |
+ * |                                  | `.ottla_moved` one that supersedes the directory that it was moved from    |
+ * | `<topic>-<partition>.<x>-future` | the incomplete copy of a moving replica (replica-moves.ts); x is the topic |
+ * |                                  | id in hexadecimal                                                          |
  * | `<topic>-<partition>.<x>-stray`  | belongs to no topic or to other brokers, or is an older copy; never        |
  * |                                  | removed                                                                    |
  * | `<topic>-<partition>.<x>-delete` | a deleted partition; removed after `log.segment.delete.delay.ms`, or at    |
@@ -16,7 +19,7 @@
  */
 
 import { type Random, randomUuid } from '@ottla/base'
-import { type Disk, DiskError } from '@ottla/base/disk'
+import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import {
   DAMAGED_SUFFIX,
@@ -42,20 +45,29 @@ const STRAY_REASONS = {
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   reloaded:
     'Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or etcd was restored. Its records are preserved; remove it when they are no longer needed',
+  future:
+    'Renamed the incomplete copy of a moving replica that this broker no longer hosts. Remove it when its records are no longer needed',
   older:
     'Found two directories for one partition and renamed the older one. Its records are preserved; remove it once the partition has a leader and no records are missing',
 } as const
 
 /** The maximum length of a file name, including its suffix. */
 const NAME_LENGTH_MAX = 255
+/** The maximum number of remembered destinations for replicas that do not exist yet. The oldest are forgotten. */
+const PREFERENCES_MAX = 10_000
+const MOVED_MARK = '.ottla_moved'
 const SUFFIXED = /-(delete|stray|future)$/
 const PARTITION_DIRECTORY = /^(.+)-(\d+)$/
 const DELETED_DIRECTORY = /^(.+-\d+)\.[^.]+-delete$/
+const FUTURE_DIRECTORY = /^(.+)-(\d+)\.([0-9a-f]{32})-future$/
 
 export interface PartitionDirectoriesOptions {
   readonly disk: Disk
   readonly directories: readonly LogDirectory[]
+  readonly syncs: SyncQueue
   readonly removals: DelayedRemovals
+  /** The value of `log.segment.delete.delay.ms`. */
+  readonly deleteDelayMs: () => number
   readonly random: Random
   readonly logger: Logger
   /** Whether the directory is cordoned. It then receives new partitions only if all other log directories are cordoned too. */
@@ -82,6 +94,22 @@ export interface DeletedPartition {
   readonly log: Log | null
 }
 
+/** The directory that receives the copy of a moving replica. */
+export interface FutureDirectory extends PartitionName {
+  readonly topicId: string
+  readonly directory: LogDirectory
+  readonly path: string
+}
+
+/** Whether the name of the partition's future directory is short enough. */
+export function isMovable(partition: PartitionName): boolean {
+  return futureName({ ...partition, topicId: 'A'.repeat(22) }).length <= NAME_LENGTH_MAX
+}
+
+function futureName(partition: PartitionName & { readonly topicId: string }): string {
+  return `${directoryName(partition)}.${Buffer.from(partition.topicId, 'base64url').toString('hex')}-future`
+}
+
 export function directoryName({ topicName, index }: PartitionName): string {
   return `${topicName}-${index}`
 }
@@ -93,7 +121,7 @@ export class PartitionDirectories {
   /** The names of the partition directories in each log directory. */
   readonly #names: ReadonlyMap<LogDirectory, Set<string>>
   /**
-   * The partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, and
+   * The paths of the partitions that were deleted shortly before the previous process exited. On a full disk the checkpoints may still list them, and
    * those entries must not be reported as data loss for a recreated topic.
    */
   readonly #deletedBefore = new Set<string>()
@@ -103,6 +131,12 @@ export class PartitionDirectories {
   readonly #chosen = new Map<string, LogDirectory>()
   /** The names of the partition directories for which a call of `place` is in progress. */
   readonly #placing = new Set<string>()
+  /** The future directories that were found at startup. */
+  readonly #futures: FutureDirectory[] = []
+  /** The destinations of the moves that this process has committed, until the old directory has been deleted. */
+  readonly #movedTo = new Map<string, LogDirectory>()
+  /** The log directories that were requested for replicas that did not exist yet. */
+  readonly #preferred = new Map<string, LogDirectory>()
   readonly #deleted: DeletedDirectories
 
   constructor(options: PartitionDirectoriesOptions) {
@@ -120,11 +154,64 @@ export class PartitionDirectories {
         if (!isDirectory) continue
         if (name.endsWith('-delete')) {
           const deleted = DELETED_DIRECTORY.exec(name)?.[1]
-          if (deleted !== undefined) this.#deletedBefore.add(deleted)
+          if (deleted !== undefined) this.#deletedBefore.add(`${directory.path}/${deleted}`)
           this.#options.removals.remove([`${directory.path}/${name}`])
         } else if (PARTITION_DIRECTORY.test(name) && !SUFFIXED.test(name)) this.#claimable(name, directory)
+        else this.#noteFuture(name, directory)
       }
     }
+  }
+
+  #noteFuture(name: string, directory: LogDirectory): void {
+    const [, topicName, index, hex] = FUTURE_DIRECTORY.exec(name) ?? []
+    if (topicName === undefined) return
+    const topicId = Buffer.from(hex!, 'hex').toString('base64url')
+    this.#futures.push({ topicName, index: Number(index), topicId, directory, path: `${directory.path}/${name}` })
+  }
+
+  /** Returns the future directories that were found at startup and are still wanted. The others are preserved as strays. */
+  takeFutures(isWanted: (future: FutureDirectory) => boolean): FutureDirectory[] {
+    const { wanted = [], stray = [] } = Object.groupBy(this.#futures.splice(0), (one) =>
+      isWanted(one) ? 'wanted' : 'stray',
+    )
+    for (const future of stray) {
+      const partition = directoryName(future)
+      const renamedTo = `${future.directory.path}/${this.#suffixed(partition, 'stray')}`
+      if (nullOnStorageFailure(() => this.#options.disk.rename(future.path, renamedTo)) === null) continue
+      this.#logStray('future', { partition, renamedTo })
+    }
+    return wanted
+  }
+
+  /** Creates the directory for a moving replica. It is durable after the next fsync of the log directory. Throws DiskError. */
+  createFuture(partition: PartitionName & { readonly topicId: string }, directory: LogDirectory): FutureDirectory {
+    const path = `${directory.path}/${futureName(partition)}`
+    this.#options.disk.makeDirectory(path)
+    return { ...partition, directory, path }
+  }
+
+  /** Deletes the directory of a move that has ended. If the disk fails, the directory remains, and the next process resumes the move. */
+  async removeFuture(future: FutureDirectory): Promise<void> {
+    await unlessRejected(this.#delete(future.directory, { path: future.path, name: directoryName(future), delayMs: 0 }))
+  }
+
+  /** Commits a move, whose copy must be complete and durable. If it rejects with DiskError, the replica has not moved. */
+  async promote(future: FutureDirectory): Promise<void> {
+    const { disk, syncs } = this.#options
+    const { directory, path } = future
+    const name = directoryName(future)
+    disk.open(`${path}/${MOVED_MARK}`, { create: true }).close()
+    await syncs.syncNames(path)
+    disk.rename(path, `${directory.path}/${name}`)
+    this.#namesIn(directory).add(name)
+    this.#movedTo.set(name, directory)
+    this.#asFound.delete(name)
+  }
+
+  /** Makes `place` choose this log directory if the replica is created later. */
+  prefer(partition: PartitionName, directory: LogDirectory): void {
+    this.#preferred.set(directoryName(partition), directory)
+    if (this.#preferred.size > PREFERENCES_MAX) this.#preferred.delete(this.#preferred.keys().next().value!)
   }
 
   /**
@@ -147,7 +234,7 @@ export class PartitionDirectories {
   }
 
   /**
-   * Returns the log directory that already has the partition's files, or else the uncordoned log directory with the fewest partitions.
+   * Returns the log directory that already has the partition's files, or else the preferred or least used uncordoned log directory.
    * Renames other partition directories with the same name, which belong to another topic or are older. Rejects with DiskError if it cannot
    * determine which of two copies is older, if the files are lost and the partition may not start with an empty log, or if the directory
    * cannot be created.
@@ -173,10 +260,12 @@ export class PartitionDirectories {
     // A directory without a topic id is assumed to belong to this partition: a crash interrupted its creation, or its metadata file is
     // corrupt.
     const ownedBy = (owner: string | null): LogDirectory[] => holders.filter((one) => owners.get(one) === owner)
-    const own = newest(ownedBy(topicId), name) ?? newest(ownedBy(null), name)
+    const own = this.#newest(ownedBy(topicId), name) ?? this.#newest(ownedBy(null), name)
     if (own !== undefined) this.#namesIn(own).add(name)
+    const superseded = own !== undefined && this.#isMoved(own, name) ? ownedBy(topicId) : null
+    if (superseded !== null) await this.#completeMove(partition, { own: own!, superseded })
     for (const holder of holders) {
-      if (holder === own) continue
+      if (holder === own || superseded?.includes(holder)) continue
       const isOther = owners.get(holder) !== topicId && owners.get(holder) !== null
       await unlessRejected(forget(holder, partition))
       this.#renameStray(holder, name, isOther ? 'unknown' : 'older')
@@ -193,11 +282,7 @@ export class PartitionDirectories {
       return own
     }
     if (this.#isRemembered(partition)) this.#reportLost(name, mayStartEmpty)
-    const online = directories.filter(({ isOffline, journal }) => !isOffline && journal?.isRead !== false)
-    const open = online.filter((one) => !this.#options.isCordoned(one))
-    const spacious = open.filter((one) => !this.#options.isLow(one))
-    const usable = [spacious, open, online, directories].find((some) => some.length > 0)!
-    const least = usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
+    const least = this.#choose(name)
     this.#namesIn(least).add(name)
     this.#chosen.set(name, least)
     this.#asFound.delete(name)
@@ -206,9 +291,82 @@ export class PartitionDirectories {
     return least
   }
 
+  #choose(name: string): LogDirectory {
+    const { directories, isCordoned, isLow } = this.#options
+    const online = directories.filter(({ isOffline, journal }) => !isOffline && journal?.isRead !== false)
+    const open = online.filter((one) => !isCordoned(one))
+    const preferred = open.filter((one) => one === this.#preferred.get(name))
+    const spacious = open.filter((one) => !isLow(one))
+    const usable = [preferred, spacious, open, online, directories].find((some) => some.length > 0)!
+    return usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
+  }
+
+  /**
+   * Among log directories that all contain the partition, returns the one that the broker used last; undefined if there are none. Throws
+   * DiskError if that is ambiguous: an operator has copied a directory, and must choose which copy is valid.
+   */
+  #newest(directories: readonly LogDirectory[], name: string): LogDirectory | undefined {
+    // The generations date from startup, when a new disk had none, so they do not apply to a move that this process has made.
+    const destination = directories.find((one) => one === this.#movedTo.get(name))
+    if (destination !== undefined) return destination
+    const generation = Math.max(...directories.map((one) => one.generation))
+    const latest = directories.filter((one) => one.generation === generation)
+    const moved = latest.filter((one) => this.#isMoved(one, name))
+    const complete = latest.filter((one) => !one.isEarly(name))
+    const [first, ...others] = [moved, complete].find((some) => some.length > 0) ?? latest
+    if (others.length === 0) return first
+    const paths = [first!, ...others].map(({ path }) => `"${path}/${name}"`).join(' and ')
+    throw new DiskError(
+      `Cannot determine which of ${paths} is the newest: move the outdated directories out of the log directories`,
+      'EEXIST',
+    )
+  }
+
+  #isMoved({ path }: LogDirectory, name: string): boolean {
+    return this.#options.directories.length > 1 && this.#options.disk.exists(`${path}/${name}/${MOVED_MARK}`)
+  }
+
+  /**
+   * Deletes the directory that a replica was moved from. Each step is durable before the next, and the last one before the log is written
+   * again, so a crash leaves either two equal copies or only the new one. The old checkpoint entries are removed after the directory, because
+   * the old copy must remain usable as long as it exists.
+   */
+  async #completeMove(
+    partition: PartitionName,
+    { own, superseded }: { readonly own: LogDirectory; readonly superseded: readonly LogDirectory[] },
+  ): Promise<void> {
+    const { disk, syncs, directories, deleteDelayMs } = this.#options
+    const name = directoryName(partition)
+    await own.syncNames()
+    for (const other of directories.filter((one) => one !== own)) {
+      const old = { path: `${other.path}/${name}`, name, delayMs: deleteDelayMs() }
+      if (superseded.includes(other)) await this.#delete(other, old)
+      // An earlier attempt may have renamed the directory without an fsync.
+      else await unlessRejected(other.syncNames())
+      if (!this.#holds(other, name)) this.#namesIn(other).delete(name)
+      await unlessRejected(forget(other, partition))
+    }
+    disk.remove(`${own.path}/${name}/${MOVED_MARK}`)
+    await syncs.syncNames(`${own.path}/${name}`)
+    this.#movedTo.delete(name)
+  }
+
+  /** Renames a directory without an open log to `-delete`, and removes it after the delay. Rejects with DiskError. */
+  async #delete(
+    directory: LogDirectory,
+    { path, name, delayMs }: { readonly path: string; readonly name: string; readonly delayMs: number },
+  ): Promise<void> {
+    const renamedTo = `${directory.path}/${this.#suffixed(name, 'delete')}`
+    this.#options.disk.rename(path, renamedTo)
+    await directory.syncNames()
+    this.#options.removals.after(delayMs, () => [renamedTo])
+  }
+
   /** Called when the partition's log has been opened in the directory that `place` returned. */
   opened(partition: PartitionName): void {
     this.#chosen.delete(directoryName(partition))
+    this.#preferred.delete(directoryName(partition))
+    this.#movedTo.delete(directoryName(partition))
     this.#asFound.delete(directoryName(partition))
   }
 
@@ -330,9 +488,10 @@ export class PartitionDirectories {
     return nullOnStorageFailure(() => disk.exists(`${directory.path}/${name}`)) ?? this.#namesIn(directory).has(name)
   }
 
-  #isRemembered({ topicName, index }: PartitionName): boolean {
-    if (this.#deletedBefore.has(directoryName({ topicName, index }))) return false
-    return this.#options.directories.some((one) => knows(one, { topicName, index }))
+  #isRemembered(partition: PartitionName): boolean {
+    const wasDeleted = ({ path }: LogDirectory): boolean =>
+      this.#deletedBefore.has(`${path}/${directoryName(partition)}`)
+    return this.#options.directories.some((one) => knows(one, partition) && !wasDeleted(one))
   }
 
   #reportLost(name: string, mayStartEmpty: boolean): void {
@@ -394,23 +553,6 @@ export class PartitionDirectories {
     const suffix = `.${hex}-${kind}`
     return name.slice(0, NAME_LENGTH_MAX - suffix.length) + suffix
   }
-}
-
-/**
- * Among log directories that all contain the partition, returns the one that the broker used last; undefined if there are none. Throws
- * DiskError if that is ambiguous: an operator has copied a directory, and must choose which copy is valid.
- */
-function newest(directories: readonly LogDirectory[], name: string): LogDirectory | undefined {
-  const generation = Math.max(...directories.map((one) => one.generation))
-  const latest = directories.filter((one) => one.generation === generation)
-  const complete = latest.filter((one) => !one.isEarly(name))
-  const [first, ...others] = complete.length > 0 ? complete : latest
-  if (others.length === 0) return first
-  const paths = [first!, ...others].map(({ path }) => `"${path}/${name}"`).join(' and ')
-  throw new DiskError(
-    `Cannot determine which of ${paths} is the newest: move the outdated directories out of the log directories`,
-    'EEXIST',
-  )
 }
 
 /** Whether the checkpoints show that the partition has records. */

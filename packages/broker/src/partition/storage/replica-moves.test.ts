@@ -1,0 +1,158 @@
+/** Interrupts a move at each of its disk operations, and changes the log while it is being copied. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { DiskError, SyncQueue } from '@ottla/base/disk'
+import { endOffsetOf } from '@ottla/protocol/records'
+import type { Log } from '@ottla/storage'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
+import { LogCopy } from './log-copy.ts'
+
+const ID = 'A'.repeat(22)
+const TOPICS = [{ id: ID, configs: { 'internal.segment.bytes': '400' } }]
+const [ONE, TWO] = ['/one', '/two']
+
+async function open(fixture: PartitionsFixture): Promise<void> {
+  fixture.start()
+  await fixture.openJournals()
+  fixture.publish(TOPICS)
+  await fixture.until(fixture.partitions.opened())
+  await fixture.until(fixture.partitions.renameStrays())
+}
+
+/** A log of several segments whose start offset is inside a segment, and whose newest records are durable only in the journal. */
+async function filled(seed: string) {
+  const fixture = new PartitionsFixture({ paths: [ONE, TWO], seed })
+  await open(fixture)
+  for (let count = 0; count < 9; count++) await fixture.append(fixture.find(ID))
+  await fixture.until(fixture.partitions.deleteRecords(fixture.find(ID), 1))
+  await fixture.time.run(100)
+  assert.ok(fixture.find(ID).log.segmentCount > 1)
+  return fixture
+}
+
+async function contentOf(fixture: PartitionsFixture, log: Log = fixture.find(ID).log): Promise<string> {
+  let content = `${log.logStartOffset}: `
+  for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {
+    const request = { offset, maxOffset: log.logEndOffset, maxBytes: 1, minOneBatch: true }
+    const lease = await fixture.until(Promise.resolve(log.read(request)))
+    content += Buffer.concat(lease.parts).toString('hex')
+    offset = endOffsetOf(lease.parts.at(-1)!)
+    lease.release()
+  }
+  return content
+}
+
+/** Starts the move, and lets it run. Returns whether the request was acknowledged. */
+async function move(fixture: PartitionsFixture): Promise<boolean> {
+  const request = fixture.partitions.move(fixture.find(ID), fixture.directories[1]!).then(
+    () => true,
+    (error) => {
+      if (error instanceof DiskError) return false
+      throw error
+    },
+  )
+  const isAcknowledged = await fixture.until(request)
+  await fixture.time.run(100)
+  return isAcknowledged
+}
+
+const liveNames = (fixture: PartitionsFixture) =>
+  [ONE, TWO].map((path) => fixture.names(path).filter((name) => !name.endsWith('-delete')))
+
+for (const end of ['crash', 'killProcess'] as const) {
+  test(`a move that is interrupted at any disk operation loses nothing, and completes after the restart (${end})`, async () => {
+    for (let step = 1, isInterrupted = true; isInterrupted; step++) {
+      const fixture = await filled(`${end} ${step}`)
+      const before = await contentOf(fixture)
+      isInterrupted = false
+      fixture.disk.crashAtOperation(fixture.disk.operations + step, () => (isInterrupted = true))
+      const isAcknowledged = await move(fixture)
+      if (!isInterrupted) assert.ok(step > 30, `${step} steps`)
+      if (!isInterrupted) break
+      await fixture.stop()
+      fixture.disk[end]()
+      await open(fixture)
+      await fixture.time.run(100)
+      assert.equal(await contentOf(fixture), before, `step ${step}`)
+      if (isAcknowledged) assert.deepEqual(liveNames(fixture), [[], ['t-0']], `step ${step}`)
+      // Whatever the interruption has left behind must not supersede records that are appended afterwards.
+      await fixture.append(fixture.find(ID))
+      const after = await contentOf(fixture)
+      fixture.disk.crashAtOperation(fixture.disk.operations + 1)
+      await fixture.stop()
+      fixture.disk.crash()
+      await open(fixture)
+      await fixture.time.run(100)
+      assert.equal(await contentOf(fixture), after, `step ${step}`)
+      await fixture.stop()
+    }
+  })
+}
+
+test('a move in which any one disk operation fails leaves the complete replica online in one directory', async () => {
+  const outcomes = new Set<string>()
+  for (let step = 1, hasFailed = true; hasFailed; step++) {
+    const fixture = await filled(`failure ${step}`)
+    const before = await contentOf(fixture)
+    hasFailed = false
+    let steps = 0
+    for (const name of ['open', 'rename', 'remove', 'makeDirectory', 'syncNames', 'list'] as const) {
+      const act = fixture.disk[name].bind(fixture.disk) as (...values: unknown[]) => never
+      fixture.disk[name] = (...values: unknown[]) => {
+        if (++steps !== step) return act(...values)
+        hasFailed = true
+        const error = new DiskError(`Cannot ${name}`, 'EIO')
+        if (name === 'syncNames') return Promise.reject(error) as never
+        throw error
+      }
+    }
+    await move(fixture)
+    await fixture.time.run(5000)
+    steps = step
+    assert.equal(await contentOf(fixture), before, `step ${step}`)
+    await fixture.append(fixture.find(ID))
+    outcomes.add(JSON.stringify(liveNames(fixture)))
+    await fixture.stop()
+  }
+  assert.deepEqual([...outcomes].sort(), ['[["t-0"],[]]', '[[],["t-0"]]'])
+})
+
+test('a copy equals its log even if the log was truncated and refilled, or lost segments, between two passes', async () => {
+  const fixture = await filled('changes')
+  const { disk, time } = fixture
+  const partition = fixture.find(ID)
+  const { log } = partition
+  disk.makeDirectory('/copy')
+  const syncs = new SyncQueue(disk)
+  const copy = new LogCopy({ disk, syncs, timers: time, path: '/copy' })
+  let written = 0
+  const options = {
+    signal: new AbortController().signal,
+    beforeWrite: async (bytes: number) => {
+      written += bytes
+    },
+  }
+  const pass = async (): Promise<number> => {
+    written = 0
+    await fixture.until(copy.catchUp(log, options))
+    assert.equal(copy.remainingBytes(log), 0)
+    return written
+  }
+  assert.ok((await pass()) >= log.bytes)
+  assert.equal(await pass(), 0)
+  await fixture.until(log.changes.truncateTo(log.logEndOffset - 1))
+  log.append(testBatch({ timestampsMs: [1] }), 0, { leaderEpoch: 1, appendTimeMs: time.wallMs() })
+  await fixture.until(log.whenSynced())
+  await fixture.until(log.changes.removeOldest(log.activeBaseOffset))
+  await fixture.time.run(5000)
+  await pass()
+  await fixture.stop()
+  await fixture.until(copy.finish(log, options))
+  const filesIn = (path: string) =>
+    disk
+      .list(path)
+      .filter(({ name }) => !/\.incarnation$|^\.ottla_created/.test(name))
+      .map(({ name }) => [name, disk.readFile(`${path}/${name}`), disk.stat(`${path}/${name}`)!.modifiedMs])
+  assert.deepEqual(filesIn('/copy'), filesIn(log.directory))
+})
