@@ -67,6 +67,7 @@ export {
   type RetentionReason,
   type RetentionRules,
 } from './retention.ts'
+export { BatchDecoder } from './segment/batch-decoder.ts'
 export { scanBatches } from './segment/batch-scan.ts'
 export {
   type BatchPlace,
@@ -93,9 +94,10 @@ export type { Segment } from './segment/segment.ts'
 export { BlockLease, readSegment } from './segment/segment-read.ts'
 export { TIME_ENTRY_BYTES, TimeIndex } from './segment/time-index.ts'
 export {
+  findLargestTimestamp,
   findTimestamp,
+  isNewer,
   type LoadRecords,
-  largestTimestampIn,
   type TimestampOffset,
 } from './segment/timestamp-lookup.ts'
 export {

@@ -6,6 +6,7 @@ import type { DelayedRemovals } from './files/delayed-removals.ts'
 import type { Journal } from './journal/journal.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
 import type { CheckpointRule } from './recovery/recovery-checkpoint.ts'
+import type { BatchDecoder } from './segment/batch-decoder.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
 import type { LogSettings } from './settings.ts'
 import type { TailBudget } from './tail/tail-budget.ts'
@@ -53,6 +54,8 @@ export interface LogOptions {
   readonly rewriteFrom?: number | null
   /** The log directory's journal. Without one, the log fsyncs its segment files directly. */
   readonly journal?: Journal | null
+  /** Default: a decoder without a thread. */
+  readonly decoder?: BatchDecoder
   /** Default: `DEFAULT_CHECKPOINT_RULE`. */
   readonly marks?: CheckpointRule
 }

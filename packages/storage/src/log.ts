@@ -42,6 +42,7 @@ import type { LogSummary } from './recovery/log-summary.ts'
 import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
 import type { OwnSegment } from './retention.ts'
+import { BatchDecoder } from './segment/batch-decoder.ts'
 import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
 import type { LogFiles } from './segment/log-files.ts'
 import { canHold, mustRoll } from './segment/roll-rule.ts'
@@ -62,6 +63,7 @@ export class Log {
   readonly leaderEpochs: LeaderEpochs
   /** Truncates the log, and removes or replaces its segments. */
   readonly changes: LogChanges
+  readonly decoder: BatchDecoder
   readonly #clock: Clock
   readonly #logFiles: LogFiles
   readonly #state: LogState
@@ -83,6 +85,7 @@ export class Log {
     const { logFiles, leaderEpochs } = parts
     const { disk, directory, clock, timers, syncs, removals, settings } = options
     this.directory = directory
+    this.decoder = options.decoder ?? new BatchDecoder()
     this.#clock = clock
     const state = new LogState(parts)
     state.isTiered = settings.isTiered
@@ -421,14 +424,14 @@ export class Log {
   async offsetForTimestamp(timestamp: number, load?: LoadRecords): Promise<TimestampOffset | null> {
     this.#writer.writeNow()
     this.#state.assertUsable()
-    return this.#reads.offsetForTimestamp({ timestamp, startOffset: this.logStartOffset, load })
+    return this.#reads.offsetForTimestamp({ timestamp, startOffset: this.logStartOffset, load, decoder: this.decoder })
   }
 
   /** The first record with the largest timestamp; null if no record has a timestamp. */
   async maxTimestampOffset(load?: LoadRecords): Promise<TimestampOffset | null> {
     this.#writer.writeNow()
     this.#state.assertUsable()
-    return this.#reads.maxTimestampOffset({ startOffset: this.logStartOffset, load })
+    return this.#reads.maxTimestampOffset({ startOffset: this.logStartOffset, load, decoder: this.decoder })
   }
 
   /** Returns the first and the largest timestamp in the segment that begins at `baseOffset`, or −1 if the segment has no timestamps. */

@@ -19,8 +19,10 @@ import type { Segment } from './segment/segment.ts'
 import type { SegmentTimestamps } from './segment/segment-indexes.ts'
 import { BlockLease, readSegment } from './segment/segment-read.ts'
 import {
+  findLargestTimestamp,
   findTimestamp,
-  largestTimestampFrom,
+  isNewer,
+  type SegmentSearch,
   type TimestampOffset,
   type TimestampTarget,
 } from './segment/timestamp-lookup.ts'
@@ -133,7 +135,7 @@ export class SegmentReads {
     return this.#retryIfSegmentsChanged(() => this.#findTimestamp(target))
   }
 
-  maxTimestampOffset(target: Omit<TimestampTarget, 'timestamp'>): Promise<TimestampOffset | null> {
+  maxTimestampOffset(target: SegmentSearch): Promise<TimestampOffset | null> {
     return this.#retryIfSegmentsChanged(() => this.#findMaxTimestamp(target))
   }
 
@@ -166,17 +168,24 @@ export class SegmentReads {
     return null
   }
 
-  async #findMaxTimestamp(target: Omit<TimestampTarget, 'timestamp'>): Promise<TimestampOffset | null> {
-    const { startOffset } = target
-    let largest = -1
-    for (const segment of this.#segments.from(startOffset)) {
+  /** Searches the segments in descending order of their largest indexed timestamp, until none can contain a better record. */
+  async #findMaxTimestamp(search: SegmentSearch): Promise<TimestampOffset | null> {
+    const bounds: { readonly segment: Segment; readonly timestampMax: number }[] = []
+    for (const segment of this.#segments.from(search.startOffset)) {
       if (segment.isRetired) continue
-      const known = startOffset <= segment.baseOffset ? await largestTimestampOf(segment) : null
-      const itsLargest =
-        known ?? (await this.#segments.using(segment, () => largestTimestampFrom(segment, startOffset)))
-      largest = Math.max(largest, itsLargest)
+      const known = await largestTimestampOf(segment)
+      const timestampMax = known ?? (await this.#segments.using(segment, async () => segment.largestTimestamp!))
+      if (timestampMax >= 0) bounds.push({ segment, timestampMax })
     }
-    return largest < 0 ? null : this.#findTimestamp({ ...target, timestamp: largest })
+    let best: TimestampOffset | null = null
+    for (const { segment, timestampMax } of bounds.sort((left, right) => right.timestampMax - left.timestampMax)) {
+      if (segment.isRetired || !isNewer({ timestamp: timestampMax, offset: segment.baseOffset }, best)) continue
+      const found = await this.#segments.using(segment, () =>
+        findLargestTimestamp(segment, { ...search, timestampMax }),
+      )
+      if (found !== null && isNewer(found, best)) best = found
+    }
+    return best
   }
 
   /** Retries `run` if a truncation or a replacement intervened, because it may have read deleted files. */

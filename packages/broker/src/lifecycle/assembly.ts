@@ -9,7 +9,7 @@
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter, topicKey } from '@ottla/metadata'
-import { IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
+import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
 import { Controller } from '../cluster/controller/controller.ts'
@@ -269,6 +269,7 @@ function makeLogs(
   const cacheBytesMax = makeRemoteStorage === null ? 0 : Math.floor(shares.replyBytes * OBJECTS_SHARE)
   const replyBytes = new ByteBudget('replies', shares.replyBytes - cacheBytesMax)
   const openSegments = new OpenSegments({ filesMax, replyBytes })
+  const decoder = new BatchDecoder(lifetime.parts.use(ports.openThreads(ports)))
   const partitions: Partitions = lifetime.parts.use(
     new Partitions({
       ...links,
@@ -283,6 +284,7 @@ function makeLogs(
       syncs,
       tail,
       openSegments,
+      decoder,
       remoteStorage: () => remoteStorage,
       metadataDirectory: isAlone ? directories[0] : undefined,
       onGone: (partition) => cleaner.forget(partition),

@@ -45,7 +45,7 @@ interface Opening {
 
 type PortsOfLogs = Pick<
   LogOptions,
-  'disk' | 'clock' | 'timers' | 'syncs' | 'tail' | 'openSegments' | 'logger' | 'marks'
+  'disk' | 'clock' | 'timers' | 'syncs' | 'tail' | 'openSegments' | 'logger' | 'marks' | 'decoder'
 >
 
 export interface LogOpenerOptions extends PortsOfLogs {

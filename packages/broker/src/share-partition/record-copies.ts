@@ -15,7 +15,9 @@ export interface RecordCopy {
 export class RecordCopier {
   readonly #partition: Partition
   readonly #timers: Pick<Timers, 'endOfTurn'>
-  #batch: { readonly reader: RecordReader; readonly lastOffset: number } | null = null
+  #batch: Buffer | null = null
+  /** The decompressed part of the batch. */
+  #excerpt: RecordReader | null = null
 
   constructor(partition: Partition, timers: Pick<Timers, 'endOfTurn'>) {
     this.#partition = partition
@@ -26,25 +28,33 @@ export class RecordCopier {
    * Returns the record at the offset, or null if the log no longer has it. Rejects if the read fails. Offsets must increase between calls.
    */
   async at(offset: number): Promise<RecordCopy | null> {
-    if (this.#batch === null || this.#batch.lastOffset < offset) {
+    if (this.#batch === null || batchLastOffset(this.#batch, 0) < offset) {
+      this.#excerpt = null
       // Yield to the event loop explicitly, because a read that is served from memory never yields.
       await nextTurn(this.#timers)
-      const batch = await this.#partition.reads.batchAt(offset)
-      this.#batch = batch && { reader: new RecordReader(batch), lastOffset: batchLastOffset(batch, 0) }
+      this.#batch = await this.#partition.reads.batchAt(offset)
     }
     if (this.#batch === null) return null
     try {
-      return copyAt(this.#batch.reader, offset)
+      if (this.#excerpt === null || !advance(this.#excerpt, offset)) {
+        const records = await this.#partition.log.decoder.recordsFrom(this.#batch, offset)
+        this.#excerpt = records && new RecordReader(records)
+      }
+      return this.#excerpt !== null && advance(this.#excerpt, offset) ? copyAt(this.#excerpt, offset) : null
     } catch (error) {
-      // Discard the batch, because the reader may have stopped in the middle of a record.
-      this.#batch = null
+      this.#excerpt = null
       throw error
     }
   }
 }
 
+/** Moves the reader to the first record at or after the offset. Returns false if there is none. */
+function advance(reader: RecordReader, offset: number): boolean {
+  while (reader.offset < offset) if (!reader.next()) return false
+  return true
+}
+
 function copyAt(reader: RecordReader, offset: number): RecordCopy | null {
-  while (reader.offset < offset) if (!reader.next()) return null
   if (reader.offset > offset) return null
   const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
   return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }

@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { EventLoopThreads, type RunOptions, type ThreadJob } from '@ottla/base/threads'
 import {
   BATCH_OVERHEAD,
+  BatchBuilder,
   batchesIn,
   batchProducerId,
   buildEndTransactionBatch,
@@ -401,6 +402,26 @@ test('a compacted log can be read from any offset: a read in a gap returns the n
   }
   assert.deepEqual(await fixture.finished(log.offsetForTimestamp(NOW_MS)), { offset: 3, timestamp: NOW_MS })
   assert.deepEqual(await fixture.finished(log.maxTimestampOffset()), { offset: 3, timestamp: NOW_MS })
+})
+
+test('the record with the largest timestamp is found after compaction has emptied the batch that had a larger one', async () => {
+  const fixture = compactionFixture()
+  const log = await logOf(fixture, [])
+  const append = (key: string, timestampMs: number, fields = {}) => {
+    const builder = new BatchBuilder({})
+    builder.append({ key, value: 'v', timestampMs })
+    log.append(Buffer.from(builder.build(fields)), 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
+  }
+  append('b', NOW_MS + 5)
+  // The last batch of an idempotent producer is kept even if it is empty.
+  append('a', NOW_MS + 9, { producerId: 7, producerEpoch: 0, baseSequence: 0 })
+  append('a', NOW_MS + 1)
+  await fixture.finished(log.whenSynced())
+  log.roll()
+  append('c', NOW_MS + 5)
+  await fixture.finished(log.whenSynced())
+  await compacted(log, fixture)
+  assert.deepEqual(await fixture.finished(log.maxTimestampOffset()), { offset: 0, timestamp: NOW_MS + 5 })
 })
 
 test('a consumer that is reading a replaced segment continues in the compacted segment', async () => {

@@ -3,34 +3,37 @@ import {
   batchBaseOffset,
   batchLastOffset,
   batchMaxTimestamp,
+  batchRecordCount,
   batchSize,
   nextBatchAt,
-  recordsOf,
 } from '@ottla/protocol/records'
+import type { BatchDecoder, TimestampOffset } from './batch-decoder.ts'
 import { LOOKUP_BYTES, scanBatches } from './batch-scan.ts'
 import { isReference } from './diskless-reference.ts'
-import type { Segment } from './segment.ts'
 import type { ReadableSegment } from './segment-read.ts'
 import type { TimeIndex } from './time-index.ts'
 
-export interface TimestampOffset {
-  readonly offset: number
-  readonly timestamp: number
-}
+export type { TimestampOffset }
 
 /** Fetches the batch that a diskless reference points to. */
 export type LoadRecords = (reference: Buffer) => Promise<Buffer>
 
-export interface TimestampTarget {
-  readonly timestamp: number
+export interface SegmentSearch {
   readonly startOffset: number
+  readonly decoder: BatchDecoder
   /** Fetches the records of a reference. Required for a diskless log. */
   readonly load?: LoadRecords | undefined
 }
 
+export interface TimestampTarget extends SegmentSearch {
+  readonly timestamp: number
+}
+
+type SearchedSegment = Omit<ReadableSegment, 'readEnds'> & { readonly timeIndex: Pick<TimeIndex, 'lookup'> }
+
 /** Finds the first record at or after `startOffset` whose timestamp is at least the target. The segment must be pinned. */
 export async function findTimestamp(
-  segment: Omit<ReadableSegment, 'readEnds'> & { readonly timeIndex: Pick<TimeIndex, 'lookup'> },
+  segment: SearchedSegment,
   target: TimestampTarget,
 ): Promise<TimestampOffset | null> {
   const startOffset = Math.max(target.startOffset, segment.timeIndex.lookup(target.timestamp))
@@ -44,56 +47,64 @@ export async function findTimestamp(
       return candidate === null
     })
     if (candidate === null) return null
-    const isElsewhere = target.load !== undefined && isReference(candidate, 0)
-    const found = findInBatch(isElsewhere ? await target.load(candidate) : candidate, target)
+    const found = await target.decoder.firstAt(await withRecords(candidate, target), target)
     if (found !== null) return found
     from = position + batchSize(candidate, 0)
   }
 }
 
-/** The largest timestamp of the pinned segment's records at or beyond `startOffset`; −1 if there is none. */
-export async function largestTimestampFrom(segment: Segment, startOffset: number): Promise<number> {
-  if (startOffset <= segment.baseOffset) return segment.largestTimestamp!
-  return await largestTimestampIn(segment, { startOffset, endOffset: Number.POSITIVE_INFINITY })
+/**
+ * Finds the first record with the largest timestamp in a range of the pinned segment. No batch straddles the end of the range.
+ * `timestampMax` is an upper bound from the segment's index. The record that had this timestamp may be outside the range, or compaction may
+ * have removed it; only then are the batch headers scanned.
+ */
+export async function findLargestTimestamp(
+  segment: SearchedSegment,
+  {
+    timestampMax,
+    endOffset = Number.POSITIVE_INFINITY,
+    ...search
+  }: SegmentSearch & { readonly timestampMax: number; readonly endOffset?: number },
+): Promise<TimestampOffset | null> {
+  const found = await findTimestamp(segment, { ...search, timestamp: timestampMax })
+  if (found !== null && found.offset < endOffset) return found
+  const timestamp = await largestTimestampIn(segment, { ...search, endOffset })
+  return timestamp < 0 ? null : await findTimestamp(segment, { ...search, timestamp })
 }
 
-/** The largest timestamp of the records in the range, or −1 if there is none. No batch straddles the end of the range. */
-export async function largestTimestampIn(
-  segment: Omit<ReadableSegment, 'readEnds'>,
-  { startOffset, endOffset }: { readonly startOffset: number; readonly endOffset: number },
+/** Whether a search for the largest timestamp prefers this record. Of two records with the same timestamp, it prefers the first. */
+export function isNewer({ timestamp, offset }: TimestampOffset, best: TimestampOffset | null): boolean {
+  return best === null || timestamp > best.timestamp || (timestamp === best.timestamp && offset < best.offset)
+}
+
+/** The largest timestamp of the records in the range, or −1 if there is none. */
+async function largestTimestampIn(
+  segment: SearchedSegment,
+  { startOffset, endOffset, ...search }: SegmentSearch & { readonly endOffset: number },
 ): Promise<number> {
   const to = segment.writtenBytes
-  let largest = -1
   // If the log starts inside a batch, the largest timestamp of that batch may belong to a record below the log start offset.
-  const start = segment.offsetIndex.lookup(startOffset)
-  const near = { from: start, to, depth: 'whole', firstBytes: LOOKUP_BYTES } as const
+  let straddling: Buffer | null = null
+  const near = { from: segment.offsetIndex.lookup(startOffset), to, depth: 'whole', firstBytes: LOOKUP_BYTES } as const
   const from = await scanBatches(segment.file, near, (buffer, at) => {
     if (batchBaseOffset(buffer, at) >= startOffset) return false
-    if (batchLastOffset(buffer, at) >= startOffset) largest = largestInBatch(buffer, at, startOffset)
+    if (batchLastOffset(buffer, at) >= startOffset)
+      straddling = Buffer.from(buffer.subarray(at, nextBatchAt(buffer, at)))
     return true
   })
+  const first =
+    straddling === null ? null : await search.decoder.largest(await withRecords(straddling, search), startOffset)
+  let largest = first?.timestamp ?? -1
   await scanBatches(segment.file, { from, to, depth: 'headers' }, (buffer, at) => {
     if (batchBaseOffset(buffer, at) >= endOffset) return false
-    largest = Math.max(largest, batchMaxTimestamp(buffer, at))
+    // A batch that compaction has emptied keeps the timestamp of its former records.
+    if (batchRecordCount(buffer, at) > 0 || isReference(buffer, at))
+      largest = Math.max(largest, batchMaxTimestamp(buffer, at))
     return true
   })
   return largest
 }
 
-function largestInBatch(buffer: Buffer, at: number, startOffset: number): number {
-  // The records of a reference are in the object store. Use the batch's largest timestamp, because the result need not be exact.
-  if (isReference(buffer, at)) return batchMaxTimestamp(buffer, at)
-  let largest = -1
-  for (const { offset, timestamp } of recordsOf(buffer.subarray(at, nextBatchAt(buffer, at)))) {
-    if (offset >= startOffset) largest = Math.max(largest, timestamp)
-  }
-  return largest
-}
-
-/** Finds the target record in one batch. The decompressed size is not limited here, because it was validated on append. */
-function findInBatch(batch: Buffer, target: TimestampTarget): TimestampOffset | null {
-  for (const { offset, timestamp } of recordsOf(batch)) {
-    if (timestamp >= target.timestamp && offset >= target.startOffset) return { offset, timestamp }
-  }
-  return null
+async function withRecords(batch: Buffer, { load }: Pick<SegmentSearch, 'load'>): Promise<Buffer> {
+  return load !== undefined && isReference(batch, 0) ? await load(batch) : batch
 }

@@ -6,9 +6,10 @@ import { batchMaxTimestamp } from '@ottla/protocol/records'
 import {
   type AbortedTransaction,
   EMPTY_LEASE,
+  findLargestTimestamp,
   findTimestamp,
+  isNewer,
   type Log,
-  largestTimestampIn,
   type ReadLease,
   type ReadRequest,
   RemoteLogError,
@@ -49,8 +50,8 @@ export class RemoteReader implements RemoteReads {
   readonly #timed: TimedReads
   readonly #timedAborted: TimedReads
   readonly #readOwn: Log['read']
-  /** Caches the largest timestamp of each segment, in the cases where the segment had to be read to find it. */
-  readonly #largestTimestamps = new WeakMap<RemoteSegment, { startOffset: number; timestamp: number }>()
+  /** Caches the record with the largest timestamp in each segment that was searched for it. */
+  readonly #newestRecords = new WeakMap<RemoteSegment, { startOffset: number; found: TimestampOffset | null }>()
 
   /** The last segment whose object was missing on a read. */
   #missing: { readonly segment: RemoteSegment; readonly error: RemoteLogError } | null = null
@@ -240,7 +241,11 @@ export class RemoteReader implements RemoteReads {
       for (const segment of await this.#onlyRemote()) {
         if (segment.maxTimestamp < timestamp) continue
         const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-        const found = await findTimestamp(await this.#open(segment), { timestamp, startOffset })
+        const found = await findTimestamp(await this.#open(segment), {
+          timestamp,
+          startOffset,
+          decoder: this.#partition.log.decoder,
+        })
         if (found === null || found.offset >= segment.endOffset) continue
         const gap = await this.#gapBefore(found.offset)
         if (gap !== null) throw this.#notListed(gap)
@@ -274,31 +279,31 @@ export class RemoteReader implements RemoteReads {
       const newestFirst = (await this.#onlyRemote()).toSorted((left, right) => right.maxTimestamp - left.maxTimestamp)
       for (const segment of newestFirst) {
         if (segment.maxTimestamp < (newest?.timestamp ?? 0)) break
-        const timestamp = await this.#largestTimestamp(segment)
-        if (timestamp < (newest?.timestamp ?? 0)) continue
-        const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-        const found = await findTimestamp(await this.#open(segment), { timestamp, startOffset })
-        const isNewest = newest === null || timestamp > newest.timestamp || (found?.offset ?? 0) < newest.offset
-        if (found !== null && isNewest) newest = found
+        const found = await this.#newestIn(segment)
+        if (found !== null && isNewer(found, newest)) newest = found
       }
       return newest
     })
   }
 
   /**
-   * Returns the largest timestamp among the segment's valid records. An unclean election or DeleteRecords may have removed the newest
-   * record.
+   * Returns the newest of the segment's valid records. An unclean election or DeleteRecords may have removed the record that the manifest
+   * describes, and the search then reads all batch headers, so its result is cached.
    */
-  async #largestTimestamp(segment: RemoteSegment): Promise<number> {
-    const startOffset = Math.max(segment.startOffset, this.#partition.logStartOffset)
-    // A segment that was truncated has no producer snapshot.
-    if (startOffset === segment.baseOffset && segment.sizes.producers > 0) return segment.maxTimestamp
-    const known = this.#largestTimestamps.get(segment)
-    if (known?.startOffset === startOffset) return known.timestamp
-    const { endOffset } = segment
-    const timestamp = await largestTimestampIn(await this.#open(segment), { startOffset, endOffset })
-    this.#largestTimestamps.set(segment, { startOffset, timestamp })
-    return timestamp
+  async #newestIn(segment: RemoteSegment): Promise<TimestampOffset | null> {
+    const { log, logStartOffset } = this.#partition
+    const startOffset = Math.max(segment.startOffset, logStartOffset)
+    const known = this.#newestRecords.get(segment)
+    if (known?.startOffset === startOffset) return known.found
+    const { endOffset, maxTimestamp: timestampMax } = segment
+    const found = await findLargestTimestamp(await this.#open(segment), {
+      startOffset,
+      endOffset,
+      timestampMax,
+      decoder: log.decoder,
+    })
+    this.#newestRecords.set(segment, { startOffset, found })
+    return found
   }
 
   /** The segments with records that the local log does not have. */

@@ -1,0 +1,151 @@
+/**
+ * Decodes the records of stored batches for the broker's own use: timestamp lookups and dead letters. A batch may decompress to tens of
+ * megabytes, so only a small batch is decoded on the event loop. Any other batch is decoded in a worker thread.
+ */
+import type { JobStep, ThreadJob, Threads } from '@ottla/base/threads'
+import {
+  BATCH_OVERHEAD,
+  batchBaseOffset,
+  batchRecordCount,
+  compressionOf,
+  DECOMPRESSED_BYTES_MAX,
+  DecompressionError,
+  headerToRewrite,
+  RecordCursor,
+  RecordFormatError,
+  RecordReader,
+  recordsSection,
+  writeBatchHeader,
+} from '@ottla/protocol/records'
+
+/** The limits for a batch that is decoded on the event loop. Each corresponds to about a millisecond. */
+const SMALL_BYTES_MAX = 256 * 1024
+const SMALL_RECORDS_MAX = 32 * 1024
+/** No further record is added to the result of `recordsFrom` once it has this size. */
+const EXCERPT_BYTES_MAX = 2 * 1024 * 1024
+
+export interface TimestampOffset {
+  readonly offset: number
+  readonly timestamp: number
+}
+
+/** Records below `startOffset` are ignored. */
+type Query =
+  | { readonly kind: 'first'; readonly startOffset: number; readonly timestamp: number }
+  | { readonly kind: 'largest' | 'excerpt'; readonly startOffset: number }
+type Answer = TimestampOffset | Uint8Array | null
+
+interface DecodingInput {
+  readonly batch: Uint8Array
+  readonly query: Query
+}
+/** An error would lose its class on the way between threads, so the job returns the message of a corrupt batch. */
+type DecodingResult = { readonly answer: Answer } | { readonly corruption: string }
+
+const decodingJob: ThreadJob<DecodingInput, never, DecodingResult> = {
+  moduleUrl: new URL('./batch-decoder.ts', import.meta.url).href,
+  exportName: 'decodeBatch',
+  run: decodeBatch,
+}
+
+/** All methods take a buffer that starts with the batch, and reject with RecordFormatError, DecompressionError or MissingModuleError. */
+export class BatchDecoder {
+  readonly #threads: Threads | null
+
+  /** Without threads, all batches are decoded on the event loop. */
+  constructor(threads: Threads | null = null) {
+    this.#threads = threads
+  }
+
+  /** The first record at or after `startOffset` whose timestamp is at least `timestamp`. */
+  async firstAt(
+    batch: Buffer,
+    { startOffset, timestamp }: { startOffset: number; timestamp: number },
+  ): Promise<TimestampOffset | null> {
+    return (await this.#decode(batch, { kind: 'first', startOffset, timestamp })) as TimestampOffset | null
+  }
+
+  /** The first record with the largest timestamp, among the records at or after `startOffset`. */
+  async largest(batch: Buffer, startOffset: number): Promise<TimestampOffset | null> {
+    return (await this.#decode(batch, { kind: 'largest', startOffset })) as TimestampOffset | null
+  }
+
+  /** Returns an uncompressed batch of limited size with the first records at or after `startOffset`, or null if there are none. */
+  async recordsFrom(batch: Buffer, startOffset: number): Promise<Buffer | null> {
+    const excerpt = (await this.#decode(batch, { kind: 'excerpt', startOffset })) as Uint8Array | null
+    return excerpt && asBuffer(excerpt)
+  }
+
+  async #decode(batch: Buffer, query: Query): Promise<Answer> {
+    if (this.#threads === null) return answerOf(batch, query, DECOMPRESSED_BYTES_MAX)
+    try {
+      if (batchRecordCount(batch, 0) <= SMALL_RECORDS_MAX) return answerOf(batch, query, SMALL_BYTES_MAX)
+    } catch (error) {
+      if (!(error instanceof DecompressionError && error.kind === 'too-large')) throw error
+    }
+    const result = await inThread(this.#threads, { batch, query })
+    if (result === null) return answerOf(batch, query, DECOMPRESSED_BYTES_MAX)
+    if ('corruption' in result) throw new RecordFormatError(result.corruption)
+    return result.answer
+  }
+}
+
+/** Resolves to null if there is no thread, because the broker is stopping or an application's bundler has omitted the worker's file. */
+async function inThread(threads: Threads, input: DecodingInput): Promise<DecodingResult | null> {
+  const options = { signal: new AbortController().signal, onReport: () => {}, costPerSecondMax: Infinity }
+  try {
+    return await threads.run(decodingJob, input, options)
+  } catch {
+    return null
+  }
+}
+
+export function* decodeBatch({ batch, query }: DecodingInput): Generator<JobStep<never>, DecodingResult> {
+  yield { cost: 0 }
+  try {
+    return { answer: answerOf(asBuffer(batch), query, DECOMPRESSED_BYTES_MAX) }
+  } catch (error) {
+    if (error instanceof DecompressionError || error instanceof RecordFormatError) return { corruption: error.message }
+    throw error
+  }
+}
+
+function answerOf(batch: Buffer, query: Query, decompressedBytesMax: number): Answer {
+  if (query.kind === 'excerpt') return excerptOf(batch, { ...query, decompressedBytesMax })
+  let largest: TimestampOffset | null = null
+  for (const reader = new RecordReader(batch, { decompressedBytesMax }); reader.next(); ) {
+    const { offset, timestamp } = reader
+    if (offset < query.startOffset) continue
+    if (query.kind === 'first' && timestamp >= query.timestamp) return { offset, timestamp }
+    if (query.kind === 'largest' && (largest === null || timestamp > largest.timestamp)) largest = { offset, timestamp }
+  }
+  return largest
+}
+
+function excerptOf(batch: Buffer, options: { startOffset: number; decompressedBytesMax: number }): Buffer | null {
+  const section = recordsSection(batch, options)
+  const cursor = new RecordCursor(section, 0, section.length)
+  const firstDelta = options.startOffset - batchBaseOffset(batch, 0)
+  let [from, to, recordCount] = [0, 0, 0]
+  for (let index = 0; index < batchRecordCount(batch, 0) && to - from < EXCERPT_BYTES_MAX; index++) {
+    if (!cursor.next()) {
+      // The records before a malformed one are still readable. The next call reports the error.
+      if (recordCount > 0) break
+      throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
+    }
+    to = cursor.position
+    if (cursor.offsetDelta < firstDelta) from = to
+    else recordCount++
+  }
+  if (recordCount === 0) return null
+  const excerpt = Buffer.allocUnsafeSlow(BATCH_OVERHEAD + to - from)
+  section.copy(excerpt, BATCH_OVERHEAD, from, to)
+  const header = headerToRewrite(batch, 0)
+  const attributes = header.attributes - compressionOf(header.attributes)
+  writeBatchHeader(excerpt, 0, { ...header, attributes, recordCount, sizeBytes: excerpt.length })
+  return excerpt
+}
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
