@@ -50,7 +50,7 @@ async function create(
     validateOnly: request.validateOnly,
     quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
   }
-  const outcomes = await parts.controllerAs(context).createTopics(accepted.map(commandOf), options)
+  const outcomes = await parts.controllerAs(context, request).createTopics(accepted.map(commandOf), options)
   context.pauseFor(pauseOf(outcomes))
   const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))
   for (const { name, configs } of request.validateOnly ? [] : accepted) {

@@ -53,7 +53,7 @@ async function remove(parts: Parts, context: RequestContext, request: Request): 
   const doomed = decisions
     .map(({ outcome }) => outcome)
     .filter((outcome): outcome is TopicImage => !(outcome instanceof ProtocolError))
-  const outcomes = await parts.controllerAs(context).deleteTopics(
+  const outcomes = await parts.controllerAs(context, request).deleteTopics(
     doomed.map(({ id }) => id),
     { quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }) },
   )

@@ -46,7 +46,7 @@ async function grow(
     validateOnly: request.validateOnly,
     quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
   }
-  const outcomes = await parts.controllerAs(context).createPartitions(commands, options)
+  const outcomes = await parts.controllerAs(context, request).createPartitions(commands, options)
   context.pauseFor(pauseOf(outcomes))
   const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))
   return { results: topics.map(({ name }) => ({ name, ...errorFields(rejections.get(name) ?? byName.get(name)) })) }

@@ -44,7 +44,7 @@ async function elect(
   const election = ELECTIONS[electionType]
   if (election === undefined) return rejected('INVALID_REQUEST')
   const partitions = topicPartitions?.flatMap(({ topic, partitions }) => partitions.map((index) => ({ topic, index })))
-  const outcome = await parts.controllerAs(context).electLeaders({ election, partitions: partitions ?? null })
+  const outcome = await parts.controllerAs(context, request).electLeaders({ election, partitions: partitions ?? null })
   if (outcome instanceof ProtocolError) return rejected(outcome.error)
   // As in Kafka, the response contains every requested topic, even if the topic has no partition results.
   const topics = topicPartitions?.map(({ topic }) => topic) ?? [...parts.image().topicsByName.keys()]

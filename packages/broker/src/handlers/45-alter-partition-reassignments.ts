@@ -41,7 +41,7 @@ async function alter(
     partitions.map(({ partitionIndex: index, replicas }) => ({ topic, index, replicas })),
   )
   const command = { allowsFactorChange: allowReplicationFactorChange, partitions: wanted }
-  const outcome = await parts.controllerAs(context).alterReassignments(command)
+  const outcome = await parts.controllerAs(context, request).alterReassignments(command)
   if (outcome instanceof ProtocolError) return rejected(outcome)
   const results = outcome.values()
   return {

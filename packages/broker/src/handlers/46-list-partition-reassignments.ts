@@ -31,7 +31,7 @@ async function list(
   const requested = request.topics?.flatMap(({ name: topic, partitionIndexes }) =>
     partitionIndexes.map((index) => ({ topic, index })),
   )
-  const outcome = await controllerAs(context).listReassignments(requested ?? null)
+  const outcome = await controllerAs(context, request).listReassignments(requested ?? null)
   if (outcome instanceof ProtocolError) return failedReply(request, outcome)
   const byTopic = Map.groupBy(outcome, ({ topic }) => topic)
   return {

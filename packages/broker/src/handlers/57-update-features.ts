@@ -32,7 +32,7 @@ export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): Served
 async function update(
   parts: Pick<BrokerParts, 'controllerAs'>,
   context: RequestContext,
-  { featureUpdates, validateOnly }: Request,
+  { featureUpdates, validateOnly, timeoutMs }: Request,
 ): Promise<Response> {
   if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
     return errorFields(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
@@ -42,7 +42,7 @@ async function update(
     level: maxVersionLevel,
     direction: DIRECTIONS[upgradeType] ?? 'unknown',
   }))
-  const outcome = await parts.controllerAs(context).updateFeatures(updates, { validateOnly })
+  const outcome = await parts.controllerAs(context, { timeoutMs }).updateFeatures(updates, { validateOnly })
   const isDone = !(outcome instanceof ProtocolError)
   const named = isDone && context.apiVersion <= NAMES_FEATURES_UNTIL ? featureUpdates : []
   return { ...errorFields(outcome), results: named.map(({ feature }) => ({ feature, ...DONE })) }

@@ -15,6 +15,7 @@ import { ProducerIds } from '../cluster/commands/producer-ids.ts'
 import { Controller } from '../cluster/controller/controller.ts'
 import { ReplicaLogQueries } from '../cluster/controller/replica-log-queries.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
+import { ControllerWatch } from '../cluster/membership/controller-watch.ts'
 import { PeerNetwork } from '../cluster/membership/peer-network.ts'
 import { confirmSession, ImageFreshness } from '../cluster/membership/session-confirmation.ts'
 import { SessionRevocation } from '../cluster/membership/session-revocation.ts'
@@ -30,7 +31,7 @@ import { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
 import { type LazyParts, lazyParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
-import { respondOnceOpened } from '../handlers/request/usable-topics.ts'
+import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
 import { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
@@ -204,7 +205,18 @@ export async function assemble(
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
   lifetime.parts.use(session)
   const afterClients = lifetime.parts.use(new AsyncDisposableStack())
-  const forwarding: ForwardingClient = lifetime.parts.use(makeForwarding(basis, { watcher, controller, network }))
+  const controllerWatch = new ControllerWatch({
+    ...ports,
+    brokerId,
+    image,
+    config,
+    network,
+    reports: unresponsiveLeaders,
+  })
+  lifetime.parts.use(controllerWatch)
+  const forwarding: ForwardingClient = lifetime.parts.use(
+    makeForwarding(basis, { watcher, controller, network, controllerWatch }),
+  )
   const made = { ...logs, listeners, controller, forwarding, network, quotas, authorizer }
   const handling: Handling = makeHandling(basis, made)
   const { groups, transactions, shares, links } = handling
@@ -237,7 +249,7 @@ export async function assemble(
     withLogs: [
       ...[listeners, partitions, groups, transactions.coordinator, shares],
       ...(remoteStorage === null ? [] : [remoteStorage]),
-      ...[linksOfServing, unresponsiveLeaders, handling.deletedTopics, ...aclReceivers],
+      ...[linksOfServing, unresponsiveLeaders, controllerWatch, handling.deletedTopics, ...aclReceivers],
     ],
   }
 }
@@ -371,7 +383,12 @@ interface Peers {
 
 function makeForwarding(
   { ports, storage, brokerId, config }: CommonParts,
-  { watcher, controller, network }: Pick<Assembly, 'watcher' | 'controller'> & Peers,
+  {
+    watcher,
+    controller,
+    network,
+    controllerWatch,
+  }: Pick<Assembly, 'watcher' | 'controller'> & Peers & { controllerWatch: ControllerWatch },
 ): ForwardingClient {
   return new ForwardingClient({
     ...ports,
@@ -380,6 +397,7 @@ function makeForwarding(
     network,
     brokerId,
     local: controller,
+    onDoubt: () => controllerWatch.check(),
     isController: () => controller.isActive,
     listener: config().interBrokerListenerName,
   })
@@ -396,7 +414,7 @@ function makeHandling(
   const clusterPartitions = partitionCounter(image)
   const fetchSessions = new FetchSessions({ ...ports, slotsMax: config().fetchSessionsMax, clusterPartitions })
   const deletedTopics = new DeletedTopics()
-  const controller = respondOnceOpened(forwarding.client, partitions)
+  const controller = respondOnceOpened(forwarding.client, { ...ports, partitions })
   const producerIds = new ProducerIds(controller)
   const shared = { ...ports, brokerId, config, image, partitions, controller, producerIds, quotas }
   const links = new BrokerLinks({
@@ -442,8 +460,14 @@ function makeHandling(
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
     health: lifetime.health,
-    controllerAs: ({ principal, clientAddress: address }) =>
-      respondOnceOpened(forwarding.clientFor({ principal, address }), partitions),
+    controllerAs: ({ principal, clientAddress: address }, request) => {
+      const deadlineMs = deadlineOf(request, ports.clock)
+      return respondOnceOpened(forwarding.clientFor({ principal, address }, deadlineMs), {
+        ...ports,
+        partitions,
+        deadlineMs,
+      })
+    },
     groups,
     transactions: transactions.coordinator,
     leaderTransactions: transactions.leader,

@@ -260,3 +260,17 @@ test('requests that wait for a controller election do not exhaust the metadata w
   assert.deepEqual(new Set((await Promise.all(calls)).flat()), new Set([null]))
   assert.deepEqual(await w.client.client.deleteTopics(['a']), [null], 'calls are accepted again')
 })
+
+test('a caller’s timeout ends its own call, and not the calls that share the connection', async () => {
+  await using w = await fixture(() => null)
+  const { timers } = w.one
+  const ended: string[] = []
+  for (const timeoutMs of [2000, 5000]) {
+    const client = w.client.clientFor({ principal: 'User:a', address: '::1' }, timers.monotonicMs() + timeoutMs)
+    void client.deleteTopics(['a']).then(([outcome]) => ended.push(`${timeoutMs} ${(outcome as ProtocolError).error}`))
+  }
+  await timers.run(4000)
+  assert.deepEqual(ended, ['2000 REQUEST_TIMED_OUT'])
+  await timers.run(1000)
+  assert.equal(ended.length, 2)
+})

@@ -6,6 +6,7 @@
  * A call that reached a broker other than the controller is retried at the current controller. A change whose response was lost fails with
  * REQUEST_TIMED_OUT, and is never sent twice. A call to an unresponsive controller ends when a new controller is elected.
  */
+import { deferred } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
 import type { Clock, Timers } from '@ottla/base/time'
 import { BrokerConnection } from '@ottla/client/connection'
@@ -41,6 +42,8 @@ export interface ForwardingOptions {
   readonly watcher: MetadataWatcher
   /** This broker's `inter.broker.listener.name`. It is used if the controller runs a version that does not publish its listener. */
   readonly listener: string
+  /** Called when a call to another broker has failed to connect, or is slow. */
+  readonly onDoubt?: () => void
   readonly network: Network
   readonly clock: Clock
   readonly timers: Timers
@@ -53,6 +56,8 @@ export interface ForwardingOptions {
 export const WAITING_MAX = IMAGE_WAITERS_MAX / 2
 /** The timeout of a call, including controller discovery. */
 const CALL_TIMEOUT_MS = 30_000
+/** A call that takes longer than this suggests that the controller is unreachable. */
+const SLOW_CALL_MS = 1000
 const CONTROLLER_LOOKUP_RETRY_MS = 50
 /** The maximum time to wait until this broker's image reflects a change. */
 const CATCH_UP_MS_MAX = 5_000
@@ -64,6 +69,14 @@ interface Elected {
   readonly host: string
   readonly port: number
   readonly controllerEpoch: number
+}
+
+/** The monotonic times that bound a call. */
+interface Deadlines {
+  /** The call is not sent after this time. */
+  readonly deadlineMs: number
+  /** The connection is closed if the response has not arrived by then. A caller's shorter timeout must not fail the calls of others. */
+  readonly responseByMs: number
 }
 
 /** The connection to the controller. All calls share it until a new controller is elected. */
@@ -87,9 +100,21 @@ export class ForwardingClient implements AsyncDisposable {
     this.client = clientOf((call) => this.#call(call))
   }
 
-  /** Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the caller again. */
-  clientFor(caller: Caller): ControllerClient {
-    return clientOf((call) => this.#call({ ...call, caller }))
+  /**
+   * Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the caller again. At
+   * the monotonic time `deadlineMs`, a call fails with REQUEST_TIMED_OUT. If it has not been sent by then, it never will be.
+   */
+  clientFor(caller: Caller, deadlineMs = Number.POSITIVE_INFINITY): ControllerClient {
+    return clientOf((call) => this.#callUntil({ ...call, caller }, deadlineMs))
+  }
+
+  async #callUntil(call: ForwardedCall, deadlineMs: number): Promise<Result> {
+    const { clock, timers } = this.#options
+    if (!Number.isFinite(deadlineMs)) return await this.#call(call)
+    const timeout = deferred<Result>()
+    const leftMs = Math.max(0, deadlineMs - clock.monotonicMs())
+    const timer = timers.after(leftMs, () => timeout.resolve(failAll(call, timedOut())))
+    return await Promise.race([this.#call(call, deadlineMs), timeout.promise]).finally(() => timer.cancel())
   }
 
   /** Resolves when this broker's image reflects everything that was committed before the call, or after CATCH_UP_MS_MAX. */
@@ -110,22 +135,23 @@ export class ForwardingClient implements AsyncDisposable {
    * during the call has executed only some of the commands. If the Java admin client received those errors, it would retry all commands,
    * and then report the already executed commands as failed.
    */
-  async #call(call: ForwardedCall): Promise<Result> {
+  async #call(call: ForwardedCall, callerDeadlineMs = Number.POSITIVE_INFINITY): Promise<Result> {
     const { clock, timers } = this.#options
-    const deadlineMs = clock.monotonicMs() + CALL_TIMEOUT_MS
-    let result = await this.#callOnce(call, deadlineMs)
+    const responseByMs = clock.monotonicMs() + CALL_TIMEOUT_MS
+    const deadlineMs = Math.min(responseByMs, callerDeadlineMs)
+    let result = await this.#callOnce(call, { deadlineMs, responseByMs })
     while (clock.monotonicMs() + CONTROLLER_LOOKUP_RETRY_MS < deadlineMs) {
       const rejected = rejectedPart(call, result)
       if (rejected === null) break
       await timers.sleep(CONTROLLER_LOOKUP_RETRY_MS)
-      result = rejected.complete(await this.#callOnce(rejected.call, deadlineMs))
+      result = rejected.complete(await this.#callOnce(rejected.call, { deadlineMs, responseByMs }))
     }
     return result
   }
 
-  async #callOnce(call: ForwardedCall, deadlineMs: number): Promise<Result> {
-    const { watcher, isController, local, clock } = this.#options
-    const leftMs = deadlineMs - clock.monotonicMs()
+  async #callOnce(call: ForwardedCall, deadlines: Deadlines): Promise<Result> {
+    const { watcher, isController, local, clock, timers, onDoubt } = this.#options
+    const leftMs = deadlines.deadlineMs - clock.monotonicMs()
     const isElected = ({ controllerId }: MetadataImage): boolean => controllerId !== NO_CONTROLLER
     const elected = (signal: AbortSignal) => watcher.until(isElected, { signal })
     if (!isElected(watcher.image) && !(await this.#within(leftMs, elected))) return failAll(call, timedOut())
@@ -135,22 +161,28 @@ export class ForwardingClient implements AsyncDisposable {
     const endpoint = broker && endpointOf(broker, image.controllerListener ?? this.#options.listener)
     // If the metadata image lists this broker as the controller, the local controller is either not yet active or has just lost the role.
     if (endpoint === undefined || image.controllerId === this.#options.brokerId) return failAll(call, notController())
-    return this.#forward(call, { ...endpoint, controllerEpoch: image.controllerEpoch, timeoutMs: leftMs })
+    const slow = onDoubt && timers.after(SLOW_CALL_MS, onDoubt)
+    return this.#forward(call, { ...endpoint, ...deadlines, controllerEpoch: image.controllerEpoch }).finally(() =>
+      slow?.cancel(),
+    )
   }
 
-  async #forward(call: ForwardedCall, to: Elected & { timeoutMs: number }): Promise<Result> {
+  async #forward(call: ForwardedCall, to: Elected & Deadlines): Promise<Result> {
     const line = this.#connectionTo(to)
     let connection: BrokerConnection
     try {
       connection = await line.opened
     } catch {
+      this.#options.onDoubt?.()
       // Nothing was sent, so the call can be retried.
       await this.#drop(line)
       return failAll(call, notController())
     }
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs >= to.deadlineMs) return failAll(call, timedOut())
     try {
       const value = { requestData: encodeCall(call), requestPrincipal: null, clientHostAddress: Buffer.alloc(0) }
-      const response = await connection.requestAt(Envelope, 0, { value, timeoutMs: to.timeoutMs })
+      const response = await connection.requestAt(Envelope, 0, { value, timeoutMs: to.responseByMs - nowMs })
       if (response.errorCode !== 0) return await this.#onRejected(call, { line, error: errorName(response.errorCode) })
       const result = decodeResult(call.method, response.responseData!)
       // Wait until the change is visible in this broker's image before returning.

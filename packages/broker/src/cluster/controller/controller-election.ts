@@ -40,6 +40,8 @@ export interface ControllerElectionOptions {
 
 /** The backoff after an election attempt whose commit has an unknown outcome. */
 const UNKNOWN_PAUSE_MS = 200
+/** How long a deposed controller waits for a successor before it runs again. */
+const GIVE_WAY_MS_MAX = 2000
 
 export class ControllerElection {
   readonly #options: ControllerElectionOptions
@@ -98,6 +100,19 @@ export class ControllerElection {
     const { watcher, stopping, serve } = this.#options
     await watcher.reached(epoch, { signal: stopping })
     await serve(epoch, AbortSignal.any([lease.lost, stopping, this.#deposed(epoch)]))
+    if (lease.isLive() && !stopping.aborted) await this.#giveWay()
+  }
+
+  /** Lets another broker win the election after this broker's term was revoked, because the others probably cannot reach this broker. */
+  async #giveWay(): Promise<void> {
+    const { watcher, brokerId, stopping, timers } = this.#options
+    const isOver = (image: MetadataImage): boolean =>
+      image.controllerId !== NO_CONTROLLER ||
+      !image.sessions.keys().some((id) => id !== brokerId && isEligible(image, id))
+    const timeout = new AbortController()
+    const timer = timers.after(GIVE_WAY_MS_MAX, () => timeout.abort())
+    await watcher.until(isOver, { signal: AbortSignal.any([stopping, timeout.signal]) }).catch(() => undefined)
+    timer.cancel()
   }
 
   /** Whether this broker is ineligible to be the controller, because it has no authorizer and another serving broker has one. */

@@ -7,9 +7,13 @@
  * A single report is not enough, because the follower itself may be partitioned from the network. The former leader starts a new session
  * immediately, and rejoins without its leaderships. The commit that revokes the session also removes the reports. A report is attached to
  * its writer's lease, so the reports of a dead broker disappear.
+ *
+ * The same reports are written about a controller that brokers cannot reach (controller-watch.ts). Its term, but not its session, is
+ * revoked once more than half of the other live brokers, and at least two, have reported it.
  */
 import type { Logger } from '@ottla/base/logging'
 import {
+  CONTROLLER_KEY,
   type CommitRequest,
   encodeUnresponsiveReport,
   isEligible,
@@ -24,6 +28,9 @@ import { planRevocation } from './session-revocation.ts'
 /** The minimum number of reports. If two brokers cannot reach each other, one report does not show which of them is isolated. */
 const VOTES_MIN = 2
 
+/** The role in which a broker has failed to respond. */
+type Role = 'leader' | 'controller'
+
 export interface UnresponsiveLeadersOptions {
   readonly brokerId: number
   readonly store: Pick<MetadataStore, 'commit'>
@@ -35,20 +42,22 @@ export interface UnresponsiveLeadersOptions {
 
 export class UnresponsiveLeaders {
   readonly #options: UnresponsiveLeadersOptions
-  /** The leaders that currently do not respond to this broker. */
-  readonly #unresponsive = new Set<number>()
+  /** The brokers that currently do not respond to this broker. */
+  readonly #unresponsive = { leader: new Set<number>(), controller: new Set<number>() }
   /** The leaders for which a report is being written or removed. */
   readonly #inFlight = new Set<number>()
   /** The revision of the session key that this broker last tried to revoke, keyed by leader id. */
   readonly #revoked = new Map<number, number>()
+  /** The controller epoch that this broker last tried to revoke. */
+  #deposedEpoch: number | null = null
 
   constructor(options: UnresponsiveLeadersOptions) {
     this.#options = options
   }
 
   /** Reports that the leader does not respond to this broker. May be called repeatedly. */
-  report(leaderId: number): void {
-    this.#unresponsive.add(leaderId)
+  report(leaderId: number, role: Role = 'leader'): void {
+    this.#unresponsive[role].add(leaderId)
     const { brokerId, watcher } = this.#options
     const { image } = watcher
     const lease = this.#options.lease()
@@ -59,14 +68,15 @@ export class UnresponsiveLeaders {
     const puts = [{ key, value: encodeUnresponsiveReport(session.revision) }]
     // The leader may have responded meanwhile, and the image may contain the report before the commit resolves.
     const check = (): void => {
-      if (!this.#unresponsive.has(leaderId)) this.withdraw(leaderId)
+      if (!this.#isUnresponsive(leaderId)) this.withdraw(leaderId)
     }
     void this.#write(leaderId, { ifRevision: [], puts, deletes: [], lease }).then(check)
   }
 
   /** Called when the leader responds again, or this broker no longer follows it. */
-  withdraw(leaderId: number): void {
-    this.#unresponsive.delete(leaderId)
+  withdraw(leaderId: number, role: Role = 'leader'): void {
+    this.#unresponsive[role].delete(leaderId)
+    if (this.#isUnresponsive(leaderId)) return
     const key = unresponsiveReportKey(leaderId, this.#options.brokerId)
     if (this.#options.watcher.image.silentReports.has(key)) {
       void this.#write(leaderId, { ifRevision: [], puts: [], deletes: [key] })
@@ -80,13 +90,16 @@ export class UnresponsiveLeaders {
       if (!image.silentReports.has(unresponsiveReportKey(leaderId, this.#options.brokerId))) continue
       // The report was written after the leader had recovered. Remove it, because it would otherwise be counted together with later
       // reports.
-      if (!this.#unresponsive.has(leaderId)) {
+      if (!this.#isUnresponsive(leaderId)) {
         this.withdraw(leaderId)
         continue
       }
       if (this.#revoked.get(leaderId) === session.revision) continue
       const ends = planUnresponsiveLeader(image, leaderId)
-      if (ends === null) continue
+      if (ends === null) {
+        if (leaderId === image.controllerId) this.#depose(image)
+        continue
+      }
       this.#revoked.set(leaderId, session.revision)
       this.#options.logger.warn(
         "A leader is not responding to its followers; failing over its partitions to other brokers. Check that broker's disk, load and network",
@@ -98,6 +111,27 @@ export class UnresponsiveLeaders {
       // The commit fails if a report was removed concurrently. The reports are then counted again in the next image.
       void this.#commit(leaderId, ends).then((isDone) => isDone || this.#revoked.delete(leaderId))
     }
+  }
+
+  #depose(image: MetadataImage): void {
+    const { controllerId, controllerEpoch } = image
+    const ends = this.#deposedEpoch === controllerEpoch ? null : planUnreachableController(image)
+    if (ends === null) return
+    this.#deposedEpoch = controllerEpoch
+    this.#options.logger.warn(
+      "Most brokers cannot reach the controller; electing another one. Check that broker's load and network",
+      {
+        event: 'controller.unreachable',
+        brokerId: controllerId,
+      },
+    )
+    void this.#commit(controllerId, ends).then((isDone) => {
+      if (!isDone) this.#deposedEpoch = null
+    })
+  }
+
+  #isUnresponsive(brokerId: number): boolean {
+    return this.#unresponsive.leader.has(brokerId) || this.#unresponsive.controller.has(brokerId)
   }
 
   /** Allows only one write in flight per leader. Otherwise each call would add another write while the store is slow. */
@@ -128,14 +162,32 @@ export class UnresponsiveLeaders {
 export function planUnresponsiveLeader(image: MetadataImage, leaderId: number): CommitRequest | null {
   const session = image.sessions.get(leaderId)
   if (session === undefined) return null
-  const followers = followersOf(image, leaderId)
-  const votes = [...followers].flatMap((id) => {
-    const key = unresponsiveReportKey(leaderId, id)
-    const report = image.silentReports.get(key)
-    return report?.sessionRevision === session.revision ? [{ key, revision: report.revision }] : []
-  })
-  if (votes.length < VOTES_MIN || votes.length * 2 <= followers.size) return null
   const ends = planRevocation(image, leaderId, session.revision)
+  return ifMostHaveReported(image, { brokerId: leaderId, voters: followersOf(image, leaderId), ends })
+}
+
+/** Plans the end of the controller's term; null if too few brokers have reported it. */
+function planUnreachableController(image: MetadataImage): CommitRequest | null {
+  const { controllerId: brokerId, controllerEpoch, sessions } = image
+  const voters = new Set(sessions.keys().filter((id) => id !== brokerId && isEligible(image, id)))
+  const ends = { ifRevision: [{ key: CONTROLLER_KEY, revision: controllerEpoch }], puts: [], deletes: [CONTROLLER_KEY] }
+  return ifMostHaveReported(image, { brokerId, voters, ends })
+}
+
+/** Makes the commit conditional on the voters' reports about the broker, and lets it remove them. Null if there are too few reports. */
+function ifMostHaveReported(
+  image: MetadataImage,
+  { brokerId, voters, ends }: { brokerId: number; voters: ReadonlySet<number>; ends: CommitRequest },
+): CommitRequest | null {
+  const sessionRevision = image.sessions.get(brokerId)?.revision
+  const votes = [...voters].flatMap((id) => {
+    const key = unresponsiveReportKey(brokerId, id)
+    const report = image.silentReports.get(key)
+    return report !== undefined && report.sessionRevision === sessionRevision
+      ? [{ key, revision: report.revision }]
+      : []
+  })
+  if (votes.length < VOTES_MIN || votes.length * 2 <= voters.size) return null
   return {
     ...ends,
     ifRevision: [...ends.ifRevision, ...votes],

@@ -38,9 +38,12 @@ export interface BrokerParts {
   readonly features: readonly SupportedFeature[]
   /**
    * Returns a client for the cluster's controller, which may be on this broker or on another. The client acts on behalf of the sender of
-   * this request.
+   * this request. If the request has a timeout, calls end when it has elapsed.
    */
-  controllerAs(context: Pick<RequestContext, 'principal' | 'clientAddress'>): ControllerClient
+  controllerAs(
+    context: Pick<RequestContext, 'principal' | 'clientAddress'>,
+    request?: { readonly timeoutMs: number },
+  ): ControllerClient
   /** The controller on this broker. It rejects commands while another broker is the active controller. */
   readonly localController: ControllerClient
   readonly authorizer: Authorizer
