@@ -27,15 +27,22 @@ export class Broker implements AsyncDisposable {
    * running. If the cluster is on hold, the promise stays pending until `ottla cluster recover` has run.
    */
   static async start(options: StartOptions = {}): Promise<Broker> {
+    const { signal } = options
+    signal?.throwIfAborted()
     const loaded = configFor(options)
     const runs = new BrokerRuns({ options, loaded, ports: portsFor(options) })
     const broker = new this(runs, loaded.ignored)
+    const interrupt = (): void => runs.interrupt(signal!.reason)
+    signal?.addEventListener('abort', interrupt)
     try {
       await runs.start(() => options.onHold?.(broker))
+      signal?.throwIfAborted()
       return broker
     } catch (error) {
       await runs[Symbol.asyncDispose]()
       throw error
+    } finally {
+      signal?.removeEventListener('abort', interrupt)
     }
   }
 

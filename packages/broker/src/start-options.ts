@@ -63,6 +63,8 @@ export interface StartOptions {
    * user is left unchanged, and a removed user is not recreated.
    */
   readonly addScram?: readonly string[]
+  /** Aborts the startup, which then rejects with the signal's reason. It has no effect once the broker is serving. */
+  readonly signal?: AbortSignal
   /**
    * Called if the cluster is on hold at startup, while `Broker.start` is still pending. Disposing the broker ends the startup.
    * @internal

@@ -22,7 +22,7 @@ import {
 import { parseMetadataStore } from '@ottla/config'
 import type { StoreThread } from '@ottla/metadata/thread'
 import { announceConsole } from './console-address.ts'
-import { startThroughHold } from './held-broker.ts'
+import { duringStartup } from './held-broker.ts'
 import type { ServingBrokers } from './host/hosted-services.ts'
 import { ServiceHost } from './host/service-host.ts'
 import type { ServiceEntry } from './services.ts'
@@ -134,7 +134,7 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
   if (values.brokers === undefined) {
     const { Broker } = await import('@ottla/broker')
     const given = storeThread === null ? options : await withStoreThread(options, storeThread)
-    return await startThroughHold((onHold) => Broker.start({ ...given, onHold }), context)
+    return await Broker.start({ ...given, ...duringStartup(context) })
   }
   const brokers = requestedBrokers(values.brokers, options)
   const held = brokersFor(brokers, options, new NodeDisk())
@@ -146,7 +146,7 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
     const { LocalCluster } = await import('@ottla/broker/local-cluster')
     // Use the listeners from the configuration files even for a single broker, so that the listeners do not depend on the number of cores.
     const given = values['in-process'] === true ? options : withListenersOfFiles(options)
-    return await startThroughHold((onHold) => LocalCluster.start({ ...given, brokers, onHold }), context)
+    return await LocalCluster.start({ ...given, brokers, ...duringStartup(context) })
   }
   const { Supervisor } = await import('./supervisor/supervisor.ts')
   const { nodeChildProcesses } = await import('@ottla/base/child-processes')

@@ -196,7 +196,7 @@ export async function assemble(
     },
   })
   const { partitions, remoteStorage } = logs
-  const watcher = lifetime.parts.use(await openWatcher(basis))
+  const watcher = await lifetime.open(openWatcher(basis))
   // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
   lifetime.parts.defer(() => partitions.stopDeleting())
   const previousIncarnation: string | undefined = watcher.image.brokers.get(brokerId)?.incarnation

@@ -54,9 +54,14 @@ export class BrokerRuns implements AsyncDisposable {
     return this.#failed.promise
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort()
+  /** Makes a pending `start` reject with the reason. The caller must still dispose this object. */
+  interrupt(reason?: unknown): void {
+    this.#stop.abort(reason)
     this.#lifetime?.interrupt(this.#stop.signal.reason)
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.interrupt()
     await this.#running
     await this.#lifetime?.end()
   }

@@ -133,7 +133,9 @@ export async function openLogs({
     if (partitions.closedCleanly && !areEmpty.includes(false)) endUse(directories, brokerEpoch, ports.logger)
   })
   current.setReceivers(withLogs)
-  await lifetime.step(partitions.opened())
+  // Cleanly closed logs open quickly. Interrupting that would make the next startup an unclean one.
+  const areClean = directories.every(({ wasCleanlyStopped }) => wasCleanlyStopped)
+  await (areClean ? partitions.opened() : lifetime.step(partitions.opened()))
   ports.probes?.reach('broker.logs-opened')
   await partitions.renameStrays()
   partitions.health.keepCheckpoints(current.config.int('log.flush.offset.checkpoint.interval.ms'))

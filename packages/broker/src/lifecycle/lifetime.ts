@@ -68,6 +68,16 @@ export class BrokerLifetime {
     return Promise.race([step, this.failed])
   }
 
+  /** Awaits a step that opens a component, and adds the component to `parts`. If the startup ends first, it is disposed once it is open. */
+  async open<Part extends AsyncDisposable>(opening: Promise<Part>): Promise<Part> {
+    try {
+      return this.parts.use(await this.step(opening))
+    } catch (error) {
+      opening.then((part) => part[Symbol.asyncDispose]()).catch(() => {})
+      throw error
+    }
+  }
+
   serves(): void {
     this.#state = 'serving'
   }

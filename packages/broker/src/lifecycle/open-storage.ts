@@ -43,7 +43,7 @@ export async function openStorage(
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const opened = lifetime.parts.use(await ports.openStore(directories[0]!.path, config))
+  const opened = await lifetime.open(ports.openStore(directories[0]!.path, config))
   const isAlone = !opened.isShared
   let checked: HistoryCheck = { store: opened, copy: null, held: null }
   if (opened.isExternal === true || config.logDirs.flatMap(copyPathsIn).some((path) => disk.exists(path))) {
@@ -53,7 +53,8 @@ export async function openStorage(
   }
   const { store, held } = checked
   let nodeId = held?.brokerId ?? null
-  if (held === null && !config.isNodeIdGiven) nodeId = await nodeIdOf(directories, { store, isAlone, random })
+  if (held === null && !config.isNodeIdGiven)
+    nodeId = await lifetime.step(nodeIdOf(directories, { store, isAlone, random }))
   const afterLogs = lifetime.parts.use(new AsyncDisposableStack())
   return {
     directories,

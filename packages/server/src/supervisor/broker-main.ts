@@ -7,9 +7,9 @@ import { isDebugged, parentChannel } from '@ottla/base/child-processes'
 import { NodeLogger } from '@ottla/base/logging'
 import { endProcess, memoryBytesMax, onTerminationSignal } from '@ottla/base/process'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import { Broker, type StartOptions } from '@ottla/broker'
+import { Broker } from '@ottla/broker'
 import { SharedStore } from '@ottla/metadata/shared'
-import { startThroughHold } from '../held-broker.ts'
+import { duringStartup } from '../held-broker.ts'
 import { ServiceHost } from '../host/service-host.ts'
 import { SERVICES } from '../services.ts'
 import { type Explanation, explained } from '../start-errors.ts'
@@ -39,8 +39,10 @@ async function run({ name, options: given, log, serviceNames, sharesStore, broke
   }
   const services = SERVICES.filter((service) => serviceNames.includes(service.name))
   await using host = new ServiceHost({ ...given, ports }, services)
-  const start = (onHold: StartOptions['onHold'] & {}) => Broker.start({ ...host.added({ ...given, ports }), onHold })
-  const broker = await startThroughHold(start, { host, stopping: stopping.signal })
+  const broker = await Broker.start({
+    ...host.added({ ...given, ports }),
+    ...duringStartup({ host, stopping: stopping.signal }),
+  })
   traffic.count(broker)
   const { bootstrap, port, httpPort, ignoredSettings } = broker
   send({ type: 'ready', ready: { bootstrap, port, httpPort, ignoredSettings } })
