@@ -1,5 +1,5 @@
 /**
- * AlterReplicaLogDirs (34): starts to move replicas to other log directories of this broker (partition/storage/replica-moves.ts). Responds
+ * AlterReplicaLogDirs (34): starts to move replicas to other log directories of this broker (partition/maintenance/replica-moves.ts). Responds
  * when the requests are durable; DescribeLogDirs shows the progress. Naming a replica's current directory cancels its move.
  *
  * As in Kafka, the request fails for a replica that this broker does not host yet, but the replica is later created in the requested

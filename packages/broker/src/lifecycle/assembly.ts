@@ -130,7 +130,6 @@ export async function assemble(
   const current = new CurrentImage({ ...ports, config: storage.config })
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
-  const incarnation = randomUuid(ports.random)
   const basis: CommonParts = {
     ports,
     lifetime,
@@ -139,7 +138,7 @@ export async function assemble(
     storage,
     current,
     brokerId,
-    incarnation,
+    incarnation: randomUuid(ports.random),
     config,
     image,
   }
@@ -205,15 +204,16 @@ export async function assemble(
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
   lifetime.parts.use(session)
   const afterClients = lifetime.parts.use(new AsyncDisposableStack())
-  const controllerWatch = new ControllerWatch({
-    ...ports,
-    brokerId,
-    image,
-    config,
-    network,
-    reports: unresponsiveLeaders,
-  })
-  lifetime.parts.use(controllerWatch)
+  const controllerWatch = lifetime.parts.use(
+    new ControllerWatch({
+      ...ports,
+      brokerId,
+      image,
+      config,
+      network,
+      reports: unresponsiveLeaders,
+    }),
+  )
   const forwarding: ForwardingClient = lifetime.parts.use(
     makeForwarding(basis, { watcher, controller, network, controllerWatch }),
   )

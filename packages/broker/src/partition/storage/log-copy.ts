@@ -144,16 +144,18 @@ export class LogCopy {
   async #copy(log: Log, options: PassOptions & { name: string; from: number; to: number }): Promise<boolean> {
     const { name, from, signal } = options
     const { disk, path } = this.#options
-    using files = new DisposableStack()
-    const close = (file: DiskFile): void => file.close()
-    const source = files.adopt(disk.open(`${log.directory}/${name}`, { readOnly: true }), close)
-    if (from === 0) await this.#remove(name, { signal })
-    this.#files.delete(name)
-    const target = files.adopt(disk.open(`${path}/${name}`, { create: from === 0 }), close)
-    files.defer(() => {
+    const source = disk.open(`${log.directory}/${name}`, { readOnly: true })
+    let target: DiskFile | null = null
+    try {
+      if (from === 0) await this.#remove(name, { signal })
+      this.#files.delete(name)
+      target = disk.open(`${path}/${name}`, { create: from === 0 })
+      return await this.#transfer({ source, target }, options)
+    } finally {
       this.#partialBytes = 0
-    })
-    return await this.#transfer({ source, target }, options)
+      source.close()
+      target?.close()
+    }
   }
 
   async #transfer(

@@ -16,11 +16,11 @@ import { type Clock, pause, type Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import { type Held, keyOf } from '../held-partitions.ts'
 import type { Partition } from '../partition.ts'
+import type { DiskReserves } from '../storage/disk-reserve.ts'
+import { LogCopy } from '../storage/log-copy.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
+import type { FutureDirectory, PartitionDirectories } from '../storage/partition-directories.ts'
 import { ReplicationQuota } from '../throttle/replication-quota.ts'
-import type { DiskReserves } from './disk-reserve.ts'
-import { LogCopy } from './log-copy.ts'
-import type { LogDirectory } from './log-directories.ts'
-import type { FutureDirectory, PartitionDirectories } from './partition-directories.ts'
 
 /** The log is closed for the last pass once at most this many bytes remain. They determine how long the replica is unavailable. */
 const REMAINING_BYTES_MAX = 8 * 1024 * 1024

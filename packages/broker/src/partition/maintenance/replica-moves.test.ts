@@ -6,7 +6,7 @@ import { endOffsetOf } from '@ottla/protocol/records'
 import type { Log } from '@ottla/storage'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
-import { LogCopy } from './log-copy.ts'
+import { LogCopy } from '../storage/log-copy.ts'
 
 const ID = 'A'.repeat(22)
 const TOPICS = [{ id: ID, configs: { 'internal.segment.bytes': '400' } }]
