@@ -46,8 +46,8 @@ const RECORD_CELLS: readonly Cell[] = [
 /** The value of a column that the scan skipped. If the analysis of a statement missed a column, it fails instead of reading NULL. */
 const SKIPPED = `error('The query reads a column that the scan skipped. This is a bug in ottla sql; --full-scan avoids it')`
 const CAVEAT_TEXTS: Readonly<Record<Caveat, (type: string) => string>> = {
-  mixed: (type) => `has values of mixed types, so its type is ${type}`,
-  rounded: (type) => `has numbers that may be rounded, because no exact type holds them all. Its type is ${type}`,
+  mixed: (type) => `has values of mixed types, so ${typeText(type)}`,
+  rounded: (type) => `has numbers that may be rounded: no exact type holds them all, so ${typeText(type)}`,
   truncated: () => 'has times that are truncated to microseconds. --nanoseconds keeps all digits',
 }
 /** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */
@@ -198,6 +198,11 @@ export class TopicSnapshot implements Disposable {
   [Symbol.dispose](): void {
     removeFile(this.#path)
   }
+}
+
+/** The type of a struct may be thousands of characters long. */
+function typeText(type: string): string {
+  return type.includes('STRUCT') ? 'check its fields with DESCRIBE' : `its type is ${type}`
 }
 
 function rejectionText({ count, reason, partition, offset }: Rejection): string {

@@ -107,8 +107,9 @@ async function insertRows(firstId: number): Promise<void> {
 
 async function query(sql: string): Promise<Record<string, unknown>[]> {
   const text = await ottla(['sql', sql, '--format', 'jsonl'])
-  assert.doesNotMatch(text, /^ottla: /m, text)
-  return text.split('\n').flatMap((line) => (line === '' ? [] : JSON.parse(line)))
+  // The defaults in the schema of an envelope have mixed types.
+  const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('ottla: The column "schema"'))
+  return lines.map((line) => (line.startsWith('{') ? JSON.parse(line) : assert.fail(line)))
 }
 
 /** DuckDB casts the text that PostgreSQL prints for each value to the expected type, and compares it with the value from the topic. */
