@@ -151,6 +151,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   compat: [
     { files: ['tests/compat/groups/groups'], cores: 1.2 },
     { files: ['tests/chaos/etcd/cluster-faults'], cores: 0.4 },
+    { files: ['tests/compat/models/models'] },
     { name: 'etcd: store', files: within('tests/chaos/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
     {
       name: 'etcd: brokers',
