@@ -34,3 +34,11 @@ test('a hold is the only problem that is shown, because the remedies for its sym
     [['on-hold', 'The cluster is on hold, because etcd is empty.']],
   )
 })
+
+test('names a topic that has accepted expired records once, with the remedy', () => {
+  const failure = { task: 'expired-records', subject: 'orders', message: '', durationMs: 0 }
+  const failures = [1, 2].map((nodeId) => ({ ...failure, nodeId }))
+  const problem = problemsOf({ topics: [], brokers: [], directories: [], silent: [], failures }).at(-1)!
+  assert.match(problem.message, /^Topic orders has accepted records that are older than retention.ms/)
+  assert.match(problem.advice!, /ottla topic alter orders --set retention.time.basis=append$/)
+})
