@@ -148,7 +148,8 @@ export class LogProcess {
   readonly logger = new MemoryLogger()
   readonly time: FakeTime
   readonly failures: unknown[] = []
-  readonly #config = brokerConfig(RETENTION_SETTINGS)
+  /** The disk reserve is disabled, so that appends reach a full disk and fail there. */
+  readonly #config = brokerConfig({ ...RETENTION_SETTINGS, 'log.disk.reserve.bytes': '0' })
   readonly #disk: ProcessDisk
   #directories: LogDirectory[] = []
   #partitions: Partitions | null = null
