@@ -176,7 +176,7 @@ const SETTINGS: readonly IntendedDifference[] = [
   UNDOCUMENTED,
   {
     reason: 'Ottla’s own settings',
-    path: /configs\[((log\.)?write\.caching|deletion\.protection|confluent\.[a-z.]+|registry\.token|log\.journal|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|(console|gateway)\.[a-z.]+)\]$/,
+    path: /configs\[((log\.)?(write\.caching|retention\.time\.basis)|deletion\.protection|confluent\.[a-z.]+|(registry|http)\.[a-z.]+|log\.(journal|disk\.reserve\.bytes)|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|(console|gateway)\.[a-z.]+)\]$/,
     kafka: [ABSENT],
   },
   {
