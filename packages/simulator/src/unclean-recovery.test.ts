@@ -147,3 +147,25 @@ for (const lostOfSeveral of [0, 4]) {
     assert.equal((await time.until(readValues(w.client, 't'))).length, RECORDS)
   })
 }
+
+test('a sole candidate that has lost a segment is elected only uncleanly, and keeps its later records', async () => {
+  await using w = await crashed({ minInSync: 1 })
+  const { cluster } = w
+  for (const id of cluster.ids) await cluster.startBroker(id)
+  await w.ends()
+  for (const id of [1, 2]) await cluster.stopBroker(id)
+  const { log } = [...cluster.broker(3).partitions()][0]!
+  const producer = new Producer(w.client)
+  for (let i = 0; i < 2; i++) {
+    log.roll()
+    await cluster.time.until(producer.send('t', { partition: 0, value: 'value' }))
+  }
+  await cluster.time.until(producer.close())
+  await cluster.stopBroker(3)
+  cluster.loseFiles(3, [`/data/t-0/${fileName(RECORDS, LOG_SUFFIX)}`])
+  await cluster.startBroker(3)
+  await cluster.time.run(TIMEOUT_MS / 2)
+  assert.deepEqual([w.state().leader, w.state().damagedReplica], [-1, 3])
+  for (const id of [1, 2]) await cluster.startBroker(id)
+  assert.deepEqual(await w.ends(), [RECORDS + 2, RECORDS + 2, RECORDS + 2])
+})

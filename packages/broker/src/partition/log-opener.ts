@@ -439,18 +439,19 @@ export class LogOpener implements AsyncDisposable {
 
   /**
    * If the log has a gap, returns the missing segment from which the log must be fetched again. Returns null if the log has no gap, or if
-   * no other replica has the records. Replicas are compared only by their log end offsets, so a log with a gap must not lead or rejoin the
-   * ISR. Throws DiskError until the controller has recorded the loss.
+   * no other replica has the later records. Replicas are compared only by their log end offsets, so a log with a gap must not stay a
+   * candidate. Throws DiskError until the controller has recorded the loss.
    */
   #lostSegmentOf(
     replica: Replica,
     log: { path: string; recoveryPoint: number; logStartOffset: number },
   ): number | null {
     const { disk } = this.#options
-    if (!this.#hasOtherCandidates(replica) || !disk.exists(log.path)) return null
+    if (replica.image.replicas.length === 1 || !disk.exists(log.path)) return null
     const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
-    if (lost === null || this.#mayStartEmpty(replica)) return lost
-    this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: false })
+    if (lost === null) return null
+    if (this.#mayStartEmpty(replica)) return this.#hasOtherCandidates(replica) ? lost : null
+    this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: true })
     throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
   }
 
