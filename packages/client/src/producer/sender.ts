@@ -413,7 +413,12 @@ export class Sender {
   }
 
   #armTimer(nowMs: number): void {
-    if (this.#active.size === 0) return
+    if (this.#active.size === 0) {
+      // A pending timer would keep an idle producer from being garbage collected.
+      this.#timer?.cancel()
+      this.#timer = null
+      return
+    }
     let wakeMs = this.#sweptMs + SWEEP_INTERVAL_MS
     for (const queue of this.#active) {
       const queueMs = queue.wakeMs()

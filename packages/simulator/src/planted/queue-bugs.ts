@@ -218,14 +218,14 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [{ file: 'client/src/queue/worker.ts', from: 'job?.abort(reason)', to: 'void job' }],
   },
   {
-    name: 'result-not-awaited',
+    name: 'retry-loses-result-key',
     focus: 'queues',
-    what: 'A job is finished before its result is stored',
+    what: 'A retry that is stored as a new record reports its result under another key, so the caller waits forever',
     edits: [
       {
-        file: 'client/src/queue/worker.ts',
-        from: "await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })",
-        to: "this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) }).catch(() => {})",
+        file: 'client/src/queue/job.ts',
+        from: 'withJobHeaders(record.headers, state)',
+        to: 'withJobHeaders(record.headers, { ...state, resultKey: null })',
       },
     ],
   },

@@ -5,7 +5,7 @@ import { JobHistory, type Period } from '../job-history.ts'
 
 export const QUEUE = 'mails'
 export const SLOT_MS = 700
-export const RATE_LIMIT = { max: 8, perMs: 500 }
+export const RATE_LIMIT = { max: 10, perMs: 1_000 }
 
 export type LibraryPlan = ReturnType<typeof libraryPlan>
 

@@ -140,7 +140,9 @@ class LibraryRun {
       if (isPaused) history.pauses.push(period)
       trial.log('the queue is paused')
       trial.count('queue paused')
+      const newcomer = new LibraryProcess(this.#context)
       await this.#wait(500 + random.below(3_000))
+      await newcomer.stop()
       period.toMs = cluster.time.monotonicMs()
       trial.log('the queue resumes')
       while (!(await succeeds(this.#queue.resume())));
