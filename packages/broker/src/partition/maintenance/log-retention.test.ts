@@ -67,6 +67,7 @@ test('logs a single message when a record with a future timestamp blocks retenti
   one.partitions.keepRetention(one.config)
   await fill(one, 1, { ageMs: -3_500_000 })
   await fill(one, 1, { ageMs: 2 * 3_600_000 })
+  one.logger.lines.length = 0
   const warnings = () => one.logger.lines.filter(({ level }) => level === 'warn').map(({ fields }) => fields)
   await one.time.run(3 * INTERVAL_MS)
   const newestMs = NOW_MS + 3_500_000
