@@ -4,7 +4,6 @@
  */
 
 import type { MemoryDisk } from '@ottla/base/disk'
-import { CONFIRMATION_MS_MAX } from '@ottla/broker/testing/internals.ts'
 import { assignOffset, BatchBuilder, CODECS } from '@ottla/protocol/records'
 import { partitionDirectory, replicaLog, storedOffsets } from './checkers/replica-logs.ts'
 import { committedLog, holders } from './final-checks.ts'
@@ -347,7 +346,7 @@ function expiringRecords(stage: Stage): Workload {
     ...stage,
     client: stage.steady,
     place,
-    deletionMsMax: RETENTION_CHECK_MS + CONFIRMATION_MS_MAX + DELETION_MS_MAX,
+    deletionMsMax: RETENTION_CHECK_MS + DELETION_MS_MAX,
     leaderId: () => rest.leaderOf(place),
     incarnationOf: (id) => cluster.incarnationOf(id),
     logOn: (id) => {

@@ -4,6 +4,7 @@
  */
 import { type Random, seededRandom } from '@ottla/base'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { CONFIRMATION_MS_MAX } from '@ottla/broker/testing/internals.ts'
 import type { Client } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
@@ -51,6 +52,8 @@ export class ExpiringRecords implements Workload {
   readonly #filled = new Set<number>()
   readonly #calm = new AbortController()
   readonly #running: Promise<void>
+  /** Whether a deletion is late, which it may be while the broker waits for the metadata store. */
+  #isOverdue = false
 
   constructor(options: ExpiringRecordsOptions) {
     this.#options = options
@@ -62,8 +65,8 @@ export class ExpiringRecords implements Workload {
     this.#calm.abort()
   }
 
-  unrest(): null {
-    return null
+  unrest(): string | null {
+    return this.#isOverdue ? 'expired records are not deleted yet' : null
   }
 
   check(): string[] {
@@ -86,6 +89,7 @@ export class ExpiringRecords implements Workload {
       if (free === null) continue
       this.#filled.add(id)
       await this.#expire(id)
+      this.#isOverdue = false
       free()
     }
   }
@@ -109,10 +113,14 @@ export class ExpiringRecords implements Workload {
     const [incarnation, endMs] = [incarnationOf(brokerId), time.monotonicMs() + RETENTION_MS + deletionMsMax]
     const what = `${nameOf(place)} on broker ${brokerId}, whose disk is full`
     let replica = logOn(brokerId)
-    while (time.monotonicMs() < endMs) {
-      await this.#pause(POLL_MS)
+    while (time.monotonicMs() < endMs + CONFIRMATION_MS_MAX) {
+      this.#isOverdue = time.monotonicMs() >= endMs
+      if (this.#isOverdue && replica!.segments === 1) break
+      // The end of the faults does not excuse an overdue deletion.
+      await (this.#isOverdue ? time.sleep(POLL_MS) : this.#pause(POLL_MS))
       replica = logOn(brokerId)
-      if (this.#calm.signal.aborted || incarnationOf(brokerId) !== incarnation || replica === null) return
+      const isCalledOff = this.#calm.signal.aborted && !this.#isOverdue
+      if (isCalledOff || incarnationOf(brokerId) !== incarnation || replica === null) return
       if (replica.isOffline) {
         this.#anomalies.push(`offline: ${what}: retention has taken a readable log offline`)
         return
