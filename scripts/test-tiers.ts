@@ -162,7 +162,10 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       cores: 0.5,
     },
     // Chromium aborts its requests when a network interface appears, so the hosts test must not run concurrently with the browser tests.
-    { name: 'browser, hosts', files: ['tests/compat/console', 'tests/compat/gateway', 'tests/chaos/hosts/hosts'] },
+    {
+      name: 'browser, hosts',
+      files: ['tests/compat/console', 'tests/compat/gateway', 'tests/compat/gateway-proxy', 'tests/chaos/hosts/hosts'],
+    },
     // These tests share a process because both install the oldest supported Node into the same folder.
     { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },
     {

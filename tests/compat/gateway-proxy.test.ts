@@ -1,0 +1,128 @@
+/** Runs the gateway's users behind Debian's nginx: syslog-ng with the manual's configuration, a signed webhook, and a page in Chromium. */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { createHmac } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdirSync } from 'node:fs'
+import { test } from 'node:test'
+import { gatewayToken } from '@ottla/client/gateway-token'
+import { chromium } from 'playwright-core'
+import { BrokerProcess } from '../support/broker-process.ts'
+import { CHROMIUM, needs } from '../support/debian.ts'
+import { freePorts } from '../support/etcd-process.ts'
+import { sendHttp } from '../support/http-call.ts'
+import { manualBlocks } from '../support/manual-blocks.ts'
+import { OTTLA, succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
+
+const secret = 's'.repeat(32)
+const options = await needs('nginx', 'syslog-ng', 'chromium')
+
+function blockOf(language: string): string {
+  return manualBlocks().find((block) => block.place.includes('develop/webhooks.md') && block.language === language)!
+    .code
+}
+
+function background(command: string, args: readonly string[]): AsyncDisposable {
+  const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'inherit'] })
+  const exited = once(child, 'exit')
+  return {
+    async [Symbol.asyncDispose]() {
+      child.kill()
+      await exited
+    },
+  }
+}
+
+async function openProxy() {
+  await using stack = new AsyncDisposableStack()
+  const directory = stack.use(new TempDirectory('gateway-proxy'))
+  const settings = directory.write('server.properties', [`gateway.jwt.secret=${secret}`])
+  const broker = stack.use(await BrokerProcess.start({ dataDir: directory.of('data'), args: [settings] }))
+  const [port] = await freePorts(1)
+  mkdirSync(directory.of('nginx'))
+  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path ${directory.of('nginx')};`,
+  )
+  const locations = blockOf('nginx').replace('127.0.0.1:9092', broker.bootstrap)
+  const page = 'location = / { default_type text/html; return 200 "<p>"; }'
+  const conf = directory.write('nginx.conf', [
+    `daemon off; master_process off; pid ${directory.of('pid')}; events {}`,
+    `http { access_log off; ${paths.join(' ')} server { listen 127.0.0.1:${port}; ${page} ${locations} } }`,
+  ])
+  stack.use(background('/usr/sbin/nginx', ['-e', directory.of('errors'), '-c', conf]))
+  const origin = `http://127.0.0.1:${port}`
+  await waitUntil('nginx', async () => (await sendHttp(origin).catch(() => null)) !== null)
+  const issue = async (...args: string[]): Promise<string> =>
+    (await succeed(OTTLA, ['gateway', 'token', '--config-file', settings, ...args])).output.toString().trim()
+  const all = { authorization: `Bearer ${gatewayToken({ secret, expiresInMs: 600_000, read: ['*'], write: ['*'] })}` }
+  const read = async (topic: string) => {
+    const { status, text } = await sendHttp(`${origin}/topics/${topic}/records`, { headers: all })
+    return status === 404 ? [] : text.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]))
+  }
+  const write = (topic: string, body: string) =>
+    sendHttp(`${origin}/topics/${topic}/records`, { method: 'POST', headers: all, body })
+  const opened = stack.move()
+  return { directory, origin, issue, read, write, [Symbol.asyncDispose]: () => opened.disposeAsync() }
+}
+
+test('syslog-ng ships a log file, and a consumer verifies the signature of a webhook', options, async () => {
+  await using proxy = await openProxy()
+  const { directory, origin } = proxy
+  const token = await proxy.issue('--write', 'logs', '--write', 'github')
+  const lines = Array.from({ length: 1_200 }, (_, i) => `line ${i} "ü"`)
+  const conf = directory.write('syslog-ng.conf', [
+    '@version: current',
+    'options { stats-freq(0); };',
+    `source s_local { file("${directory.write('app.log', lines)}" flags(no-parse) log-iw-size(2000)); };`,
+    blockOf('syslog-ng').replace('https://kafka.example.com', origin).replace('TOKEN', token),
+  ])
+  const files = ['persist-file', 'pidfile', 'control'].map((name) => `--${name}=${directory.of(name)}`)
+  await using _ = background('/usr/sbin/syslog-ng', ['--foreground', '--no-caps', `--cfgfile=${conf}`, ...files])
+  await waitUntil('all lines', async () => (await proxy.read('logs')).length >= lines.length)
+  assert.deepEqual(
+    (await proxy.read('logs')).map(({ value }) => JSON.parse(value).MESSAGE),
+    lines,
+  )
+
+  const signatureOf = (text: string) => `sha256=${createHmac('sha256', 'hook').update(text).digest('hex')}`
+  const body = '{ "action":"opened",\r\n\t"title": "\\u00fc ü" }\n'
+  const headers = {
+    'content-type': 'application/json',
+    'X-GitHub-Event': 'issues',
+    'X-Hub-Signature-256': signatureOf(body),
+  }
+  const url = blockOf('text').trim().replace('https://kafka.example.com', origin).replace('TOKEN', token)
+  assert.equal((await sendHttp(url, { method: 'POST', headers, body })).status, 200)
+  const [record] = await proxy.read('github')
+  assert.deepEqual(record.headers, [
+    { key: 'x-github-event', value: 'issues' },
+    { key: 'x-hub-signature-256', value: signatureOf(record.value) },
+  ])
+  assert.equal((await sendHttp(`${origin}/topics/github/records?access_token=${token}`)).status, 403)
+})
+
+test(
+  'a page follows the topic of its token, cannot read another, and stops when the token expires',
+  options,
+  async () => {
+    await using proxy = await openProxy()
+    for (const topic of ['mine', 'other']) await proxy.write(topic, `of ${topic}`)
+    // Chromium's sandbox does not work for the root user. Only this test's page is loaded.
+    await using browser = await chromium.launch({ executablePath: CHROMIUM, args: ['--no-sandbox', '--disable-gpu'] })
+    const page = await browser.newPage()
+    await page.goto(proxy.origin)
+    /** Resolves with the events of a topic when the EventSource has stopped permanently. */
+    const follow = (topic: string, token: string) =>
+      page.evaluate(`new Promise((resolve) => {
+      const [source, seen] = [new EventSource('/topics/${topic}/records?from=beginning&access_token=${token}'), []]
+      source.onmessage = ({ data }) => seen.push(JSON.parse(data).value)
+      source.addEventListener('failure', ({ data }) => seen.push(JSON.parse(data).message))
+      source.onerror = () => source.readyState === EventSource.CLOSED && resolve(seen)
+    })`)
+    assert.deepEqual(await follow('other', gatewayToken({ secret, expiresInMs: 600_000, read: ['mine'] })), [])
+    const token = gatewayToken({ secret, expiresInMs: 4_000, read: ['mine'] })
+    assert.deepEqual(await follow('mine', token), ['of mine', 'The token has expired'])
+  },
+)
