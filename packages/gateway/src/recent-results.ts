@@ -25,4 +25,8 @@ export class RecentResults<T> {
     entry.result.catch(() => this.#entries.get(key) === entry && this.#entries.delete(key))
     return entry.result
   }
+
+  clear(): void {
+    this.#entries.clear()
+  }
 }

@@ -119,15 +119,14 @@ test('writes nothing if any part of the request is invalid', async () => {
 })
 
 for (const isRecreated of [false, true]) {
-  test(`a write succeeds after the topic was ${isRecreated ? 'recreated with fewer partitions' : 'deleted'}`, async () => {
+  test(`a write succeeds directly after the topic was ${isRecreated ? 'recreated with fewer partitions' : 'deleted'}`, async () => {
     await using fixture = await gatewayFixture()
     const { gateway, create, admin } = fixture
     await create({ name: 't', partitions: 4 })
-    // The read caches the topic's metadata.
-    await gateway.request(URL)
+    const lines = [...'abcdefgh'].map((key) => ({ key, value: 'v' }))
+    await gateway.postLines(URL, lines)
     await deleteTopics(admin, ['t'])
     if (isRecreated) await create({ name: 't', partitions: 1 })
-    const lines = [...'abcdefgh'].map((key) => ({ key, value: 'v' }))
     assert.equal((await gateway.postLines(URL, lines)).status, 200)
     assert.equal((await gateway.request(URL)).lines.length, lines.length)
   })

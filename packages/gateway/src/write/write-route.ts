@@ -18,7 +18,7 @@ import { type BodyForm, planOf, type RequestRecord, recordError, recordsOf } fro
 
 const NEW_TOPIC_TIMEOUT_MS = 3_000
 const RULES_AGE_MS_MAX = 5_000
-/** How long a caller's requests share the check of its ACL and of the topic's existence. */
+/** How long the overlapping requests of a caller share the check of its ACL and of the topic's existence. */
 const TOPIC_CHECK_AGE_MS_MAX = 250
 /** A single record up to this size is sent without looking up the topic's settings. */
 const SMALL_RECORD_BYTES_MAX = 16 * 1024
@@ -36,6 +36,7 @@ interface Writer {
   readonly producers: CallerProducers
   readonly rules: RecentResults<TopicRules | null>
   readonly topicChecks: RecentResults<void>
+  inFlightCount: number
 }
 
 export class WriteRoute {
@@ -53,9 +54,19 @@ export class WriteRoute {
   }
 
   async write(call: Call): Promise<Response> {
+    const writer = this.#writers.of(call.client, () => newWriter(call.client))
+    writer.inFlightCount++
+    try {
+      return await this.#write(call, writer)
+    } finally {
+      // The caller may recreate the topic before its next request.
+      if (--writer.inFlightCount === 0) writer.topicChecks.clear()
+    }
+  }
+
+  async #write(call: Call, writer: Writer): Promise<Response> {
     const { client, name, user, query, headers } = call
     const plan = planOf(call)
-    const writer = this.#writers.of(client, () => newWriter(client))
     await writer.topicChecks.get(name, () => checkTopic(client, name))
     const body = await call.body.bytes(WRITE_RECORDS.request!)
     const records = await recordsOf(body, { call, plan })
@@ -93,6 +104,7 @@ function newWriter(client: Client): Writer {
     producers: new CallerProducers(client),
     rules: new RecentResults(client.ports.clock, RULES_AGE_MS_MAX),
     topicChecks: new RecentResults(client.ports.clock, TOPIC_CHECK_AGE_MS_MAX),
+    inFlightCount: 0,
   }
 }
 
