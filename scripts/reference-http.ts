@@ -1,7 +1,7 @@
 /** Writes docs/reference/http-api.md from the route tables of the broker's HTTP endpoint and of the services. */
 import { ADMIN_ROUTES } from '@ottla/broker/testing/reference.ts'
 import { API, BODY_BYTES_MAX, ROUTES } from '@ottla/console/testing/reference.ts'
-import { ROUTES as GATEWAY_ROUTES } from '@ottla/gateway/testing/reference.ts'
+import { ROUTES as GATEWAY_ROUTES, RECORD_VALUES_MAX } from '@ottla/gateway/testing/reference.ts'
 import { ERROR_CODES, ROUTES as REGISTRY_ROUTES } from '@ottla/registry/testing/reference.ts'
 import { JSON_DEPTH_MAX, JSON_VALUES_MAX } from '@ottla/service'
 import { code, page, plain, table } from './reference-markdown.ts'
@@ -31,7 +31,8 @@ export function httpPage(): string {
     ),
     '## Request bodies',
     `Each route of a service has its own body limit, which applies before and after gzip decompression. A route without one ignores its body.
-A JSON body or line may be nested ${JSON_DEPTH_MAX} levels deep, and have ${JSON_VALUES_MAX} values, including member names. A request beyond a limit gets the status 413, or 422 from the registry.`,
+JSON may be nested ${JSON_DEPTH_MAX} levels deep. A body may have ${JSON_VALUES_MAX} values, including member names, and a record of the gateway ${RECORD_VALUES_MAX}.
+A request beyond a limit gets the status 413, or 422 from the registry.`,
     '## Gateway',
     '[Records and jobs over HTTP](../develop/http.md) explains these routes, and `/openapi.json` has the schemas of their bodies.',
     ...GATEWAY_ROUTES.flatMap(({ method, path, summary, query, request }) => {

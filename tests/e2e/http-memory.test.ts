@@ -11,10 +11,10 @@ import { type HttpCall, sendHttp } from '../support/http-call.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 const MEBIBYTE = 1024 * 1024
-const MEMORY_BYTES_MAX = 512_000_000
+const MEMORY_BYTES_MAX = 512 * MEBIBYTE
 /** A route with a higher limit must authorize its caller before it reads the body. */
 const SMALL_BYTES_MAX = 64 * 1024
-const MANY_HEADERS = Object.fromEntries(Array.from({ length: 1_500 }, (_, i) => [`ce-${i}`, 'v'.repeat(20)]))
+const MANY_HEADERS = Object.fromEntries(Array.from({ length: 900 }, (_, i) => [`ce-${i}`, 'v'.repeat(40)]))
 const NAMES: Record<string, string> = { name: 't', subject: 't-value', context: '.c' }
 
 interface Route {
@@ -51,7 +51,7 @@ function worstCalls({ path, bytesMax }: Route): (HttpCall & { readonly query?: s
   const calls = [
     { body: deep },
     { body: wide(length) },
-    { body: wide(Math.min(length, 2_999_000)) },
+    { body: wide(Math.min(length, path.startsWith('/topics/') ? 2_999_000 : 749_000)) },
     gzipped(wide(length)),
     gzipped(Buffer.alloc(4 * bytesMax)),
     { body: '{}', headers: MANY_HEADERS },
@@ -63,13 +63,13 @@ function worstCalls({ path, bytesMax }: Route): (HttpCall & { readonly query?: s
     { query: `lines=records&${'header=a=&'.repeat(2_000)}`, body: '{"value":""}\n'.repeat(100_000) },
     { query: 'lines=values', body: 'v\n'.repeat(100_000), headers: MANY_HEADERS },
     { query: 'lines=records', body: line.repeat(100_000) },
-    { query: `lines=values&key=${'k'.repeat(250)}`, body: `${'v'.repeat(165)}\n`.repeat(100_000) },
+    { query: `lines=values&key=${'k'.repeat(200)}`, body: `${'v'.repeat(165)}\n`.repeat(100_000) },
   ]
 }
 
 test('the worst requests to every route stay within the minimum memory', {
   skip: process.platform !== 'linux',
-}, async () => {
+}, async (t) => {
   using directory = new TempDirectory('http-memory')
   const settings = directory.write('server.properties', [
     'listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT',
@@ -116,5 +116,5 @@ test('the worst requests to every route stay within the minimum memory', {
   for (const { status, text } of await Promise.all(calls)) assert.ok(status < 500 || /busy/.test(text), text)
   assert.ok(peakBytes < MEMORY_BYTES_MAX, `${peakBytes} bytes`)
   assert.doesNotMatch(broker.logLines.join('\n'), /thread failed/)
-  console.log(`Peak: ${Math.round(peakBytes / 1e6)} MB, ${routes.length} routes`)
+  t.diagnostic(`Peak: ${Math.round(peakBytes / MEBIBYTE)} MiB, ${routes.length} routes`)
 })

@@ -7,7 +7,7 @@ export interface HttpCall {
   readonly method?: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string | Uint8Array
-  /** Announces the body, but does not send it. The response therefore arrives only if the server does not wait for the body. */
+  /** Announces the body, but does not send it. The response therefore arrives only if the server does not wait for the body. Its text is not read. */
   readonly withholdsBody?: boolean
 }
 
@@ -21,7 +21,7 @@ export async function sendHttp(url: string, call: HttpCall = {}): Promise<{ stat
   else sent.end(body)
   try {
     const [response] = (await once(sent, 'response')) as [IncomingMessage]
-    return { status: response.statusCode!, text: await text(response) }
+    return { status: response.statusCode!, text: withholdsBody ? '' : await text(response) }
   } finally {
     sent.on('error', () => {}).destroy()
   }

@@ -10,7 +10,7 @@ import type { ServiceRequest } from './service-config.ts'
 
 /** The limits of one JSON text. Parsers and encoders recurse, and a value takes far more memory than its text. */
 export const JSON_DEPTH_MAX = 1_000
-export const JSON_VALUES_MAX = 1_000_000
+export const JSON_VALUES_MAX = 250_000
 /** The heap that a parsed value takes. An empty object, the most expensive value for its length, takes about half of this. */
 const VALUE_BYTES = 128
 
@@ -50,7 +50,8 @@ export class RequestBody implements Disposable {
   async json(limit: BodyLimit): Promise<unknown> {
     const bytes = await this.bytes(limit)
     if (bytes.length === 0) return undefined
-    await this.reserve(jsonCost(bytes, (reason) => new HttpError(413, `The body ${reason}`)))
+    const tooComplex = (reason: string): Error => new HttpError(413, `The body ${reason}`)
+    await this.reserve(jsonCost(bytes, { valuesMax: JSON_VALUES_MAX, tooComplex }))
     try {
       return JSON.parse(decodeText(bytes).text)
     } catch (error) {
@@ -91,11 +92,14 @@ export class RequestBody implements Disposable {
 }
 
 /** Returns the memory that parsing this JSON needs. Throws the result of `tooComplex` if it is too deep or has too many values. */
-export function jsonCost(bytes: Uint8Array, tooComplex: (reason: string) => Error): number {
+export function jsonCost(
+  bytes: Uint8Array,
+  { valuesMax, tooComplex }: { readonly valuesMax: number; readonly tooComplex: (reason: string) => Error },
+): number {
   const isWide = textEncoding(bytes)?.startsWith('utf-16') === true
   const { depth, values } = jsonShape(isWide ? Buffer.from(decodeText(bytes).text) : bytes)
   if (depth > JSON_DEPTH_MAX) throw tooComplex(`is nested more than ${JSON_DEPTH_MAX} levels deep`)
-  if (values > JSON_VALUES_MAX) throw tooComplex(`has more than ${JSON_VALUES_MAX} JSON values`)
+  if (values > valuesMax) throw tooComplex(`has more than ${valuesMax} JSON values`)
   // The text and its strings may each take two bytes for a character.
   return 4 * bytes.length + values * VALUE_BYTES
 }

@@ -26,6 +26,14 @@ export const VALUES_WAIT_MS_MAX = 10_000
 /** A larger response is sent only when no other response is pending. */
 const RESPONSES_LENGTH_MAX = 64 * MEBIBYTE
 
+/** After a request that has used this much memory, the thread collects its garbage. */
+const LARGE_BYTES_MIN = 8 * MEBIBYTE
+
+export interface MemoryPorts {
+  readonly timers: Pick<Timers, 'after'>
+  readonly collectGarbage?: (() => Promise<void>) | undefined
+}
+
 /** The memory of one request. Disposing of it releases the memory. */
 export interface RequestShare extends Disposable {
   /** Charges more bytes of the body. Throws HttpError if they do not fit. */
@@ -36,15 +44,15 @@ export interface RequestShare extends Disposable {
 
 export class RequestMemory {
   readonly #service: string
-  readonly #timers: Pick<Timers, 'after'>
+  readonly #ports: MemoryPorts
   readonly #bodyBytesByCaller = new Map<string, number>()
   #bodiesBytes = 0
   readonly #values = new ByteBudget('values of requests', VALUES_BYTES_MAX)
   readonly #responses = new ByteBudget('responses', RESPONSES_LENGTH_MAX)
 
-  constructor(service: string, timers: Pick<Timers, 'after'>) {
+  constructor(service: string, ports: MemoryPorts) {
     this.#service = service
-    this.#timers = timers
+    this.#ports = ports
   }
 
   /** The bytes that the bodies and their values use now. */
@@ -75,7 +83,10 @@ export class RequestMemory {
       [Symbol.dispose]: () => {
         isDisposed = true
         if (bodyBytes > 0) this.#chargeBody(caller, -bodyBytes)
-        this.#values.give(valueBytes)
+        // Values use memory until they are collected, so the next large request must not start earlier.
+        const collecting = bodyBytes + valueBytes >= LARGE_BYTES_MIN ? this.#ports.collectGarbage?.() : undefined
+        if (collecting === undefined) this.#values.give(valueBytes)
+        else void collecting.then(() => this.#values.give(valueBytes))
       },
     }
   }
@@ -91,7 +102,7 @@ export class RequestMemory {
     const admitted = deferred<void>()
     const withdraw = this.#values.take(bytes, () => admitted.resolve())
     if (withdraw === null) return
-    const timeout = this.#timers.after(VALUES_WAIT_MS_MAX, () => {
+    const timeout = this.#ports.timers.after(VALUES_WAIT_MS_MAX, () => {
       withdraw()
       admitted.reject(this.#busy('requests'))
     })

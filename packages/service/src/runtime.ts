@@ -29,6 +29,8 @@ export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'>
   /** Sends a request to another service. The URL includes the path of that service. */
   readonly call?: (request: ServiceRequest, gone: AbortSignal) => Promise<HttpResponse>
   readonly timers?: Timers
+  /** Given only if the service has a thread to itself. */
+  readonly collectGarbage?: () => Promise<void>
 }
 
 /** The rules and the callers of one address. */
@@ -67,14 +69,14 @@ export class ServiceRuntime implements AsyncDisposable {
     return runtime
   }
 
-  private constructor(config: ServiceConfig, { logger, call, timers = systemTimers }: RuntimePorts) {
+  private constructor(config: ServiceConfig, { logger, call, collectGarbage, timers = systemTimers }: RuntimePorts) {
     this.#call = config.listeners === undefined ? undefined : call
     this.#config = config
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
     this.#ownClient = new OwnClient(config)
     this.#guesses = new TokenGuesses({ service: config.name, timers, logger })
-    this.#memory = new RequestMemory(config.name, timers)
+    this.#memory = new RequestMemory(config.name, { timers, collectGarbage })
     this.#metrics.gauge(
       'request_memory_bytes',
       'The memory that is reserved for request bodies and their parsed values.',

@@ -11,7 +11,7 @@ function open() {
   const relayTo = (other: () => ConnectionRelay): ConnectionRelay => {
     const post = (frames: Uint8Array): void => {
       posted.push(frames.length)
-      other().receive(frames)
+      other().receive(new Uint8Array(frames))
     }
     return new ConnectionRelay({ post, timers })
   }

@@ -7,6 +7,7 @@
  * A connection has at most WINDOW_BYTES_MAX unread bytes at the other end, so a slow reader slows down only its own writer.
  */
 import { assert } from '../assert.ts'
+import { freeBuffer } from '../free-buffer.ts'
 import type { Timers } from '../time/timers.ts'
 import type { Connection, ConnectionHandlers } from './network.ts'
 
@@ -27,7 +28,7 @@ interface Frame {
 export type Peer = Pick<Connection, 'remoteAddress' | 'remotePort'>
 
 export interface RelayOptions {
-  /** Passes the frames to `receive` of the other end. */
+  /** Passes a copy of the frames to `receive` of the other end. */
   readonly post: (frames: Uint8Array) => void
   readonly timers: Pick<Timers, 'endOfTurn'>
 }
@@ -53,6 +54,7 @@ export class ConnectionRelay implements Disposable {
     return connection
   }
 
+  /** Takes over the memory of `frames`. */
   receive(frames: Uint8Array): void {
     const bytes = Buffer.from(frames.buffer, frames.byteOffset, frames.length)
     for (let at = 0; at < bytes.length; ) {
@@ -63,6 +65,7 @@ export class ConnectionRelay implements Disposable {
       else if (kind === CREDIT) connection?.credited(length)
       else connection?.closedByPeer()
     }
+    freeBuffer(bytes)
   }
 
   /** Sends the pending frames now. */
@@ -79,6 +82,7 @@ export class ConnectionRelay implements Disposable {
       at += bytes?.length ?? 0
     }
     this.#options.post(all)
+    freeBuffer(all)
   }
 
   #send(frame: Frame): void {
@@ -212,7 +216,9 @@ export function joinConnections(
   { relayed, begin, closed }: { readonly relayed: Connection; readonly begin: Buffer; readonly closed: () => void },
 ): void {
   const copy = (from: Connection, to: Connection) => (bytes: Buffer) => {
-    to.write([Buffer.from(bytes)], () => {
+    const own = Buffer.from(bytes)
+    to.write([own], () => {
+      freeBuffer(own)
       if (to.bufferedBytes === 0) from.resume()
     })
     if (to.bufferedBytes > 0) from.pause()

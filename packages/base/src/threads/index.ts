@@ -5,6 +5,7 @@ export type {
   BackgroundThreadOptions,
   BackgroundThreads,
 } from './background-thread.ts'
+export { collectGarbage } from './collect-garbage.ts'
 export { EventLoopThreads } from './event-loop-threads.ts'
 export { nodeBackgroundThreads, serveBackgroundThread } from './node-background-thread.ts'
 export { NodeThreads } from './node-threads.ts'

@@ -12,6 +12,8 @@ import { type Call, invalid } from '../route.ts'
 import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
 
 export const RECORDS_MAX = 100_000
+/** The limit on the JSON values of a record that the gateway parses. No JSON text within the default record size has more. */
+export const RECORD_VALUES_MAX = 1_000_000
 /** The limit on the headers of all records of a request. A header of the request counts once for each record. */
 export const HEADERS_MAX = 500_000
 /** The limit on the bytes that the query and the headers of a request add to its records in all. */
@@ -102,7 +104,8 @@ function costOf(bytes: Buffer, { form, shared, encoded }: RecordsPlan): number {
   const measure = (text: Buffer, line: number | null): void => {
     if (++count > RECORDS_MAX) throw new HttpError(413, `The request has too many records: the limit is ${RECORDS_MAX}`)
     if (!isJson) return
-    const cost = jsonCost(text, (reason) => recordError({ line }, `it ${reason}`, 413))
+    const tooComplex = (reason: string): Error => recordError({ line }, `it ${reason}`, 413)
+    const cost = jsonCost(text, { valuesMax: RECORD_VALUES_MAX, tooComplex })
     parsingBytes = Math.max(parsingBytes, cost)
   }
   if (form === 'single') measure(bytes, null)

@@ -28,7 +28,11 @@ function open(handler: Runtime['handle'], options: Pick<ServiceThreadOptions, 't
   const threads = {
     start: (_: URL, given: BackgroundThreadOptions) => {
       started.push(given)
-      const host: BackgroundThreadHost = { data: given.data, onMessage: () => {}, post: given.onMessage }
+      const host: BackgroundThreadHost = {
+        data: given.data,
+        onMessage: () => {},
+        post: (message) => given.onMessage(structuredClone(message)),
+      }
       void serveRequests(host, {
         openRuntime: async (one) => {
           ports.push(one)
@@ -38,7 +42,7 @@ function open(handler: Runtime['handle'], options: Pick<ServiceThreadOptions, 't
         timers: { endOfTurn },
       })
       return {
-        post: (message: unknown) => void (isBusy || host.onMessage(message)),
+        post: (message: unknown) => void (isBusy || host.onMessage(structuredClone(message))),
         keepProcess: () => {},
         async [Symbol.asyncDispose]() {
           ended++

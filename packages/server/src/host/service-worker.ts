@@ -1,5 +1,5 @@
 /** The entry module of a service's thread. The service and its router are loaded only here. */
-import { lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
+import { collectGarbage, lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
 import { ServiceRuntime } from '@ottla/service/runtime'
 import { SERVICES, serviceAt } from '../services.ts'
@@ -12,7 +12,8 @@ serveBackgroundThread((host) => {
   if (entry.isOnDataPath !== true) lowerThreadPriority()
   // A startup failure is deliberately left unhandled, so that it terminates the thread and the host receives the error.
   void serveRequests(host, {
-    openRuntime: async (ports) => await ServiceRuntime.open((await entry.load()).service, config, ports),
+    openRuntime: async (ports) =>
+      await ServiceRuntime.open((await entry.load()).service, config, { ...ports, collectGarbage }),
     ownUrl(url) {
       const found = serviceAt(SERVICES, url)
       return found?.service === entry ? found.url : null
