@@ -29,6 +29,8 @@ interface JavaResult {
 
 const JAVA_MS_MAX = 600_000
 const SHOWN_MAX = 10
+/** Java's error for `{"type": "Name"}`, which Ottla accepts because Confluent's registry does. */
+const WRAPPED_NAME = /"type" MUST be a primitive type/
 
 async function runJava(pairs: readonly Pair[]): Promise<JavaResult[]> {
   const [program, ...args] = await mavenProgram('avro', 'AvroVerdicts.java', [])
@@ -58,6 +60,7 @@ function differenceOf(pair: Pair, java: JavaResult): string | null {
   const [first, second] = [parse(pair[0]), parse(pair[1])]
   for (const [index, [ours, theirs]] of [[first, java.first] as const, [second, java.second] as const].entries()) {
     if (ours.text === theirs.text) continue
+    if (ours.text !== undefined && WRAPPED_NAME.test(theirs.error ?? '')) return null
     const schema = pair[index]!.replaceAll(/\n */g, '')
     return `${schema}\n  Ottla: ${ours.text ?? ours.error}\n  Java:  ${theirs.text ?? theirs.error}`
   }
