@@ -197,7 +197,7 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
   const args = [file, '--data', join(data, 'data'), '--listen', '127.0.0.1:0', '--no-console', '--log-level', 'warn']
   const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const broker = spawn(process.execPath, [main, ...args, '--end-with-stdin'], { stdio: ['pipe', 'pipe', 'pipe'] })
-  broker.stdin.end()
+  broker.stdout.once('data', () => broker.stdin.end())
   assert.match(await text(broker.stderr), /^\{[^\n]*"warn"[^\n]*setting listeners has no effect[^\n]*\}\n$/)
   rmSync(data, { recursive: true })
 })
