@@ -54,7 +54,7 @@ export const JSON_LINES = 'application/x-ndjson'
 
 /** The query parameter with the access token, which the authentication guard reads. */
 const TOKEN = 'access_token'
-/** With this name in the parameter `keep`, the query string is stored, and may have parameters of the sender. It is from RFC 9421. */
+/** With this name in the parameter `keep`, the query string is stored, and the later parameters are the sender's. It is from RFC 9421. */
 export const QUERY_COMPONENT = '@query'
 
 export function invalid(message: string): HttpError {
@@ -76,6 +76,13 @@ function parametersOf(query: string): URLSearchParams {
   return new URLSearchParams(query)
 }
 
+/** Drops the parameters that the sender of a webhook has appended, whose names may be the same as the gateway's. */
+function withoutSenders(query: string): string {
+  const pairs = query.split('&')
+  const last = pairs.findIndex((pair) => pair.startsWith('keep=') && /(?:@|%40)query/i.test(pair))
+  return last < 0 ? query : pairs.slice(0, last + 1).join('&')
+}
+
 /** The query parameters of a request. Each method returns null for an absent parameter, and throws HttpError for an invalid one. */
 export class Query {
   readonly #text: string
@@ -85,16 +92,19 @@ export class Query {
   /** Throws HttpError for an unknown parameter, so that a misspelt one is not ignored. */
   constructor(url: string, declared: RouteDefinition['query']) {
     const at = url.indexOf('?')
-    this.#text = at < 0 ? '' : url.slice(at + 1)
-    const given = parametersOf(this.#text)
+    // A client may send bytes that it should have escaped.
+    this.#text =
+      at < 0 ? '' : url.slice(at + 1).replace(/[\x80-\xff]/g, (byte) => `%${byte.charCodeAt(0).toString(16)}`)
+    const given = parametersOf('keep' in declared ? withoutSenders(this.#text) : this.#text)
     this.#given = given
     this.#declared = declared
     const known = Object.keys(declared)
     const unknown = given.keys().find((name) => name !== TOKEN && !known.includes(name))
-    if (unknown === undefined || ('keep' in declared && this.list('keep').includes(QUERY_COMPONENT))) return
+    if (unknown === undefined) return
     const meant = nearest(unknown, known)
     const advice = meant === null ? `supported parameters: ${known.join(', ') || 'none'}` : `did you mean "${meant}"?`
-    const ofSender = meant === null && 'keep' in declared ? `. If the sender adds it, use keep=${QUERY_COMPONENT}` : ''
+    const ofSender =
+      meant === null && 'keep' in declared ? `. If the sender adds it, end the URL with keep=${QUERY_COMPONENT}` : ''
     throw invalid(`Unknown query parameter ${JSON.stringify(unknown)}: ${advice}${ofSender}`)
   }
 
@@ -102,11 +112,6 @@ export class Query {
   get withoutToken(): string {
     const pairs = this.#text.split('&')
     return pairs.filter((pair) => !new URLSearchParams(pair).has(TOKEN)).join('&')
-  }
-
-  /** The values of the route's own parameters, in a canonical form. */
-  get declared(): string {
-    return JSON.stringify(Object.keys(this.#declared).map((name) => this.all(name)))
   }
 
   /** The items of a parameter that may be repeated or separated by commas, in lower case. */

@@ -35,7 +35,7 @@ export const WRITE_RECORDS: RouteDefinition = {
     },
     keep: {
       description:
-        'The request headers that become headers of each record, separated by commas. A name may end in `*`. `@query` keeps the query string, and allows parameters of the sender in it.',
+        'The request headers that become headers of each record, separated by commas. A name may end in `*`. `@query` keeps the query string, and leaves the later parameters to the sender.',
       schema: { type: 'array', items: TEXT },
     },
     key: { description: 'The key of a single record, or of each value. Default: no key.', schema: TEXT },

@@ -45,7 +45,7 @@ function addRoutes(
           `Invalid name ${JSON.stringify(name)}: use at most 249 characters from a-z, A-Z, 0-9, ".", "_" and "-"`,
         )
       checkAccess(route, { name, grant: env.grant })
-      const query = new Query(req.url, route.query)
+      const query = new Query(env.url, route.query)
       const client = await env.client()
       const { user, grant, headers, body, signal, retainClient, isHttp10 = false } = env
       return await handle({

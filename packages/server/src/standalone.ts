@@ -9,6 +9,7 @@ import type { Logger } from '@ottla/base/logging'
 import { memoryBytesMax } from '@ottla/base/process'
 import { nodeBackgroundThreads as threads } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
+import { SECRET_LENGTH_MIN } from '@ottla/client/gateway-token'
 import { isLoopback, items } from '@ottla/config'
 import {
   type ClusterAddress,
@@ -95,6 +96,9 @@ function checkSettings(entry: ServiceEntry, settings: StandaloneOptions['setting
   }
   const token = `${entry.name}.token`
   if (settings[token] === '') throw new ServiceError(`Invalid ${token}: must not be empty`)
+  const secret = `${entry.name}.jwt.secret`
+  if ((settings[secret]?.trim().length ?? SECRET_LENGTH_MIN) < SECRET_LENGTH_MIN)
+    throw new ServiceError(`Invalid ${secret}: expected at least ${SECRET_LENGTH_MIN} characters`)
 }
 
 async function handleRequest(thread: ServiceThread, request: HttpRequest): Promise<HttpResponse> {

@@ -41,14 +41,14 @@ export function rulesAt(
   const isForClients = own !== undefined || listeners === undefined
   const isOpened = settings['allow.anonymous']?.toLowerCase() === 'true'
   const secret = settings['jwt.secret']
-  const closedBy = secret === undefined ? policy.tokenSetting : `${name}.jwt.secret`
+  const closedBy = secret !== undefined ? `${name}.jwt.secret` : isOpened ? undefined : policy.tokenSetting
   return {
     ...access,
     name,
     anonymous: (access?.anonymous === 'clients' || isOpened) && isForClients ? 'clients' : 'local',
     token: settings['token'] ?? null,
     ...(secret !== undefined && { jwt: { secret, userInfo: settings['jwt.user.info'] ?? null } }),
-    ...(closedBy !== undefined && !isOpened && { closedBy }),
+    ...(closedBy !== undefined && { closedBy }),
     lacksTls: listener === undefined && policy.isHttpWithoutTls === true,
     isLoopback: policy.loopback?.includes(listener ?? '') === true,
     hosts: policy.allowedHosts ?? [],

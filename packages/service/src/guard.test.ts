@@ -205,11 +205,21 @@ const secret = 's'.repeat(32)
 const SIGNED = { authorization: `Bearer ${gatewayToken({ secret, expiresInMs: 3_600_000, read: ['a'] })}` }
 
 test('a secret for signed tokens closes the service to anonymous callers', () => {
-  const rules = rulesAt({ name: 'gateway', settings: { 'jwt.secret': secret }, cluster: OPEN.cluster }, undefined)
+  const rules = rulesAt(
+    {
+      name: 'gateway',
+      settings: { 'jwt.secret': secret, 'allow.anonymous': 'true' },
+      access: { isForWebApps: true },
+      cluster: OPEN.cluster,
+    },
+    undefined,
+  )
   assert.equal(statusOf(rules, {}), 401)
   assert.equal(statusOf(rules, SIGNED, { isLocal: false }), 200)
   assert.equal(statusOf(rules, { authorization: `${SIGNED.authorization}x` }), 401)
   assert.equal(statusOf(WITH_TOKEN, SIGNED), 401)
+  const url = `/?access_token=${SIGNED.authorization.slice('Bearer '.length)}`
+  assert.equal(statusOf(rules, { authorization: 'Bearer of-the-sender' }, { url }), 200)
 })
 
 test('with SASL, the holder of a signed token acts as the configured user', () => {

@@ -77,8 +77,10 @@ export function isGuess(request: ServiceRequest, rules: AccessRules): boolean {
 
 /** Returns the token that the caller has presented, or an empty string. */
 function tokenOf(request: ServiceRequest, rules: AccessRules): string {
-  const header = request.headers['authorization'] ?? ''
-  return /^Bearer +(\S+)$/i.exec(header)?.[1] ?? basicCredentials(header)?.password ?? tokenInUrl(request, rules) ?? ''
+  const [header, inUrl] = [request.headers['authorization'] ?? '', tokenInUrl(request, rules)]
+  // The sender of a webhook may add an Authorization header of its own.
+  if (inUrl !== undefined && isSigned(inUrl, rules)) return inUrl
+  return /^Bearer +(\S+)$/i.exec(header)?.[1] ?? basicCredentials(header)?.password ?? inUrl ?? ''
 }
 
 function isSigned(token: string, rules: AccessRules): boolean {
@@ -122,7 +124,7 @@ function rejectAnonymous(
 }
 
 function tokenInUrl({ url }: ServiceRequest, { isForWebApps }: AccessRules): string | undefined {
-  if (isForWebApps !== true) return undefined
+  if (isForWebApps !== true || !url.includes('?')) return undefined
   return URL.parse(url, 'http://service')?.searchParams.get('access_token') ?? undefined
 }
 

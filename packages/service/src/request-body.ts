@@ -64,6 +64,11 @@ export class RequestBody implements Disposable {
     return this.#share.reserveValues(bytes)
   }
 
+  /** Lowers the reservation to the memory that the route retains after parsing. */
+  keep(bytes: number): void {
+    this.#share.keepValues(bytes)
+  }
+
   async #receive(bytesMax: number): Promise<Buffer> {
     const { headers, body } = this.#request
     const announced = Number(headers['content-length'] ?? 0)

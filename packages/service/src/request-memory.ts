@@ -3,10 +3,11 @@
  *
  * - **Bodies**: the bytes that were received or decompressed. A request that does not fit is rejected at once.
  * - **Values**: what the bodies become, such as parsed JSON and records. A route estimates this from the bytes, before it builds anything.
- *   A request waits for its turn, and reserves only once, so waiting requests cannot deadlock.
+ *   A request waits for its turn, and reserves only once, so waiting requests cannot deadlock. Small requests never wait for large ones,
+ *   and the requests of one caller take at most half, so a caller whose writes are slow delays only itself.
  * - **Responses** that callers have not read yet.
  */
-import { ByteBudget, deferred } from '@ottla/base'
+import { ByteBudget, deferred, getOrInsert } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { HttpError } from './http-error.ts'
 
@@ -18,8 +19,16 @@ const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * MEBIBYTE
 /** Limits each caller to a fraction of the budget, so that a slow upload cannot exhaust it. */
 const CALLER_DIVISOR = 2
-/** The memory that all request bodies become. A request that needs more runs alone, and the limits of its route bound it. */
-export const VALUES_BYTES_MAX = 64 * MEBIBYTE
+/**
+ * The memory that large bodies become is a third of the heap, within these bounds. A request that needs more runs alone, and the limits of
+ * its route bound it.
+ */
+export const VALUES_BYTES_MIN = 64 * MEBIBYTE
+export const VALUES_BYTES_MAX = 256 * MEBIBYTE
+const HEAP_DIVISOR = 3
+/** Requests that need at most this much have a separate budget, of SMALL_VALUES_BYTES_MAX. */
+const SMALL_REQUEST_BYTES_MAX = 2 * MEBIBYTE
+const SMALL_VALUES_BYTES_MAX = 16 * MEBIBYTE
 /** A request that needs less does not wait. The limit on connections bounds the sum of such requests. */
 const UNCOUNTED_BYTES_MAX = 16 * 1024
 export const VALUES_WAIT_MS_MAX = 10_000
@@ -31,6 +40,7 @@ const LARGE_BYTES_MIN = 8 * MEBIBYTE
 
 export interface MemoryPorts {
   readonly timers: Pick<Timers, 'after'>
+  readonly heapBytesMax?: number | undefined
   readonly collectGarbage?: (() => Promise<void>) | undefined
 }
 
@@ -40,6 +50,14 @@ export interface RequestShare extends Disposable {
   addBody(bytes: number): void
   /** Resolves when the memory is reserved. Rejects with HttpError. May be called once. */
   reserveValues(bytes: number): Promise<void>
+  /** Lowers the reservation to this size. */
+  keepValues(bytes: number): void
+}
+
+/** A budget, and the share of each caller in it. */
+interface Lane {
+  readonly all: ByteBudget
+  readonly byCaller: Map<string, ByteBudget>
 }
 
 export class RequestMemory {
@@ -47,21 +65,31 @@ export class RequestMemory {
   readonly #ports: MemoryPorts
   readonly #bodyBytesByCaller = new Map<string, number>()
   #bodiesBytes = 0
-  readonly #values = new ByteBudget('values of requests', VALUES_BYTES_MAX)
+  readonly #small = laneOf(SMALL_VALUES_BYTES_MAX)
+  readonly #large: Lane
   readonly #responses = new ByteBudget('responses', RESPONSES_LENGTH_MAX)
 
   constructor(service: string, ports: MemoryPorts) {
     this.#service = service
     this.#ports = ports
+    const share = Math.floor((ports.heapBytesMax ?? 0) / HEAP_DIVISOR)
+    this.#large = laneOf(Math.min(VALUES_BYTES_MAX, Math.max(VALUES_BYTES_MIN, share)))
   }
 
   /** The bytes that the bodies and their values use now. */
   get usedBytes(): number {
-    return this.#bodiesBytes + this.#values.usedBytes
+    return this.#bodiesBytes + this.#small.all.usedBytes + this.#large.all.usedBytes
   }
 
   shareOf(caller: string): RequestShare {
     let [bodyBytes, valueBytes, isDisposed] = [0, 0, false]
+    let lane = this.#small
+    const keepValues = (bytes: number): void => {
+      if (bytes >= valueBytes) return
+      lane.all.give(valueBytes - bytes)
+      releaseShare(lane, { caller, bytes: valueBytes - bytes })
+      valueBytes = bytes
+    }
     const requireOpen = (): void => {
       if (isDisposed) throw new HttpError(503, 'The request has ended')
     }
@@ -74,19 +102,21 @@ export class RequestMemory {
       },
       reserveValues: async (bytes) => {
         if (bytes <= UNCOUNTED_BYTES_MAX) return
-        await this.#reserve(bytes)
+        lane = bytes <= SMALL_REQUEST_BYTES_MAX ? this.#small : this.#large
+        await this.#reserve(lane, { caller, bytes })
+        valueBytes = bytes
         // A route that has timed out may still be running.
-        if (isDisposed) this.#values.give(bytes)
+        if (isDisposed) keepValues(0)
         requireOpen()
-        valueBytes += bytes
       },
+      keepValues,
       [Symbol.dispose]: () => {
         isDisposed = true
         if (bodyBytes > 0) this.#chargeBody(caller, -bodyBytes)
         // Values use memory until they are collected, so the next large request must not start earlier.
         const collecting = bodyBytes + valueBytes >= LARGE_BYTES_MIN ? this.#ports.collectGarbage?.() : undefined
-        if (collecting === undefined) this.#values.give(valueBytes)
-        else void collecting.then(() => this.#values.give(valueBytes))
+        if (collecting === undefined) keepValues(0)
+        else void collecting.then(() => keepValues(0))
       },
     }
   }
@@ -98,9 +128,18 @@ export class RequestMemory {
     gone.addEventListener('abort', () => this.#responses.give(length), { once: true })
   }
 
-  async #reserve(bytes: number): Promise<void> {
+  async #reserve(lane: Lane, { caller, bytes }: { caller: string; bytes: number }): Promise<void> {
+    const own = getOrInsert(lane.byCaller, caller, () => new ByteBudget(caller, lane.all.bytesMax / CALLER_DIVISOR))
+    await this.#take(own, bytes)
+    await this.#take(lane.all, bytes).catch((error) => {
+      releaseShare(lane, { caller, bytes })
+      throw error
+    })
+  }
+
+  async #take(budget: ByteBudget, bytes: number): Promise<void> {
     const admitted = deferred<void>()
-    const withdraw = this.#values.take(bytes, () => admitted.resolve())
+    const withdraw = budget.take(bytes, () => admitted.resolve())
     if (withdraw === null) return
     const timeout = this.#ports.timers.after(VALUES_WAIT_MS_MAX, () => {
       withdraw()
@@ -124,7 +163,17 @@ export class RequestMemory {
   }
 
   #busy(what: 'requests' | 'responses'): HttpError {
-    const outcome = what === 'requests' ? '. Nothing was written' : ''
+    const outcome = what === 'requests' ? '. This request has written nothing' : ''
     return new HttpError(503, `The ${this.#service} is busy with other large ${what}${outcome}: try again`)
   }
+}
+
+function laneOf(bytesMax: number): Lane {
+  return { all: new ByteBudget('values of requests', bytesMax), byCaller: new Map() }
+}
+
+function releaseShare({ byCaller }: Lane, { caller, bytes }: { caller: string; bytes: number }): void {
+  const own = byCaller.get(caller)!
+  own.give(bytes)
+  if (own.usedBytes === 0) byCaller.delete(caller)
 }

@@ -7,7 +7,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { Broker } from '@ottla/broker'
 import { stream, streamSSE } from 'hono/streaming'
 import { JSON_DEPTH_MAX, JSON_VALUES_MAX } from './request-body.ts'
-import { VALUES_BYTES_MAX, VALUES_WAIT_MS_MAX } from './request-memory.ts'
+import { VALUES_BYTES_MIN, VALUES_WAIT_MS_MAX } from './request-memory.ts'
 import { ServiceRuntime } from './runtime.ts'
 import { HttpError, type Service, TextResponse } from './service.ts'
 import type { ClusterAddress, ServiceRequest } from './service-config.ts'
@@ -218,24 +218,30 @@ test('a chunked body is charged as it arrives', async () => {
   assert.deepEqual(new Set(await Promise.all(waiting)), new Set([200]))
 })
 
-test('a request waits for the memory that its values need, for a bounded time', async () => {
+test('a large request waits for memory for a bounded time, and a caller with slow requests delays no other', async () => {
   const end = deferred<void>()
   await using service = await open(({ routes }) => {
-    routes.post('/:bytes', async (c) => {
+    routes.post('/:speed/:bytes/:kept', async (c) => {
       await c.env.body.reserve(Number(c.req.param('bytes')))
-      if (c.req.param('bytes') !== '1') await end.promise
+      c.env.body.keep(Number(c.req.param('kept')))
+      if (c.req.param('speed') === 'slow') await end.promise
       return c.text('done')
     })
   })
-  const send = async (bytes: number) => (await service.fetchFrom(`/${bytes}`, post(UNREAD))).status
-  const [first, late] = [send(2 * VALUES_BYTES_MAX), send(100_000)]
-  assert.equal(await send(1), 200)
+  const send = async (caller: number, path: string) => (await service.fetchFrom(path, post(UNREAD, {}, caller))).status
+  const [all, half] = [VALUES_BYTES_MIN, VALUES_BYTES_MIN / 2]
+  const slow = [send(1, `/slow/${2 * all}/${half}`), send(1, `/slow/${half}/${half}`)]
+  const small = Array.from({ length: 20 }, () => send(1, '/slow/1000000/1000000'))
+  assert.deepEqual([await send(2, `/fast/${half}/0`), await send(2, '/fast/1000000/0')], [200, 200])
+  const tooLarge = send(2, `/fast/${all}/0`)
+  assert.equal(await send(3, '/fast/1000000/0'), 200)
   await service.time.advance(VALUES_WAIT_MS_MAX)
-  assert.equal(await late, 503)
-  const admitted = send(100_000)
+  const admitted = send(2, `/fast/${all}/0`)
   await service.time.settle()
   end.resolve()
-  assert.deepEqual([await first, await admitted], [200, 200])
+  assert.deepEqual(await Promise.all([...slow, tooLarge, admitted]), [200, 503, 503, 200])
+  await Promise.all(small)
+  assert.match(service.runtime.metrics(), /^ottla_sample_request_memory_bytes 0$/m)
 })
 
 test('bounds the memory of large responses that callers do not read', async () => {

@@ -29,8 +29,9 @@ export interface RuntimePorts extends Pick<ServiceContext, 'logger' | 'traffic'>
   /** Sends a request to another service. The URL includes the path of that service. */
   readonly call?: (request: ServiceRequest, gone: AbortSignal) => Promise<HttpResponse>
   readonly timers?: Timers
-  /** Given only if the service has a thread to itself. */
+  /** This function and the heap limit are given only if the service has a thread to itself. */
   readonly collectGarbage?: () => Promise<void>
+  readonly heapBytesMax?: number
 }
 
 /** The rules and the callers of one address. */
@@ -69,14 +70,17 @@ export class ServiceRuntime implements AsyncDisposable {
     return runtime
   }
 
-  private constructor(config: ServiceConfig, { logger, call, collectGarbage, timers = systemTimers }: RuntimePorts) {
+  private constructor(
+    config: ServiceConfig,
+    { logger, call, collectGarbage, heapBytesMax, timers = systemTimers }: RuntimePorts,
+  ) {
     this.#call = config.listeners === undefined ? undefined : call
     this.#config = config
     this.#logger = logger
     this.#metrics = new ServiceMetrics(config.name)
     this.#ownClient = new OwnClient(config)
     this.#guesses = new TokenGuesses({ service: config.name, timers, logger })
-    this.#memory = new RequestMemory(config.name, { timers, collectGarbage })
+    this.#memory = new RequestMemory(config.name, { timers, collectGarbage, heapBytesMax })
     this.#metrics.gauge(
       'request_memory_bytes',
       'The memory that is reserved for request bodies and their parsed values.',
@@ -173,9 +177,9 @@ export class ServiceRuntime implements AsyncDisposable {
     request: ServiceRequest,
     { identity, signal }: { identity: Identity; signal: AbortSignal },
   ): Promise<HttpResponse> {
-    const { headers, remoteAddress, isHttp10 = false } = request
+    const { url, headers, remoteAddress, isHttp10 = false } = request
     using body = new RequestBody(request, this.#memory.shareOf(`${remoteAddress} ${identity.user}`))
-    const caller = { ...identity, isHttp10, headers, body, signal }
+    const caller = { ...identity, isHttp10, url, headers, body, signal }
     const response = await fromFetchResponse(await this.#routes.fetch(fetchRequestOf(request), caller), signal)
     if (typeof response.body === 'string' || response.body instanceof Uint8Array) {
       // The response to a change is always sent, because an error would hide that the change was made.

@@ -77,10 +77,12 @@ export interface Caller {
   readonly isHttp10?: boolean
   /** What the caller's signed token permits, or null if it has presented none. A service with the setting `jwt.secret` must check this. */
   readonly grant: GatewayGrant | null
+  /** The path and the query exactly as they were sent, without the path of the service. */
+  readonly url: string
   /** The headers of the request, with lower-case names. Each character of a value is one byte. */
   readonly headers: Readonly<Record<string, string>>
   /** Reads the body, which hono's request does not have. Authorize the caller first. */
-  readonly body: Pick<RequestBody, 'bytes' | 'json' | 'reserve'>
+  readonly body: Pick<RequestBody, 'bytes' | 'json' | 'reserve' | 'keep'>
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal
 }

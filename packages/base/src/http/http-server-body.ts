@@ -3,6 +3,7 @@
  * drained and discarded; otherwise the client could not finish sending, and its next request on the connection would get no response.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { deferred } from '../deferred.ts'
 import { type Clock, systemClock } from '../time/clock.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import type { Timers } from '../time/timers.ts'
@@ -20,10 +21,30 @@ const SLOWEST_BYTES_PER_SECOND = 16 * 1024
 /** The timeout for draining the rest of the request body after the response has been sent. */
 const REST_MS_MAX = 60_000
 const CHECK_MS = 2_000
+/** No more than the stream would buffer anyway. */
+const SMALL_BYTES_MAX = 64 * 1024
 
-/** Returns the chunks of the request body, or null if it has none. Ending the iteration early leaves the connection open. */
+/**
+ * Returns the chunks of the request body, or null if it has none. Ending the iteration early leaves the connection open. A small body is
+ * taken from the stream at once, because Node discards it if the client disconnects without waiting for the response.
+ */
 export function chunksOf(message: IncomingMessage): AsyncIterable<Uint8Array> | null {
-  return hasBody(message) ? { [Symbol.asyncIterator]: () => message.iterator({ destroyOnReturn: false }) } : null
+  if (!hasBody(message)) return null
+  if (!(Number(message.headers['content-length']) <= SMALL_BYTES_MAX))
+    return { [Symbol.asyncIterator]: () => message.iterator({ destroyOnReturn: false }) }
+  const [parts, ended] = [[] as Buffer[], deferred<void>()]
+  message
+    .on('data', (part: Buffer) => parts.push(part))
+    .once('close', ended.resolve)
+    .once('end', ended.resolve)
+  return {
+    async *[Symbol.asyncIterator]() {
+      await ended.promise
+      const whole = Buffer.concat(parts)
+      if (whole.length < Number(message.headers['content-length'])) throw new Error('The client has disconnected')
+      yield whole
+    },
+  }
 }
 
 /** Reads the request body. Resolves with null as soon as it exceeds `bytesMax`, and discards the rest. */
@@ -38,7 +59,7 @@ export async function bodyOf(chunks: AsyncIterable<Uint8Array> | null, bytesMax:
   return Buffer.concat(parts)
 }
 
-function hasBody({ headers }: IncomingMessage): boolean {
+export function hasBody({ headers }: IncomingMessage): boolean {
   return headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0
 }
 

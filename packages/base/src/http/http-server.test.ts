@@ -8,6 +8,7 @@ import { selfSigned, testServerTls } from '../testing/certificates.ts'
 import { FakeTime } from '../testing/fake-time.ts'
 import {
   type HttpHandler,
+  type HttpRequest,
   type HttpResponse,
   HttpServer,
   STALL_TIMEOUT_MS,
@@ -318,4 +319,26 @@ test('follows RFC 9112 for the Host header, absolute URLs and transfer codings, 
   assert.match(await firstResponse('GET http://b:1?c HTTP/1.1\r\nHost: a\r\n\r\n'), /timeout=75\r\n.*b:1 \/\?c$/s)
   const coded = 'POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n'
   assert.match(await firstResponse(coded), /^HTTP\/1.1 501/)
+})
+
+test('the body of a client that disconnects without waiting can still be read, for a second', async () => {
+  const [time, arrived] = [new FakeTime(), deferred<HttpRequest>()]
+  const respond: HttpHandler = async (request) => {
+    arrived.resolve(request)
+    await aborted(request.gone)
+    return text('')
+  }
+  await using server = await HttpServer.listen({
+    host: '127.0.0.1',
+    port: 0,
+    respond,
+    time: { clock: time, timers: time },
+  })
+  const socket = connect(server.port, '127.0.0.1').resume()
+  await once(socket.end('POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n\r\nsent'), 'close')
+  const { gone, body } = await arrived.promise
+  await time.settle()
+  assert.deepEqual([gone.aborted, String(await body(4))], [false, 'sent'])
+  await time.advance(1_000)
+  await aborted(gone)
 })

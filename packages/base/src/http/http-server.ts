@@ -15,7 +15,7 @@ import { HandshakeQueue } from '../network/tls/handshake-queue.ts'
 import type { ServerTls } from '../network/tls/tls-settings.ts'
 import { Notifier } from '../notifier.ts'
 import { HttpClients } from './http-clients.ts'
-import { type BodyTime, bodyOf, chunksOf, REAL_TIME, watchBody } from './http-server-body.ts'
+import { type BodyTime, bodyOf, chunksOf, hasBody, REAL_TIME, watchBody } from './http-server-body.ts'
 
 /** Maximum number of queued requests per connection. A connection that exceeds it is closed. */
 export const WAITING_REQUESTS_MAX = 100
@@ -83,6 +83,8 @@ const HEADERS_TIMEOUT_MS = 10_000
 const HEADERS_CHECK_MS = 5_000
 /** Proxies keep an idle connection for 60 s. If the server closed it first, a proxy could send a request into the closing connection. */
 const KEEP_ALIVE_MS = 75_000
+/** A client may send a body and disconnect at once, as a beacon does. Its request is aborted only this long after it has arrived. */
+const UNAWAITED_MS_MAX = 1_000
 const HEADER_BYTES_MAX = 65_536
 /**
  * The connection limit. It is further capped at an eighth of the open file limit, so that monitoring clients cannot lock out Kafka clients.
@@ -199,7 +201,12 @@ async function serve(
 ): Promise<void> {
   watchBody(message, response, time)
   const gone = new AbortController()
-  response.on('close', () => gone.abort(RESPONSE_ENDED))
+  const [abort, startMs] = [() => gone.abort(RESPONSE_ENDED), time.clock.monotonicMs()]
+  response.on('close', () => {
+    const leftMs = startMs + UNAWAITED_MS_MAX - time.clock.monotonicMs()
+    if (leftMs > 0 && !response.headersSent && hasBody(message) && message.complete) time.timers.after(leftMs, abort)
+    else abort()
+  })
   const sender = new ResponseSender(response, { isHead: message.method === 'HEAD', time })
   try {
     await sender.send(violationOf(message) ?? (await handler(requestOf(message, gone.signal))))

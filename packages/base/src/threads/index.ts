@@ -5,10 +5,10 @@ export type {
   BackgroundThreadOptions,
   BackgroundThreads,
 } from './background-thread.ts'
-export { collectGarbage } from './collect-garbage.ts'
 export { EventLoopThreads } from './event-loop-threads.ts'
 export { nodeBackgroundThreads, serveBackgroundThread } from './node-background-thread.ts'
 export { NodeThreads } from './node-threads.ts'
+export { collectGarbage, heapBytesMax } from './thread-heap.ts'
 export { lowerThreadPriority } from './thread-priority.ts'
 export {
   JobError,

@@ -93,6 +93,8 @@ export async function recordsOf(
     })
   }
   for (const part of plan.encoded) await encode(records, { call, part })
+  // A producer may hold the records for many seconds.
+  call.body.keep(records.reduce((sum, { record }) => sum + retainedBytes(record), 0))
   return records
 }
 
@@ -120,6 +122,10 @@ function costOf(bytes: Buffer, { form, shared, encoded }: RecordsPlan): number {
   const headers = form === 'records' ? Math.min(HEADERS_MAX, sharedHeaders + bytes.length / HEADER_TEXT_BYTES_MIN) : 0
   const recordBytes = (isJson ? COPIES : 1) * bytes.length + sharedBytes + count * RECORD_BYTES
   return Math.ceil(recordBytes + headers * HEADER_BYTES + parsingBytes)
+}
+
+function retainedBytes(record: ProducerRecord): number {
+  return RECORD_BYTES + (COPIES - 1) * sizeOf(record) + (record.headers?.length ?? 0) * HEADER_BYTES
 }
 
 function checkHeaderCount(count: number): void {

@@ -253,14 +253,19 @@ test('keeps the chosen headers and the trace context byte for byte, but never cr
   const { gateway } = fixture
   const authorization = 'Bearer T'
   const headers = { 'x-event': 'push', 'x-hub-a': '\xff', 'x-other': 'o', traceparent: 'p', cookie: 'c', authorization }
-  for (const query of ['', 'keep=X-Event,x-hub-*', 'keep=*', 'keep=@query&sha=a%2Fb&access_token=T'])
+  for (const query of [
+    '',
+    'keep=X-Event,x-hub-*',
+    'keep=*',
+    "keep=@query&sha=a%2F'b&timestamp=1&partition=9&access_token=T",
+  ])
     assert.equal((await gateway.request(`${URL}?${query}`, { body: 'v', headers })).status, 200)
   const chosen = { 'x-event': 'push', 'x-hub-a': { base64: '/w==' }, traceparent: 'p' }
   assert.deepEqual((await gateway.request(URL, { headers })).lines.map(headersOf), [
     { traceparent: 'p' },
     chosen,
     { ...chosen, 'x-other': 'o' },
-    { traceparent: 'p', '@query': 'keep=@query&sha=a%2Fb' },
+    { traceparent: 'p', '@query': "keep=@query&sha=a%2F'b&timestamp=1&partition=9" },
   ])
   for (const query of ['keep=Authorization', 'keep=a b', 'keep=', 'sha=1'])
     assert.equal((await gateway.request(`${URL}?${query}`, { body: 'v', headers })).status, 400, query)
@@ -343,7 +348,8 @@ test('a retry with the same Idempotency-Key is stored once, also while the first
     ['0 undefined', '0 true', '0 true'],
   )
   assert.equal((await send('b')).status, 422)
-  assert.equal((await send('a', { url: `${URL}?key=other` })).status, 422)
+  for (const query of ['key=other', 'keep=@query&event=2'])
+    assert.equal((await send('a', { url: `${URL}?${query}` })).status, 422)
   assert.equal((await send('a', { url: '/topics/u/records' })).headers['idempotent-replayed'], undefined)
   assert.equal((await send('b', { key: 'k2', url: `${URL}?partition=9` })).status, 400)
   assert.equal((await send('b', { key: 'k2' })).json.offset, 1)

@@ -69,16 +69,20 @@ export class WriteRoute {
     const plan = planOf(call)
     await writer.topicChecks.get(name, () => checkTopic(client, name))
     const body = await call.body.bytes(WRITE_RECORDS.request!)
-    const records = await recordsOf(body, { call, plan })
     let isReplay = false
+    // A retry parses its body only after the first attempt has ended, so that it does not wait for that attempt's memory.
     const write: Write<Failure> = async (stored) => {
+      const records = await recordsOf(body, { call, plan })
       const unsent = records.filter((_, index) => stored(index) === null)
       isReplay = unsent.length < records.length
       const sent = (await this.#send(unsent, { call, writer })).values()
       return records.map((_, index) => stored(index) ?? sent.next().value!)
     }
     const key = headers['idempotency-key']
-    const keyed = key === undefined ? null : { key, scope: [user, name], content: [plan.form, query.declared, body] }
+    const keyed =
+      key === undefined
+        ? null
+        : { key, scope: [user, name], content: [plan.form, query.withoutToken, headers['ce-id'] ?? '', body] }
     const response = responseOf(
       await (keyed === null ? write(() => null) : this.#recentWrites.run(keyed, write)),
       plan.form,

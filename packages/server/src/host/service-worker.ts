@@ -1,5 +1,5 @@
 /** The entry module of a service's thread. The service and its router are loaded only here. */
-import { collectGarbage, lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
+import { collectGarbage, heapBytesMax, lowerThreadPriority, serveBackgroundThread } from '@ottla/base/threads'
 import { systemTimers as timers } from '@ottla/base/time'
 import { ServiceRuntime } from '@ottla/service/runtime'
 import { SERVICES, serviceAt } from '../services.ts'
@@ -13,7 +13,11 @@ serveBackgroundThread((host) => {
   // A startup failure is deliberately left unhandled, so that it terminates the thread and the host receives the error.
   void serveRequests(host, {
     openRuntime: async (ports) =>
-      await ServiceRuntime.open((await entry.load()).service, config, { ...ports, collectGarbage }),
+      await ServiceRuntime.open((await entry.load()).service, config, {
+        ...ports,
+        collectGarbage,
+        heapBytesMax: heapBytesMax(),
+      }),
     ownUrl(url) {
       const found = serviceAt(SERVICES, url)
       return found?.service === entry ? found.url : null
