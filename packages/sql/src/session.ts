@@ -14,6 +14,7 @@ import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
   hiddenTopicNotices,
+  previewNotice,
   resolveTopic,
   type TopicReference,
   type TopicState,
@@ -164,9 +165,16 @@ export class SqlSession implements Disposable {
     const reading = { ...execution, narrowing, projection } as const
     const topicByView = new Map<string, string>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
-    const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
+    const compared = await statement.comparedNames()
+    const noticeOptions = {
+      database: this.#database,
+      columns: projection,
+      compared,
+      isStrict: this.#options.isStrict,
+    } as const
     const bindings = await this.#tables.bind(references, reading)
-    for (const { references: group, snapshot } of bindings) {
+    for (const { references: group, snapshot, isPartial } of bindings) {
+      if (isPartial && !this.#options.infersFromPart) notices.push(previewNotice(group[0]!))
       for (const { topic, view, schema, name } of group) {
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
         const other = topicByView.get(qualified)

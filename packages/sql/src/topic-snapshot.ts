@@ -21,6 +21,16 @@ export interface Notice {
   readonly isLoss: boolean
 }
 
+interface NoticeOptions {
+  readonly database: Database
+  /** The columns that the statement reads. */
+  readonly columns: Projection
+  /** The names of the fields that the statement compares or sorts, in lower case. */
+  readonly compared: ReadonlySet<string>
+  /** Makes a loss of the records that have no value or key to show. */
+  readonly isStrict: boolean
+}
+
 const SPOOLED_TYPES = {
   [MEMBER.key]: 'VARCHAR',
   [MEMBER.keyBytes]: 'VARCHAR',
@@ -45,9 +55,10 @@ const RECORD_CELLS: readonly Cell[] = [
 ]
 /** The value of a column that the scan skipped. If the analysis of a statement missed a column, it fails instead of reading NULL. */
 const SKIPPED = `error('The query reads a column that the scan skipped. This is a bug in ottla sql; --full-scan avoids it')`
-const CAVEAT_TEXTS: Readonly<Record<Caveat, (type: string) => string>> = {
-  mixed: (type) => `has values of mixed types, so ${typeText(type)}`,
-  rounded: (type) => `has numbers that may be rounded: no exact type holds them all, so ${typeText(type)}`,
+const CAVEAT_TEXTS: Readonly<Record<Caveat, (column: Column) => string>> = {
+  mixed: ({ name, type }) =>
+    `has values of mixed types, so ${typeText(type)}${type === 'JSON' ? `. Read its text with ${identifier(name)}->>'$'` : ''}`,
+  rounded: ({ type }) => `has numbers that may be rounded: no exact type holds them all, so ${typeText(type)}`,
   truncated: () => 'has times that are truncated to microseconds. --nanoseconds keeps all digits',
 }
 /** DuckDB sizes the read buffer of each thread by the longest line that it must accept. */
@@ -147,11 +158,7 @@ export class TopicSnapshot implements Disposable {
     return `(${partition}, ${offset}) in (${lasts} group by ${partition}, ${key}, ${keyBytes})`
   }
 
-  /** `columns` are those that the statement reads. `isStrict` makes a loss of the records that have no value or key to show. */
-  async notices(
-    view: View,
-    { database, columns, isStrict }: { database: Database; columns: Projection; isStrict: boolean },
-  ): Promise<Notice[]> {
+  async notices(view: View, { database, columns, compared, isStrict }: NoticeOptions): Promise<Notice[]> {
     const name = identifier(this.#topic)
     const { emptyCount, keylessCount, undecodedKeys } = this.#writer
     const losses = this.#deleted.map(
@@ -162,10 +169,17 @@ export class TopicSnapshot implements Disposable {
     if (lacksRejected) losses.push(this.#rejectionsText())
     const isDecoded = view === 'topics' || view === 'latest'
     const read = this.#columns.filter((column) => isDecoded && covers(columns, new Set([column.name.toLowerCase()])))
-    const remarks = read.flatMap(({ name: column, field, type, caveats }) => [
-      ...(column === field.name ? [] : [`The field "${field.name}" of ${name} is mapped to the column "${column}"`]),
-      ...caveats.map((caveat) => `The column "${column}" of ${name} ${CAVEAT_TEXTS[caveat](type)}`),
+    const remarks = read.flatMap((column) => [
+      ...(column.name === column.field.name
+        ? []
+        : [`The field "${column.field.name}" of ${name} is mapped to the column "${column.name}"`]),
+      ...column.caveats.map((caveat) => `The column "${column.name}" of ${name} ${CAVEAT_TEXTS[caveat](column)}`),
     ])
+    for (const field of isDecoded ? this.#writer.timeTextFields() : []) {
+      if (!compared.has(field.toLowerCase())) continue
+      const advice = 'Cast it with ::timestamptz, ::date or ::time'
+      remarks.push(`The field "${field}" of ${name} has dates or times, but the query compares them as text. ${advice}`)
+    }
     if (undecodedKeys !== null)
       remarks.push(`The _key column of ${name} could not be decoded in ${rejectionText(undecodedKeys)}`)
     const skipped = isStrict ? losses : remarks

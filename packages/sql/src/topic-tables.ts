@@ -58,6 +58,8 @@ export interface Reading {
   readonly signal: AbortSignal
 }
 
+/** A preview, which is a plain projection with a LIMIT, fetches at most this many further offsets for their types. */
+const PREVIEW_INSPECTED_MAX = 100_000
 /** A scan that fetches this many offsets only for their types tells the user how to avoid that. */
 const INSPECTED_QUIETLY_MAX = 2_000_000
 
@@ -86,6 +88,11 @@ export function hiddenTopicNotices({ path, topic }: TopicReference, topics: read
   if (hidden === undefined || hidden.toLowerCase() === topic.toLowerCase()) return []
   const text = `${written} reads the topic "${topic}". To read the topic "${hidden}", write its name in double quotes`
   return [{ text, isLoss: false }]
+}
+
+export function previewNotice({ topic }: TopicReference): Notice {
+  const text = `The columns of ${identifier(topic)} are inferred from its first records. --full-scan infers them from all records`
+  return { text, isLoss: false }
 }
 
 /** Returns a notice for each partition in which an open transaction holds back records that the statement may need. */
@@ -144,7 +151,7 @@ export class TopicTables {
     // A narrowed statement does not need the rejected records of the whole topic.
     const isUsable = isCurrent && (narrowing === null || !cached.snapshot.hasRejections)
     if (isUsable && cached.snapshot.serves(projection)) return { snapshot: cached.snapshot, isPartial: false }
-    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection })
+    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection, full })
     const plan = needs === null ? full : await narrowedPlan(source, { extent: extent.ranges, ...needs })
     const isFull = contentOf(plan) === contentOf(full)
     // The second scan of an unchanged topic reads all columns, so that later statements need no third.
@@ -162,17 +169,21 @@ export class TopicTables {
     return await this.#snapshotFor(reference, { ...reading, narrowing: null })
   }
 
-  #needsOf(view: View, { narrowing, projection }: { narrowing: Narrowing; projection: Projection }): Needs {
+  #needsOf(
+    view: View,
+    { narrowing, projection, full }: { narrowing: Narrowing; projection: Projection; full: ScanPlan },
+  ): Needs {
     const { condition, rowsMax, columns } = narrowing
     // Only the `topics` and `latest` views have columns that depend on the records.
     const readsFields =
       (view === 'topics' || view === 'latest') &&
       (projection === 'all' || columns.some((name) => !RECORD_COLUMNS.includes(name)))
+    const isLargePreview = view === 'topics' && offsetCountOf(full.fetched) - rowsMax > PREVIEW_INSPECTED_MAX
     return {
       condition: view === 'latest' ? withoutUpperBounds(condition) : condition,
       // The scan does not count the rows of the `latest` and `rejected` views.
       rowsMax: view === 'topics' || view === 'raw' ? rowsMax : Infinity,
-      inference: !readsFields ? 'rows' : this.#options.infersFromPart ? 'sample' : 'topic',
+      inference: !readsFields ? 'rows' : this.#options.infersFromPart || isLargePreview ? 'sample' : 'topic',
     }
   }
 

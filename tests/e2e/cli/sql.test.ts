@@ -15,6 +15,7 @@ import { createTopics, deleteRecords } from '@ottla/client/admin'
 import { SchemaRegistryError } from '@ottla/client/errors'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
 import { FakeRegistry } from '@ottla/client/testing/fake-registry.ts'
+import { RegistryFixture } from '@ottla/registry/testing/registry-fixture.ts'
 import { withId } from '@ottla/schemas'
 import { AvroKind } from '@ottla/schemas/avro'
 import { ProtobufKind } from '@ottla/schemas/protobuf'
@@ -84,6 +85,12 @@ async function openSession(options: Partial<Parameters<typeof SqlSession.open>[0
   })
 }
 
+async function rowsOf(session: SqlSession, query: string) {
+  const result = await session.run(query, { signal })
+  assert.ok(typeof result !== 'string')
+  return (await Array.fromAsync(result.rows('text', { signal }))).flat()
+}
+
 const { signal } = new AbortController()
 const VALUES = '* exclude (_key, _timestamp, _partition, _offset, _headers)'
 const START_MS = Date.UTC(2020, 0, 1)
@@ -140,7 +147,7 @@ test('JSON schema inference handles fields that only later records have, mixed t
     '{ }',
   ])
   assert.deepEqual(await jsonl(`select ${VALUES} from loose limit 2`), [
-    'ottla: The column "v" of "loose" has values of mixed types, so its type is JSON',
+    'ottla: The column "v" of "loose" has values of mixed types, so its type is JSON. Read its text with "v"->>\'$\'',
     'ottla: The field "V" of "loose" is mapped to the column "V_1"',
     'ottla: The field "_key" of "loose" is mapped to the column "_key_1"',
     '{"big":9007199254740993,"huge":18446744073709551617,"fine":1.10000000000000000000000,"v":1,"o":{"a":[1],"b":null},"__proto__":1,"V_1":null,"_key_1":null}',
@@ -160,6 +167,50 @@ test('a number keeps its precision if an exact type holds its column, and number
   const [notice, , max] = await csv('select max(d) from digits')
   assert.match(notice!, /"d" of "digits" has numbers that may be rounded/)
   assert.equal(max, '10.0')
+})
+
+test('an integer beyond 64 bits is divided as an integer', async () => {
+  await fill('hashes', ['{"h":18446744073709551615}', '{"h":1}'])
+  assert.deepEqual(await csv('select h // 2 as half from hashes'), ['half', '9223372036854775807', '0'])
+})
+
+test('warns if a query compares or sorts times as text', async () => {
+  await fill('visits', [
+    '{"seen":"2026-05-01T10:00:00Z","page":"a","stays":[{"until":"9:30:00"}]}',
+    '{"seen":"2026-05-01T23:30:00+09:00","page":"b"}',
+  ])
+  const isWarned = async (query: string) => (await csv(query))[0]!.includes('compares them as text')
+  for (const query of [
+    `select page from visits where seen > '2026-05-01 12:00:00'`,
+    `select page from visits v where v.Seen between '2026-05-01' and '2026-05-02'`,
+    'select max(seen) from visits',
+    'select min(stays[1].until) from visits',
+    'from visits order by seen',
+    'select lag(page) over (order by seen) from visits',
+  ]) {
+    assert.ok(await isWarned(query), query)
+  }
+  for (const query of ['select seen from visits order by page', 'select max(seen::timestamptz) from visits'])
+    assert.ok(!(await isWarned(query)), query)
+})
+
+test('a preview of a large topic fetches only its start, and says so', async () => {
+  await createTopics(client, [{ name: 'large', partitions: 1 }])
+  const records = Array.from({ length: 10_000 }, () => ({ value: `{"n":1,"pad":"${'x'.repeat(60)}"}` }))
+  for (let i = 0; i < 11; i++) await producer.sendBatch('large', records)
+  await producer.send('large', { value: '{"n":0.5}' })
+  let fetched = 0
+  const notices: string[] = []
+  using session = await openSession({
+    onProgress: ({ records }) => {
+      fetched = records
+    },
+    onNotice: (text) => notices.push(text),
+  })
+  assert.deepEqual(await rowsOf(session, 'select n from large limit 1'), [['1']])
+  assert.ok(fetched < 50_000, `${fetched}`)
+  assert.match(notices.join(), /columns of "large" are inferred from its first records/)
+  assert.deepEqual(await rowsOf(session, 'select n from large where _offset = 0 limit 1'), [['1.0']])
 })
 
 test('NaN or a repeated name in a field that the query does not read has no effect', async () => {
@@ -331,6 +382,30 @@ test('the aliases and defaults of the latest Avro schema apply to earlier record
     '{"amount":null,"total":7,"in":null,"n":2}',
   ])
   assert.deepEqual(await csv('select sum(total * n) as s from renamed'), ['s', '19'])
+})
+
+test('the defaults of an Avro schema do not apply to the records of another context', async () => {
+  await using real = await RegistryFixture.start()
+  const versionOf = (...fields: object[]) => ({
+    schema: JSON.stringify({ type: 'record', name: 'R', fields: [{ name: 'n', type: 'int' }, ...fields] }),
+  })
+  const currency = (name: string) => versionOf({ name: 'currency', type: 'string', default: name })
+  // Each context gets an id that the others lack, so none is ambiguous.
+  const first = [['R', 10] as const, [':.us:fares-value', 20] as const]
+  for (const [subject, id] of first) {
+    await real.ok(`PUT /mode/${subject}`, { mode: 'IMPORT' })
+    await real.register(subject, { ...versionOf(), id })
+    await real.ok(`DELETE /mode/${subject}`)
+  }
+  await real.register(':.us:fares-value', currency('USD'))
+  await real.register(':.eu:fares-value', currency('EUR'))
+  await fill(
+    'fares',
+    first.map(([, id]) => withId(id, Buffer.alloc(0), Buffer.of(2))),
+  )
+  const requestObject = ({ path }: { path: string }) => real.ok(`GET ${path}`)
+  using session = await openSession({ registry: { isAssumed: false, advice: '', requestObject } })
+  assert.deepEqual(await rowsOf(session, 'select currency from fares'), [[null], ['USD']])
 })
 
 test('an Avro decimal is a number, whatever its declared precision', async () => {
@@ -556,11 +631,6 @@ test('predicate pushdown reduces the scanned range of single-topic queries, and 
   }
   using narrow = await openSession({ onProgress, infersFromPart: true })
   using full = await openSession({ narrows: false })
-  const rowsOf = async (session: SqlSession, query: string) => {
-    const result = await session.run(query, { signal })
-    assert.ok(typeof result !== 'string')
-    return (await Array.fromAsync(result.rows('text', { signal }))).flat()
-  }
   const time = `timestamptz '2020-01-01 02:00:00'`
   const narrowing = [
     'events where _partition = 1',

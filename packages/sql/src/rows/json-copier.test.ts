@@ -111,7 +111,7 @@ test('infers a column type that can represent all values of the column', () => {
   const cases: readonly (readonly [values: readonly string[], type: string])[] = [
     [['null'], 'VARCHAR'],
     [['1', '-9223372036854775808'], 'BIGINT'],
-    [['1', '9223372036854775808'], 'DECIMAL(19,0)'],
+    [['1', '9223372036854775808'], 'HUGEINT'],
     [['1', '0.30000000000000004', '0.10000000000000001', '1e-7'], 'DOUBLE'],
     [['0.5', '9007199254740993'], 'DECIMAL(17,1)'],
     [['1e999'], 'DOUBLE'],

@@ -36,6 +36,8 @@ import type { Spool } from './spool.ts'
 const SAFE_DIGITS = 15
 const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
+/** The strings that DuckDB may read as dates or times. A column of only such strings starts with one, so the first string is enough to warn. */
+const TIME_TEXT = /^(\d{1,4}-\d\d?-\d{1,4}([T ]\d\d?:.*)?|\d\d?:\d\d(:[\d.]+)?)$/
 export const EMPTY_VALUE = 'the value is empty'
 export const TOO_MANY_COLUMNS = `the table would have more than ${COLUMNS_MAX} columns`
 
@@ -130,7 +132,12 @@ export class JsonCopier {
     const byte = bytes[at]
     if (byte === QUOTE) {
       this.#note(shape, KIND.text)
-      return skipString(bytes, at)
+      const end = skipString(bytes, at)
+      if (shape?.hasTimeText === null) {
+        this.#validate()
+        shape.hasTimeText = TIME_TEXT.test(bytes.toString('latin1', at + 1, end - 1))
+      }
+      return end
     }
     if (isDigit(byte === MINUS ? bytes[at + 1] : byte)) return this.#number(at, shape)
     if (byte !== OPEN_BRACE && byte !== OPEN_BRACKET) {

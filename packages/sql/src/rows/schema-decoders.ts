@@ -1,7 +1,7 @@
 /** Caches the schemas of a scan. Each schema is fetched once, its fields are added as columns, and it is compiled to a decoder. */
 import { getOrInsert } from '@ottla/base'
 import { SchemaRegistryError } from '@ottla/client/errors'
-import { fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
+import { contextPrefixOf, fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
 import { type AvroType, avroReader, parseAvro } from '@ottla/schemas/avro'
 import { ConnectJson } from '@ottla/schemas/display'
@@ -23,6 +23,8 @@ export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'
  * members.
  */
 export type Decoder = (head: ByteReader, body: ByteReader) => Decoded | Buffer
+
+type RegistryResponse = Awaited<ReturnType<RegistrySource['requestObject']>>
 
 export interface DecoderOptions {
   readonly subject: string
@@ -46,8 +48,8 @@ export class SchemaDecoders {
   readonly #decoders = new Map<string, Decoder>()
   readonly #envelopes: ConnectJson<Decoded>
   readonly #payloadRowMakers = new WeakMap<AvroType, (value: Decoded) => Decoded>()
-  /** The latest schema of the subject if it is an Avro schema. Undefined until it is needed. */
-  #latestAvro: AvroType | null | undefined
+  /** The latest schema of the subject in each context, or null if it is not an Avro schema. The keys are those of `contextIn`. */
+  readonly #latestAvro = new Map<string | null, AvroType | null>()
 
   constructor(registry: RegistrySource, options: DecoderOptions) {
     this.#registry = registry
@@ -86,8 +88,7 @@ export class SchemaDecoders {
   async load(schema: string): Promise<void> {
     const { subject } = this.#options
     try {
-      const registered = await schemaOf(this.#registry, await fetchSchema(this.#registry, schema, subject))
-      this.#decoders.set(schema, await this.#compile(registered))
+      this.#decoders.set(schema, await this.#compile(await fetchSchema(this.#registry, schema, subject)))
     } catch (cause) {
       const { message } = cause as Error
       if (!(cause instanceof SchemaRegistryError) || cause.code === 'unknown') {
@@ -106,7 +107,7 @@ export class SchemaDecoders {
     try {
       const response = await this.#requestLatest()
       exists = true
-      await this.#compile(await schemaOf(this.#registry, response), { declaresNow: true })
+      await this.#compile(response, { declaresNow: true })
     } catch (cause) {
       if (cause instanceof SchemaRegistryError && cause.code !== 'unknown' && !this.#registry.isAssumed)
         throw new Error(`Cannot get the subject ${subject}: ${cause.message}. ${this.#registry.advice}`, { cause })
@@ -114,13 +115,14 @@ export class SchemaDecoders {
     return exists
   }
 
-  async #requestLatest(): ReturnType<RegistrySource['requestObject']> {
-    const path = `/subjects/${encodeURIComponent(this.#options.subject)}/versions/latest`
+  async #requestLatest(contextPrefix = ''): Promise<RegistryResponse> {
+    const path = `/subjects/${encodeURIComponent(contextPrefix + this.#options.subject)}/versions/latest`
     return await this.#registry.requestObject({ path })
   }
 
-  async #compile(schema: RegisteredSchema, { declaresNow = false } = {}): Promise<Decoder> {
-    if (schema.type === 'AVRO') return await this.#avro(schema, declaresNow)
+  async #compile(response: RegistryResponse, { declaresNow = false } = {}): Promise<Decoder> {
+    const schema = await schemaOf(this.#registry, response)
+    if (schema.type === 'AVRO') return await this.#avro(schema, contextIn(response), declaresNow)
     if (schema.type === 'PROTOBUF') return await this.#protobuf(schema, declaresNow)
     if (schema.type !== 'JSON') throw new FormatError(`its type ${schema.type} is not supported`)
     const declare = this.#oncePerPartition((row) => declareJson(row, schema))
@@ -131,10 +133,10 @@ export class SchemaDecoders {
     }
   }
 
-  async #avro(schema: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
+  async #avro(schema: RegisteredSchema, context: string | null, declaresNow: boolean): Promise<Decoder> {
     const { row, keepsNanos } = this.#options
     const written = avroTypeOf(schema)
-    const latest = row === null ? null : await this.#loadLatestAvro()
+    const latest = row === null ? null : await this.#loadLatestAvro(context)
     const type = latest === null ? written : evolved(written, latest)
     const make = withRenamedFields(this.#make)
     const map: typeof make.map = (names, values) => {
@@ -156,16 +158,20 @@ export class SchemaDecoders {
   }
 
   /** Throws if the registry cannot tell whether the subject exists, because the aliases and defaults affect the result. */
-  async #loadLatestAvro(): Promise<AvroType | null> {
-    if (this.#latestAvro !== undefined) return this.#latestAvro
+  async #loadLatestAvro(context: string | null): Promise<AvroType | null> {
+    const known = this.#latestAvro.get(context)
+    if (known !== undefined) return known
+    let latest: AvroType | null = null
     try {
-      const schema = await schemaOf(this.#registry, await this.#requestLatest())
-      this.#latestAvro = schema.type === 'AVRO' ? avroTypeOf(schema) : null
+      const response = await this.#requestLatest(context ?? '')
+      // If the default context lacks the subject, the registry responds with that of another context.
+      const schema = context === '' && contextIn(response) ? null : await schemaOf(this.#registry, response)
+      if (schema?.type === 'AVRO') latest = avroTypeOf(schema)
     } catch (error) {
       if (error instanceof SchemaRegistryError && error.code !== 'unknown') throw error
-      this.#latestAvro = null
     }
-    return this.#latestAvro
+    this.#latestAvro.set(context, latest)
+    return latest
   }
 
   async #protobuf({ text, references }: RegisteredSchema, declaresNow: boolean): Promise<Decoder> {
@@ -220,6 +226,12 @@ export class SchemaDecoders {
       lowest = row.partition
     }
   }
+}
+
+/** Returns the prefix of the context that a schema belongs to, which is empty for the default context, or null if the registry does not tell. */
+function contextIn({ subject, context }: RegistryResponse): string | null {
+  if (typeof subject === 'string') return contextPrefixOf(subject)
+  return typeof context === 'string' ? `:${context}:` : null
 }
 
 function avroTypeOf({ text, references }: RegisteredSchema): AvroType {

@@ -83,6 +83,8 @@ export class Shape {
   isTyped = false
   /** Whether a time was truncated to microseconds. */
   hasLostNanos = false
+  /** Whether the first JSON string looks like a date or time. Null until there is one. */
+  hasTimeText: boolean | null = null
   /** The digits that the schemas declare and that the values are written with. */
   readonly digits: Digits = { integer: 0, scale: 0 }
   /** The digits that are needed to represent the values exactly. */
@@ -184,6 +186,14 @@ export class Shape {
   /** The fields in the order in which a scan of one partition after another would find them, which does not depend on timing. */
   orderedFields(): Field[] {
     return [...this.fields.values()].sort((a, b) => a.partition - b.partition || a.sequence - b.sequence)
+  }
+
+  /** The names of the fields, at any depth, that have dates or times as text. */
+  timeTextFields(): string[] {
+    const own = [...this.fields.values()].flatMap(({ name, shape }) =>
+      shape.hasTimeText ? name : shape.timeTextFields(),
+    )
+    return [...own, ...(this.#items?.timeTextFields() ?? [])]
   }
 
   /** The shape of the values of this object if it is read as a map. */

@@ -88,12 +88,12 @@ function sqlTypeOf(shape: Shape): SqlType {
   if (kinds !== 0 && (kinds & ~OBJECTS) === 0) return objectType(shape)
   const type = SCALAR_TYPES.find(([covered]) => (kinds & ~covered) === 0)?.[1]
   if (type !== undefined) return scalar(type, shape.hasLostNanos ? ['truncated'] : [])
-  if ((kinds & ~NUMBERS) === 0) return decimalType(shape) ?? scalar('DOUBLE', ['rounded'])
+  if ((kinds & ~NUMBERS) === 0) return exactType(shape) ?? scalar('DOUBLE', ['rounded'])
   return scalar(shape.isTyped && !(kinds & (KIND.list | OBJECTS)) ? 'VARCHAR' : 'JSON', ['mixed'])
 }
 
 function scalar(type: string, caveats: readonly Caveat[] = []): SqlType {
-  return { type, spooled: /^(DECIMAL|BLOB)/.test(type) ? 'VARCHAR' : type, caveats }
+  return { type, spooled: /^(DECIMAL|HUGEINT|BLOB)/.test(type) ? 'VARCHAR' : type, caveats }
 }
 
 function around({ type, spooled, caveats }: SqlType, wrap: (item: string) => string): SqlType {
@@ -117,9 +117,11 @@ function objectType(shape: Shape): SqlType {
   return { type: struct('type'), spooled: struct('spooled'), caveats }
 }
 
-/** Returns null if no decimal can represent the values. */
-function decimalType({ kinds, digits, needed }: Shape): SqlType | null {
+/** Returns null if no exact type can represent the values. */
+function exactType({ kinds, digits, needed, isTyped }: Shape): SqlType | null {
   if (kinds & ~EXACT_NUMBERS || needed.integer + needed.scale > DECIMAL_DIGITS_MAX) return null
+  // DuckDB divides a DECIMAL as a fraction, even with `//`.
+  if (!isTyped && digits.scale === 0) return scalar('HUGEINT')
   const precision = Math.max(1, digits.integer + digits.scale)
   if (precision <= DECIMAL_DIGITS_MAX) return scalar(`DECIMAL(${precision},${digits.scale})`)
   const scaleMax = DECIMAL_DIGITS_MAX - Math.max(needed.integer, SUM_DIGITS)
