@@ -1,6 +1,7 @@
 /**
  * The names that Ottla 0.2.0 gave Protobuf fields. They differ from protoc's JSON names if an underscore is not followed by a lowercase
- * letter, as in `addressLine_1`, or if the field has a `json_name`.
+ * letter, as in `addressLine_1`, or if the field has a `json_name`. They remain the keys of decoded values by default, because programs copy
+ * and serialize those values.
  */
 import protobuf, { type Field } from 'protobufjs'
 
@@ -10,29 +11,36 @@ export function legacyName({ name, parent }: Field): string {
   return camel !== name && Object.hasOwn((parent as protobuf.Type).fields, camel) ? name : camel
 }
 
-/**
- * Maps each JSON name that differs from its legacy name to that name. If a value has both, the legacy one applies, because it was set
- * later: `{ ...decoded, addressLine_1: 'new' }`.
- */
-export function overridingNames(names: ReadonlyMap<Field, string>): Map<string, string> {
-  return new Map(Array.from(names, ([field, name]) => [name, legacyName(field)] as const).filter(([a, b]) => a !== b))
+/** The fields whose two names differ. `names` has the JSON names. */
+export function renamedFields(names: ReadonlyMap<Field, string>): (readonly [json: string, legacy: string])[] {
+  return Array.from(names, ([field, name]) => [name, legacyName(field)] as const).filter(([a, b]) => a !== b)
 }
 
 /**
- * Returns the accessors that make the fields of a decoded message available under their legacy names too. They are not enumerable, so a
- * copy or the JSON of the message has each field once.
+ * Whether the value has the field under its other name too, and that was added later, as in `{ ...decoded, addressLine1: 'new' }`.
  */
-export function legacyAccessors(names: ReadonlyMap<Field, string>): PropertyDescriptorMap | null {
-  const renamed = [...overridingNames(names)]
+export function isOverridden(value: object, name: string, otherName: string | undefined): boolean {
+  if (otherName === undefined) return false
+  const keys = Object.keys(value)
+  return keys.indexOf(otherName) > keys.indexOf(name)
+}
+
+/**
+ * Returns the accessors that make the fields of a message with legacy keys available under their JSON names. They are not enumerable, so a
+ * copy or the JSON of the message has each field once. An assignment adds an ordinary property, as it does to any object, so a program can
+ * still rename a field itself.
+ */
+export function jsonNameAccessors(names: ReadonlyMap<Field, string>): PropertyDescriptorMap | null {
+  const renamed = renamedFields(names)
   if (renamed.length === 0) return null
-  const accessor = (name: string): PropertyDescriptor & ThisType<Record<string, unknown>> => ({
+  const accessor = (json: string, legacy: string): PropertyDescriptor & ThisType<Record<string, unknown>> => ({
     configurable: true,
     get() {
-      return this[name]
+      return this[legacy]
     },
     set(value: unknown) {
-      this[name] = value
+      Object.defineProperty(this, json, { value, enumerable: true, writable: true, configurable: true })
     },
   })
-  return Object.fromEntries(renamed.map(([name, legacy]) => [legacy, accessor(name)]))
+  return Object.fromEntries(renamed.map(([json, legacy]) => [json, accessor(json, legacy)]))
 }

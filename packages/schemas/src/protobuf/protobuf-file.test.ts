@@ -24,23 +24,34 @@ function codec(text: string, options: Partial<KindOptions> = {}) {
 const ADDRESS = `${P3} message M { string address_line_1 = 1; string zip_Code = 2; string town = 3 [json_name = "city"]; }`
 
 test('fields have the JSON names of protoc', () => {
+  const { moved } = codec(ADDRESS, { fieldNames: 'json' })
   const value = { addressLine1: 'a', zipCode: 'b', city: 'c' }
-  assert.deepEqual(codec(ADDRESS).moved(value), value)
-  assert.deepEqual(codec(ADDRESS).moved({ address_line_1: 'a', zip_Code: 'b', town: 'c' }), value)
-  assert.throws(() => codec(ADDRESS).moved({ addressLine2: 'a' }), /did you mean "addressLine1"/)
+  assert.deepEqual(moved(value), value)
+  assert.deepEqual(moved({ address_line_1: 'a', zip_Code: 'b', town: 'c' }), value)
+  assert.equal(moved({ ...value, addressLine_1: 'new' })['addressLine1'], 'new')
+  assert.throws(() => moved({ addressLine2: 'a' }), /did you mean "addressLine1"/)
 })
 
-test('a program that uses the field names of Ottla 0.2.0 can send, read and change values', () => {
+test('by default, the JSON names can be read, changed and sent', () => {
+  const { moved } = codec(ADDRESS)
+  const decoded = moved({ addressLine1: 'a', zipCode: 'b', city: 'c' })
+  assert.deepEqual([decoded['addressLine1'], decoded['zipCode'], decoded['city']], ['a', 'b', 'c'])
+  assert.equal(moved({ ...decoded, addressLine1: 'new' })['addressLine1'], 'new')
+  assert.equal(moved({ ...decoded, addressLine1: null })['addressLine1'], '')
+  decoded['city'] = 'changed'
+  assert.equal(moved(decoded)['town'], 'changed')
+})
+
+test('a program written for Ottla 0.2.0 sees the same keys when it copies, serializes or renames fields', () => {
   const { moved } = codec(ADDRESS)
   const old = { addressLine_1: 'a', zip_Code: 'b', town: 'c' }
   const decoded = moved(old)
-  assert.deepEqual([decoded['addressLine_1'], decoded['zip_Code'], decoded['town']], ['a', 'b', 'c'])
-  assert.equal(moved({ ...decoded, addressLine_1: 'new' })['addressLine1'], 'new')
-  assert.equal(moved({ ...decoded, addressLine_1: null })['addressLine1'], '')
-  assert.equal(moved({ ...decoded, addressLine1: 'new' })['addressLine_1'], 'new')
-  decoded['town'] = 'changed'
-  assert.equal(moved(decoded)['city'], 'changed')
-  assert.deepEqual(codec(ADDRESS, { fieldNames: 'legacy' }).moved(old), old)
+  for (const copy of [decoded, { ...decoded }, structuredClone(decoded)]) assert.deepEqual(copy, old)
+  assert.equal(JSON.stringify(decoded), JSON.stringify(old))
+  assert.equal(moved({ ...decoded, addressLine_1: 'new' })['addressLine_1'], 'new')
+  decoded['addressLine1'] = decoded['addressLine_1']
+  delete decoded['addressLine_1']
+  assert.deepEqual(decoded, { zip_Code: 'b', town: 'c', addressLine1: 'a' })
 })
 
 test('no name refers to two fields', () => {

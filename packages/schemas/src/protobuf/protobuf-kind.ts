@@ -20,7 +20,7 @@ export class ProtobufKind implements SchemaKind {
   readonly #wanted: protobuf.Type | null
 
   constructor(options: KindOptions) {
-    const { wanted, message, fieldNames = 'json', input = 'values', connectTypes = false } = options
+    const { wanted, message, fieldNames = 'legacy', input = 'values', connectTypes = false } = options
     this.#input = input
     this.#message = message
     this.#reader = new MessageReader(plainValuesOf(options), { names: fieldNames, showsEmpty: true, connectTypes })

@@ -1,7 +1,7 @@
 /** Decodes Protobuf messages with protobufjs. The decoded values are converted by a ValueMaker. */
 import protobuf, { type Field, type Message } from 'protobufjs'
 import { variableDecimal } from '../connect-types.ts'
-import { legacyAccessors } from '../legacy/field-names.ts'
+import { jsonNameAccessors } from '../legacy/field-names.ts'
 import type { ValueMaker } from '../value-maker.ts'
 import { fieldNames, type NameStyle } from './field-names.ts'
 
@@ -71,12 +71,13 @@ export class MessageReader<T> {
   /** Inspects the type once, because protobufjs computes names and features on each access. */
   #compile(type: protobuf.Type, wanted: readonly Field[]): (stored: Stored) => T {
     const nameOf = fieldNames(type, this.#style.names)
-    const accessors = this.#style.names === 'json' ? legacyAccessors(nameOf) : null
+    const jsonNames = this.#style.names === 'legacy' ? fieldNames(type, 'json') : null
+    const accessors = jsonNames && jsonNameAccessors(jsonNames)
     const fields = wanted.map((field) => ({
       key: field.name,
       name: nameOf.get(field)!,
       absent: this.#default(field),
-      read: this.#forField(field.name, nameOf.get(field)!).#fieldReader(field),
+      read: this.#forField([field.name, nameOf.get(field), jsonNames?.get(field)]).#fieldReader(field),
     }))
     const readFields = (stored: Stored): T => {
       const names: string[] = []
@@ -99,8 +100,8 @@ export class MessageReader<T> {
     return ({ value, scale }) => variableDecimal(this.#make, Buffer.from(value as Uint8Array), Number(scale))
   }
 
-  #forField(name: string, jsonName: string): MessageReader<T> {
-    const make = this.#make.forField?.(name) ?? this.#make.forField?.(jsonName) ?? null
+  #forField(names: readonly (string | undefined)[]): MessageReader<T> {
+    const make = names.map((name) => (name === undefined ? null : this.#make.forField?.(name))).find(Boolean) ?? null
     return make === null ? this : new MessageReader(make, this.#style)
   }
 

@@ -6,7 +6,7 @@ import { decimalParts, isDecimalInput } from '../connect-types.ts'
 import { bytesOfInteger } from '../decimal-text.ts'
 import { float32, hasProperties, isInstance, type Properties, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input } from '../json-input.ts'
-import { overridingNames } from '../legacy/field-names.ts'
+import { isOverridden, renamedFields } from '../legacy/field-names.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
 import { rounded } from '../written-number.ts'
@@ -23,7 +23,8 @@ const DEPTH_MAX = 100
 interface Names {
   readonly fields: ReadonlyMap<string, Field>
   readonly json: ReadonlyMap<Field, string>
-  readonly overrides: ReadonlyMap<string, string>
+  /** Maps a JSON name to the legacy name of its field if they differ, and the reverse. */
+  readonly otherNames: ReadonlyMap<string, string>
 }
 
 export class MessageWriter {
@@ -50,8 +51,7 @@ export class MessageWriter {
     for (const [name, given] of [...Object.entries(value), ...gettersOf(names, value)]) {
       if (given === undefined || given === null) continue
       const field = names.fields.get(name)
-      const override = names.overrides.get(name)
-      if (override !== undefined && Object.prototype.propertyIsEnumerable.call(value, override)) continue
+      if (isOverridden(value, name, names.otherNames.get(name))) continue
       if (field === undefined) throw unknownField(name, { type, names })
       if (field.name in stored)
         throw new ValueError('the field is set twice, by its Protobuf name and its JSON name', [name])
@@ -103,7 +103,15 @@ function namesOf(type: protobuf.Type): Names {
   const all = [json, fieldNames(type, 'legacy'), fieldNames(type, 'proto')]
   return {
     json,
-    overrides: overridingNames(json),
+    otherNames: new Map(
+      renamedFields(json).flatMap(
+        ([a, b]) =>
+          [
+            [a, b],
+            [b, a],
+          ] as const,
+      ),
+    ),
     fields: new Map(all.flatMap((names) => Array.from(names, ([field, name]) => [name, field] as const))),
   }
 }
