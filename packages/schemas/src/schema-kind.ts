@@ -31,9 +31,9 @@ export interface KindOptions {
   readonly connectTypes?: boolean | undefined
   /** The message to use from a Protobuf file, or null for the first. */
   readonly message: string | null
-  /** The names of decoded Protobuf fields. Default: `json`. */
+  /** The names of decoded Protobuf fields. Default: `legacy`. */
   readonly fieldNames?: 'json' | 'legacy' | undefined
-  /** Whether an Avro schema that is only a decimal has a length prefix, as in Ottla 0.2.0. Default: false. */
+  /** Whether an Avro schema that is only a decimal has a length prefix, as in Ottla 0.2.0. See legacy/prefixed-decimal.ts. */
   readonly decimalPrefix?: boolean | undefined
   /** Default: `values`. */
   readonly input?: Input | undefined
@@ -61,6 +61,8 @@ export type Decode = (head: ByteReader, body: ByteReader) => unknown
 export interface SchemaKind {
   readonly type: SchemaType
   writer(schema: RegisteredSchema): SchemaWriter
+  /** The text to register instead of the schema's own, unless the subject already has that. Null if they are the same. */
+  textForNewSubject?(schema: RegisteredSchema): string | null
   /** Throws InvalidSchemaError, or FormatError if the schema is incompatible with the reader schema. */
   reader(written: RegisteredSchema): Decode
 }

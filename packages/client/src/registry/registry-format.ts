@@ -213,7 +213,13 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     }
     const writer = kind.writer(schema)
     if (typeof given === 'number') return { ...writer, id: given, guid: (schema as { guid?: string }).guid ?? null }
-    const { subject, ...ids } = await this.#registered(this.#subject({ topic, part, recordName: writer.recordName }))
+    const named = this.#subject({ topic, part, recordName: writer.recordName })
+    const text = kind.textForNewSubject?.(schema) ?? null
+    if (text !== null && (await this.#lacks(named, schema.text))) {
+      const { id, guid } = await this.#registered(named, text)
+      return { ...kind.writer({ ...schema, text }), id, guid }
+    }
+    const { subject, ...ids } = await this.#registered(named, schema.text)
     if (writer.placeDependsOnText) return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
     if (schema.references.length === 0) return { ...writer, ...ids }
     const stored = await this.#stored(ids.id, subject)
@@ -241,9 +247,13 @@ export class RegistryFormat implements AsyncFormat<unknown> {
    * Registering an existing schema returns its id, so the request can be retried after a lost response. A lookup may find the subject in
    * another context.
    */
-  async #registered(subject: string): Promise<{ id: number; guid: string | null; subject: string }> {
-    const { registry, type, schema, options } = this.#parts
-    const { references = [], register = true } = options
+  async #registered(
+    subject: string,
+    schema: string,
+    register = this.#parts.options.register ?? true,
+  ): Promise<{ id: number; guid: string | null; subject: string }> {
+    const { registry, type, options } = this.#parts
+    const { references = [] } = options
     const path = `/subjects/${subjectSegment(subject)}${register ? '/versions' : ''}`
     // Old registries support only Avro and recognize neither of these fields, so the fields are omitted when they have their defaults.
     const kind = type === 'AVRO' ? {} : { schemaType: type }
@@ -252,6 +262,17 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const { id, guid = null, subject: found } = await registry.requestObject({ path, body }, what)
     if (!Number.isInteger(id)) throw new SchemaRegistryError(`${what}: the response contains no id`, 'refused')
     return { id: id as number, guid: guid as string | null, subject: referencedSubject(subject, `${found ?? ''}`) }
+  }
+
+  /** Whether the subject is known not to have the schema. A producer may be allowed to register schemas, but not to look them up. */
+  async #lacks(subject: string, schema: string): Promise<boolean> {
+    try {
+      await this.#registered(subject, schema, false)
+      return false
+    } catch (error) {
+      if (!(error instanceof SchemaRegistryError) || (error.status !== 403 && error.status !== 404)) throw error
+      return error.status === 404
+    }
   }
 
   async #fetched(path: string, what: string): ReturnType<typeof schemaOf> {

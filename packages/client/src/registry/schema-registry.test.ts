@@ -71,6 +71,25 @@ test("a record uses Confluent's wire format, and its schema is registered once",
   assert.deepEqual(fake.requests.slice(1), ['GET /schemas/ids/1'])
 })
 
+test('a top-level decimal keeps the id of its schema, and states its form in a subject that lacks the schema', async () => {
+  const { registry, fake } = open()
+  const decimal = { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 0 }
+  fake.register('old-value', { schema: JSON.stringify(decimal) })
+  const sent = async (topic: string, options = {}) =>
+    Buffer.from(await registry.avro(decimal, options).encode('517', { topic, part: 'value', headers: [] })).toString(
+      'hex',
+    )
+  assert.equal(await sent('old'), '0000000001000205')
+  assert.equal(await sent('new'), '00000000020205')
+  assert.equal(await sent('new', { register: false }), '00000000020205')
+  assert.equal(await sent('stated', { decimalPrefix: false }), '00000000010205')
+  fake.intercept = (line) => (line === 'POST /subjects/denied-value' ? { status: 403, body: {} } : null)
+  assert.equal(await sent('denied'), '0000000001000205')
+  const read = (hex: string) => decoded(orders(registry.avro(decimal)), { value: Buffer.from(hex, 'hex') })
+  assert.deepEqual([await read('0000000001000205'), await read('00000000020205')], ['517', '517'])
+  await assert.rejects(read('00000000010205'), /decimalPrefix/)
+})
+
 test('a primitive type is a valid schema', async () => {
   const { registry, fake } = open()
   const topic = orders(registry.avro<string>('string'))

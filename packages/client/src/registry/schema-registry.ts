@@ -44,8 +44,9 @@ export interface AvroOptions extends RegistryFormatOptions {
    */
   readonly connectTypes?: boolean
   /**
-   * If a whole Avro schema is a decimal, reads and writes it with a length prefix, as Ottla 0.2.0 did. Set it for a topic that has such
-   * records. Other clients cannot read this form. Default: false.
+   * For a schema that is only a decimal. `true`: values have a length prefix, as Ottla 0.2.0 wrote them. `false`: they have none, as
+   * Confluent's serializers write them. Default: the environment variable `OTTLA_DECIMAL_PREFIX`. Without either, a value that is valid in
+   * both forms is an error.
    */
   readonly decimalPrefix?: boolean
   /** Whether values are parsed from the JSON that `ottla consume --decode` prints. @internal */
@@ -56,8 +57,8 @@ export interface ProtobufOptions extends AvroOptions {
   /** The message to use if the file defines several, with or without its package. Default: the first message. */
   readonly message?: string
   /**
-   * The names of decoded fields. `json`: protoc's JSON names, such as `addressLine1`. `legacy`: those of Ottla 0.2.0, such as
-   * `addressLine_1`. With `json`, the legacy names are also available, but are not enumerable. `send` accepts both. Default: `json`.
+   * The keys of decoded values. `json`: protoc's JSON names, such as `addressLine1`. `legacy`: those of Ottla 0.2.0, such as
+   * `addressLine_1`; the JSON names can then be read too, but are not enumerable. `send` accepts both. Default: `legacy`.
    */
   readonly fieldNames?: 'json' | 'legacy'
 }

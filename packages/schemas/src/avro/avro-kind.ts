@@ -1,6 +1,7 @@
 /** Encodes and decodes Avro values whose schemas are in a schema registry. */
 import type { ByteReader } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
+import { PREFIX_PROPERTY, wholeDecimalOf } from '../legacy/prefixed-decimal.ts'
 import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import {
@@ -11,9 +12,9 @@ import {
   type SchemaKind,
   type SchemaWriter,
 } from '../schema-kind.ts'
-import { avroReader, nestedReader } from './avro-reader.ts'
-import { type AvroType, parseAvro } from './avro-schema.ts'
-import { avroWriter, nestedWriter } from './avro-writer.ts'
+import { topLevelReader } from './avro-reader.ts'
+import { type AvroType, parseAvro, readJson } from './avro-schema.ts'
+import { avroWriter } from './avro-writer.ts'
 
 export class AvroKind implements SchemaKind {
   readonly type = 'AVRO'
@@ -27,7 +28,7 @@ export class AvroKind implements SchemaKind {
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const type = this.#typeOf(schema)
-    const write = (this.#isPrefixed(type) ? nestedWriter : avroWriter)(type, this.#options.input)
+    const write = avroWriter(type, this.#options.input, this.#options.decimalPrefix)
     const to = new ByteWriter()
     const encode = (value: unknown): Buffer => {
       to.reset()
@@ -39,11 +40,12 @@ export class AvroKind implements SchemaKind {
 
   reader(written: RegisteredSchema): Decode {
     const type = compiled(() => this.#typeOf(written))
-    const read = (this.#isPrefixed(type) ? nestedReader : avroReader)(
-      plainValuesOf(this.#options),
-      type,
-      this.#wanted ?? type,
-    )
+    const { decimalPrefix } = this.#options
+    const read = topLevelReader(plainValuesOf(this.#options), {
+      written: type,
+      wanted: this.#wanted ?? type,
+      decimalPrefix,
+    })
     return (_head: ByteReader, body: ByteReader) => {
       const value = read(body)
       body.end()
@@ -51,8 +53,11 @@ export class AvroKind implements SchemaKind {
     }
   }
 
-  #isPrefixed(type: AvroType): boolean {
-    return this.#options.decimalPrefix === true && type.kind === 'bytes' && type.logical !== null
+  /** A decimal whose form nobody has stated is registered with that of Confluent's serializers, so that its readers need no option. */
+  textForNewSubject(schema: RegisteredSchema): string | null {
+    const decimal = wholeDecimalOf(this.#typeOf(schema), this.#options.decimalPrefix)
+    if (decimal === null || decimal.hasPrefix !== undefined) return null
+    return JSON.stringify({ ...(readJson(schema.text) as object), [PREFIX_PROPERTY]: false })
   }
 
   /** JSON input is what `ottla consume --decode` prints, which has Connect's types converted. */

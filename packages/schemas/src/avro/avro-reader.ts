@@ -9,7 +9,7 @@ import { ByteReader, FormatError } from '../byte-reader.ts'
 import { ByteWriter } from '../byte-writer.ts'
 import { variableDecimal } from '../connect-types.ts'
 import { integerFromBytes } from '../decimal-text.ts'
-import { rejectPrefixedDecimal } from '../legacy/prefixed-decimal.ts'
+import { wholeDecimalOf, withoutPrefix } from '../legacy/prefixed-decimal.ts'
 import { uuidText, type ValueMaker } from '../value-maker.ts'
 import { defaultBytes } from './avro-defaults.ts'
 import {
@@ -37,14 +37,23 @@ export type Read<T> = (from: ByteReader) => T
 
 /** `written` is the writer schema, and `wanted` the reader schema. Throws FormatError if they are incompatible. */
 export function avroReader<T>(make: ValueMaker<T>, written: AvroType, wanted: AvroType = written): Read<T> {
+  return topLevelReader(make, { written, wanted })
+}
+
+/** Like `avroReader`, with the application's choice of `decimalPrefix`. */
+export function topLevelReader<T>(
+  make: ValueMaker<T>,
+  { written, wanted, decimalPrefix }: { written: AvroType; wanted: AvroType; decimalPrefix?: boolean | undefined },
+): Read<T> {
   const read = nestedReader(make, written, wanted)
   if (written.kind !== 'bytes') return read
   // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
   if (wanted.kind === 'bytes' && wanted.logical === null && written.logical === null)
     return (from) => make.bytes(from.take(from.left))
+  const decimal = wholeDecimalOf(written, decimalPrefix)
   return (from) => {
-    const bytes = from.take(from.left)
-    if (written.logical?.as === 'decimal') rejectPrefixedDecimal(bytes, written.logical.precision)
+    const stored = from.take(from.left)
+    const bytes = decimal === null ? stored : withoutPrefix(stored, decimal)
     const to = new ByteWriter()
     to.zigzag(bytes.length)
     to.bytes(bytes)

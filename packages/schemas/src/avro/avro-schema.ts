@@ -5,7 +5,7 @@ import type { StoredTime, Temporal } from '../value-maker.ts'
 
 export type Logical =
   | { readonly as: 'time'; readonly time: StoredTime }
-  | { readonly as: 'decimal'; readonly scale: number; readonly precision: number }
+  | { readonly as: 'decimal'; readonly scale: number; readonly precision: number; readonly hasPrefix?: boolean }
   | { readonly as: 'uuid' }
 
 export type PrimitiveKind = 'null' | 'boolean' | 'int' | 'long' | 'float' | 'double' | 'bytes' | 'string'
@@ -88,7 +88,7 @@ export function parseAvro(schema: string, references: readonly string[] = [], { 
 }
 
 /** A primitive type may be given as a bare word, without JSON quotes. Like the registry, skips comments and a byte-order mark. */
-function readJson(schema: string): unknown {
+export function readJson(schema: string): unknown {
   return PRIMITIVES.includes(schema) ? schema : JSON.parse(schema.replaceAll(IGNORED, '$1'), withBigints)
 }
 
@@ -252,13 +252,16 @@ function primitive(name: unknown, schema: Json): PrimitiveType | null {
 }
 
 /** Returns the logical type, or null if it is unknown or invalid, in which case Avro ignores it. */
-function logicalOf(kind: string, { logicalType, scale = 0, precision }: Json): Logical | null {
+function logicalOf(kind: string, schema: Json): Logical | null {
+  const { logicalType, scale = 0, precision, 'ottla.decimal.prefix': hasPrefix } = schema
   if (typeof logicalType !== 'string') return null
   if (logicalType === 'uuid') return kind === 'string' || kind === 'fixed16' ? { as: 'uuid' } : null
   if (logicalType === 'decimal' && /^(bytes|fixed)/.test(kind)) {
     const places = Number(scale)
     const isUsable = Number.isInteger(places) && places >= 0 && places <= SCALE_MAX
-    return isUsable ? { as: 'decimal', scale: places, precision: Number(precision) || Number.POSITIVE_INFINITY } : null
+    if (!isUsable) return null
+    const form = typeof hasPrefix === 'boolean' ? { hasPrefix } : {}
+    return { as: 'decimal', scale: places, precision: Number(precision) || Number.POSITIVE_INFINITY, ...form }
   }
   if (logicalType === 'date') return kind === 'int' ? { as: 'time', time: { of: 'date', digits: 0 } } : null
   const [, name, unit] = /^(timestamp|local-timestamp|time)-(millis|micros|nanos)$/.exec(logicalType) ?? []

@@ -10,6 +10,7 @@ import { decimalParts, isDecimalInput } from '../connect-types.ts'
 import { bytesOfInteger, decimalFromText } from '../decimal-text.ts'
 import { float32, hasProperties, type Properties, tagOf, utf8Text } from '../exact-values.ts'
 import { fromJson, type Input } from '../json-input.ts'
+import { unambiguous, wholeDecimalOf } from '../legacy/prefixed-decimal.ts'
 import { plainValues } from '../plain-values.ts'
 import { timeFromText } from '../time-text.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
@@ -36,17 +37,14 @@ const INT_MAX = 2 ** 31 - 1
 const LONG_BITS = 64
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 
-export function avroWriter(type: AvroType, input: Input = 'values'): Write {
-  if (type.kind !== 'bytes') return nestedWriter(type, input)
+export function avroWriter(type: AvroType, input: Input = 'values', decimalPrefix?: boolean): Write {
+  const hasPrefix = wholeDecimalOf(type, decimalPrefix)?.hasPrefix
+  if (type.kind !== 'bytes' || hasPrefix === true) return new Compiler(input).write(type)
   // Confluent's serializers omit the length prefix if the top-level type is `bytes`, with or without a logical type.
   const { logical } = type
-  if (logical !== null) return (to, value) => to.bytes(decimalBytes(logical, value))
-  return (to, value) => to.bytes(bytesFrom(input === 'json' ? fromJson('bytes', value) : value))
-}
-
-/** Like `avroWriter`, but for a value inside another value, where `bytes` always have a length prefix. */
-export function nestedWriter(type: AvroType, input: Input = 'values'): Write {
-  return new Compiler(input).write(type)
+  if (logical === null) return (to, value) => to.bytes(bytesFrom(input === 'json' ? fromJson('bytes', value) : value))
+  if (hasPrefix === false) return (to, value) => to.bytes(decimalBytes(logical, value))
+  return (to, value) => to.bytes(unambiguous(decimalBytes(logical, value)))
 }
 
 class Compiler {

@@ -412,25 +412,60 @@ test('does not mistake an inherited method for the value of a missing field', ()
 
 const DECIMAL = { type: 'bytes', logicalType: 'decimal', precision: 9, scale: 0 }
 
+function decimalCodec(decimalPrefix?: boolean, declared: object = DECIMAL) {
+  const schema = { type: 'AVRO', text: JSON.stringify(declared), references: [] }
+  const kind = new AvroKind({ wanted: null, longs: 'number', message: null, decimalPrefix })
+  const [{ encode }, reader] = [kind.writer(schema), kind.reader(schema)]
+  const read = (hex: string) => {
+    const from = new ByteReader(Buffer.from(hex, 'hex'))
+    return reader(from, from)
+  }
+  return { read, write: (value: unknown) => Buffer.from(encode(value)).toString('hex') }
+}
+
 test('a decimal that is the whole schema has no length prefix, as in Confluent’s serializers', () => {
-  assert.equal(encode(DECIMAL, '517').toString('hex'), '0205')
-  assert.equal(decode(DECIMAL, Buffer.from([2, 5])), '517')
-  assert.equal(decode(DECIMAL, Buffer.from([2, 5]), { as: ['null', DECIMAL] }), '517')
+  const stated = { ...DECIMAL, 'ottla.decimal.prefix': false }
+  for (const { read, write } of [decimalCodec(false), decimalCodec(undefined, stated), decimalCodec(true, stated)])
+    assert.deepEqual([write('517'), read('0205')], ['0205', '517'])
+  assert.equal(decode(stated, Buffer.from([2, 5]), { as: ['null', DECIMAL] }), '517')
   assert.equal(encode(['null', 'string', DECIMAL].toReversed(), '517').toString('hex'), '00040205')
-  fc.assert(
-    fc.property(fc.integer({ min: -999_999_999, max: 999_999_999 }), (value) => {
-      assert.equal(decode(DECIMAL, encode(DECIMAL, value)), String(value))
-    }),
-  )
 })
 
-test('decimalPrefix reads and writes the decimals of Ottla 0.2.0', () => {
-  const schema = { type: 'AVRO', text: JSON.stringify(DECIMAL), references: [] }
-  const kind = new AvroKind({ wanted: null, longs: 'number', message: null, decimalPrefix: true })
-  assert.equal(Buffer.from(kind.writer(schema).encode('517')).toString('hex'), '040205')
-  const from = new ByteReader(Buffer.from([2, 5]))
-  assert.equal(kind.reader(schema)(from, from), '5')
-  assert.throws(() => decode(DECIMAL, Buffer.from('08075bcd15', 'hex')), /use decimalPrefix: true/)
+test('a decimal that is valid with and without a length prefix is read only if its form is stated', () => {
+  const [unstated, old] = [decimalCodec(), decimalCodec(true)]
+  assert.deepEqual([old.write('517'), old.read('0205')], ['040205', '5'])
+  assert.throws(() => unstated.read('0205'), /is 5 if it has a length prefix.* 517 if it has none.*decimalPrefix/)
+  assert.equal(unstated.read('08075bcd15'), '123456789')
+  assert.equal(unstated.write('517'), '000205')
+})
+
+test('a decimal in either form is never read as another number', () => {
+  const wide = { ...DECIMAL, precision: 200 }
+  const [unstated, old, bare] = [undefined, true, false].map((choice) => decimalCodec(choice, wide))
+  const values = Array.from({ length: 70 }, (_, bytes) =>
+    [2n, 4n, BigInt(2 * bytes), -0x7fffn].map((top) => top << BigInt(8 * bytes)),
+  )
+  for (const value of [...values.flat(), -1n, 517n].map(String)) {
+    for (const reader of [unstated!, old!, bare!]) assert.equal(reader.read(unstated!.write(value)), value)
+    assert.equal(old!.read(old!.write(value)), value)
+    assert.throws(() => unstated!.read(old!.write(value)), /decimalPrefix/)
+  }
+})
+
+test('OTTLA_DECIMAL_PREFIX states the form for readers without the option', (t) => {
+  t.after(() => delete process.env['OTTLA_DECIMAL_PREFIX'])
+  const read = (choice: string) => {
+    process.env['OTTLA_DECIMAL_PREFIX'] = choice
+    return [decode(DECIMAL, Buffer.from([2, 5])), decimalCodec(false).read('0205')]
+  }
+  assert.deepEqual(
+    [read('true'), read('false')],
+    [
+      ['5', '517'],
+      ['517', '517'],
+    ],
+  )
+  assert.throws(() => read('yes'), /must be true or false/)
 })
 
 test('reads a schema with comments or a byte-order mark, as the registry does', () => {
