@@ -32,6 +32,7 @@ const OBJECT_IDS = {
   basicConstraints: '551d13',
   nameConstraints: '551d1e',
   extendedKeyUsage: '551d25',
+  nsCertType: '6086480186f8420101',
   serverAuth: '2b06010505070301',
   clientAuth: '2b06010505070302',
   ecdsaWithSha256: '2a8648ce3d040302',
@@ -60,15 +61,18 @@ interface CertificateOptions {
 
 interface IssueOptions extends Omit<CertificateOptions, 'subject' | 'extensions'> {
   readonly purpose?: 'serverAuth' | 'clientAuth'
+  readonly netscapeType?: 'client' | 'server'
   /** The only DNS name for which a CA may issue certificates. */
   readonly permits?: string
 }
 
 /** Returns a certificate for 127.0.0.1 without key identifiers, followed by the issuer's chain. By default it is not that of a CA. */
-export function issued(name: string, { purpose, permits, ...options }: IssueOptions = {}): TlsIdentity {
+export function issued(name: string, { purpose, netscapeType, permits, ...options }: IssueOptions = {}): TlsIdentity {
+  const typeBits = der(TAG.bitString, netscapeType === 'client' ? Buffer.of(7, 0x80) : Buffer.of(6, 0x40))
   const extensions = [
     extension('subjectAltName', [hostName('IP:127.0.0.1')]),
     ...(purpose === undefined ? [] : [extension('extendedKeyUsage', [objectId(purpose)])]),
+    ...(netscapeType === undefined ? [] : [sequence(objectId('nsCertType'), der(TAG.octetString, typeBits))]),
     ...(permits === undefined ? [] : [extension('nameConstraints', [der(0xa0, sequence(hostName(`DNS:${permits}`)))])]),
   ]
   return identityWith({ subject: { CN: name }, ca: false, extensions, ...options })

@@ -27,6 +27,9 @@ const BASIC_CONSTRAINTS = '2.5.29.19'
 const CHECKED_EXTENSIONS: readonly string[] = [KEY_USAGE, BASIC_CONSTRAINTS, '2.5.29.17', '2.5.29.32', '2.5.29.37']
 /** nameConstraints and policyConstraints, which apply even if they are not marked as critical. */
 const CONSTRAINTS: readonly string[] = ['2.5.29.30', '2.5.29.36']
+/** The predecessor of the extended key usage, which OpenSSL and Java still apply. */
+const NETSCAPE_TYPE = '2.16.840.1.113730.1.1'
+const NETSCAPE_BITS: Readonly<Record<Role, number>> = { client: 0x80, server: 0x40 }
 const DIGITAL_SIGNATURE_BIT = 0x80
 const KEY_ENCIPHERMENT_BIT = 0x20
 const MODULUS_BITS_MIN = 2048
@@ -62,10 +65,13 @@ export function hasPurpose({ keyUsage }: X509Certificate, role: Role): boolean {
 
 /** Whether the holder of the certificate may use it in a handshake in this role. */
 export function isValidFor(certificate: X509Certificate, role: Role): boolean {
-  if (!hasPurpose(certificate, role)) return false
-  const usage = fieldsOf(certificate).extensions.get(KEY_USAGE)
-  const needed = DIGITAL_SIGNATURE_BIT | (role === 'server' ? KEY_ENCIPHERMENT_BIT : 0)
-  return usage === undefined || ((derValues(usage.value)[0]!.content[1] ?? 0) & needed) !== 0
+  const { extensions } = fieldsOf(certificate)
+  const allows = (name: string, bits: number): boolean => {
+    const value = extensions.get(name)?.value
+    return value === undefined || ((derValues(value)[0]!.content[1] ?? 0) & bits) !== 0
+  }
+  const usage = DIGITAL_SIGNATURE_BIT | (role === 'server' ? KEY_ENCIPHERMENT_BIT : 0)
+  return hasPurpose(certificate, role) && allows(KEY_USAGE, usage) && allows(NETSCAPE_TYPE, NETSCAPE_BITS[role])
 }
 
 export function hasKeyUsage(certificate: X509Certificate): boolean {

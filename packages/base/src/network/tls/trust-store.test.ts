@@ -112,6 +112,7 @@ test('rejects a weak key, a weak signature, or a certificate for another purpose
   const keys = generateKeyPairSync('rsa', { modulusLength: 1024 })
   const given = [{ purpose: 'clientAuth' }, { purpose: 'serverAuth' }, { hash: 'sha1' }, { keys }] as const
   assert.deepEqual(given.map(admits), [true, false, false, false])
+  assert.deepEqual([admits({ netscapeType: 'client' }), admits({ netscapeType: 'server' })], [true, false])
 })
 
 test('still checks the host name of a server, and still requires a certificate of a client', async () => {
