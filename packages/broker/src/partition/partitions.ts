@@ -57,6 +57,8 @@ export class Partitions implements AsyncDisposable {
   readonly #deletionGate: DeletionGate
   readonly #replication: Replication
   readonly #held = new Map<string, (Held | undefined)[]>()
+  /** The replicas that are being closed for a move. Compaction and retention may still be working on them. */
+  readonly #closing = new Map<Partition, Held>()
   #image: MetadataImage | null = null
   #config: BrokerConfig | null = null
   #topicSettings: TopicSettings | null = null
@@ -306,7 +308,7 @@ export class Partitions implements AsyncDisposable {
   }
 
   #heldOf(partition: Partition): Held {
-    const held = this.#held.get(partition.topicId)?.[partition.index]
+    const held = this.#closing.get(partition) ?? this.#held.get(partition.topicId)?.[partition.index]
     assert(
       held?.partition === partition,
       `Partition ${partition.topicName}-${partition.index} must be hosted by this broker`,
@@ -398,12 +400,14 @@ export class Partitions implements AsyncDisposable {
     const isOpen = this.#held.get(topicId)?.[index] === held && log.isUsable && !partition.awaitsNewEpoch
     if (replica === null || !isOpen || this.#opener.isOpening(replica.topic, index)) return null
     delete this.#held.get(topicId)![index]
+    this.#closing.set(partition, held)
     this.#options.onGone?.(partition)
     return this.#opener.reopen(replica, async () => {
       // A sole replica first acknowledges what it has appended, so that producers do not send it again.
       if (replica.image.replicas.length === 1) await unlessRejected(log.whenSynced())
       this.#resign(partition)
       await unlessRejected(partition[Symbol.asyncDispose]())
+      this.#closing.delete(partition)
       if (partition.isOffline) {
         // The log is recovered like any other that has failed.
         await this.#hold(held)

@@ -1,6 +1,7 @@
 /** Interrupts a move at each of its disk operations, and changes the log while it is being copied. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
 import { DiskError, SyncQueue } from '@ottla/base/disk'
 import { endOffsetOf } from '@ottla/protocol/records'
 import type { Log } from '@ottla/storage'
@@ -116,6 +117,39 @@ test('a move in which any one disk operation fails leaves the complete replica o
     await fixture.stop()
   }
   assert.deepEqual([...outcomes].sort(), ['[["t-0"],[]]', '[[],["t-0"]]'])
+})
+
+test('compaction and retention can reach the checkpoints of a sole replica while it waits for its last fsync', async () => {
+  const fixture = await filled('last fsync')
+  const partition = fixture.find(ID)
+  const checkpoints = fixture.partitions.checkpointsOf(partition)
+  const synced = deferred<void>()
+  partition.log.whenSynced = () => synced.promise
+  await move(fixture)
+  assert.equal(fixture.partitions.find(ID, 0), undefined)
+  assert.equal(fixture.partitions.checkpointsOf(partition), checkpoints)
+  await fixture.until(fixture.partitions.deleteRecords(partition, 2))
+  synced.resolve()
+  await fixture.time.run(100)
+  assert.deepEqual([liveNames(fixture), fixture.find(ID).logStartOffset], [[[], ['t-0']], 2])
+  await fixture.stop()
+})
+
+test('a segment that compaction replaces is copied again, even if its files keep their size and modification time', async () => {
+  const { disk, time } = new PartitionsFixture()
+  const stat = disk.stat.bind(disk)
+  disk.stat = (path) => stat(path) && { ...stat(path)!, modifiedNs: 0n }
+  const names = ['log', 'index'].map((kind) => `${'0'.repeat(20)}.${kind}`)
+  for (const path of [ONE, TWO]) disk.makeDirectory(path)
+  const copy = new LogCopy({ disk, syncs: new SyncQueue(disk), timers: time, path: TWO })
+  const options = { signal: new AbortController().signal, beforeWrite: async () => {} }
+  for (const content of ['old', 'new']) {
+    for (const name of names) disk.replaceFile(`${ONE}/${name}`, Buffer.from(content))
+    const retainedSegments = [{ baseOffset: 0, bytes: content.length }]
+    const log = { directory: ONE, activeBaseOffset: 5, retainedSegments, truncations: 0, changes: {} }
+    await time.until(copy.finish(log as unknown as Log, options))
+    for (const name of names) assert.equal(disk.readFile(`${TWO}/${name}`).toString(), content)
+  }
 })
 
 test('a copy equals its log even if the log was truncated and refilled, or lost segments, between two passes', async () => {

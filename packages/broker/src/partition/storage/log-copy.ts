@@ -2,9 +2,10 @@
  * Copies the files of a log into another directory while the log is in use. replica-moves.ts decides when.
  *
  * Each pass copies what has changed since the previous pass. The files of a sealed segment are unchanged if their size and modification time
- * are. A segment file that has grown is continued, unless the log was truncated or the segment was replaced; any other change restarts the
- * file. The remaining files, such as the indexes of the active segment, are small, and are copied only by the last pass. That pass runs
- * after the log has been closed, so the result does not depend on what happened during the earlier passes.
+ * are, and compaction has not replaced the segment, which may preserve both. A segment file that has grown is continued, unless the log was
+ * truncated or the segment was replaced; any other change restarts the file. The remaining files, such as the indexes of the active segment,
+ * are small, and are copied only by the last pass. That pass runs after the log has been closed, so the result does not depend on what
+ * happened during the earlier passes.
  *
  * Crash rule: nothing in the destination is trusted after a restart. The first pass overwrites it.
  */
@@ -48,6 +49,8 @@ interface CopiedFile {
   readonly wasSealed: boolean
   /** The segment that a `.log` file belonged to. */
   readonly segment: object | undefined
+  /** The segment whose base offset is in the file's name. */
+  readonly owner: object | undefined
   /** The value of `Log.truncations`; null during a truncation, when the file may not have been truncated yet. */
   readonly truncations: number | null
 }
@@ -124,19 +127,20 @@ export class LogCopy {
     const stat = disk.stat(`${log.directory}/${name}`)
     if (stat === null) return await this.#remove(name, options)
     const before = this.#files.get(name)
-    const segments = kind === 'log' ? log.retainedSegments : []
+    const segments = digits === undefined ? [] : log.retainedSegments
     const index = firstIndex((at) => segments[at]!.baseOffset >= baseOffset, { to: segments.length })
-    const segment = segments[index]?.baseOffset === baseOffset ? segments[index] : undefined
+    const owner = segments[index]?.baseOffset === baseOffset ? segments[index] : undefined
+    const segment = kind === 'log' ? owner : undefined
     const endOffset = segments[index + 1]?.baseOffset ?? log.writtenOffset
     const truncations = log.changes.isTruncating ? null : log.truncations
     const isSame = before?.stat.size === stat.size && before.stat.modifiedNs === stat.modifiedNs
-    if (!(isSame && before.wasSealed && wasSealed)) {
+    if (!(isSame && before.owner === owner && before.wasSealed && wasSealed)) {
       const from = segment === undefined ? 0 : prefixBytes(before, { segment, truncations })
       if (!(await this.#copy(log, { ...options, from, to: stat.size }))) return
       // Retention may take the age of a segment from its modification time.
       disk.setModified(`${this.path}/${name}`, stat.modifiedMs)
     }
-    this.#files.set(name, { stat, wasSealed, segment, truncations })
+    this.#files.set(name, { stat, wasSealed, segment, owner, truncations })
     if (segment !== undefined) this.endOffset = endOffset
   }
 
