@@ -112,6 +112,7 @@ test('errors that are a normal step of the protocol are logged at the debug leve
   const log = new RejectionLog({ logger, clock: new FakeTime() })
   const unknown = { name: 'new', errorCode: errorCode('UNKNOWN_TOPIC_OR_PARTITION') }
   log.note('Metadata', client, { topics: [unknown] })
+  log.note('DescribeAcls', client, { errorCode: errorCode('SECURITY_DISABLED') })
   for (let i = 0; i < LINES_MAX; i++) log.note('EndTxn', client, { errorCode: errorCode('CONCURRENT_TRANSACTIONS') })
   log.note('Metadata', client, {
     topics: [unknown, { name: 'secret', errorCode: errorCode('TOPIC_AUTHORIZATION_FAILED') }],

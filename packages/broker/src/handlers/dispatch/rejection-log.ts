@@ -90,6 +90,8 @@ export class RejectionLog {
 
 /** A producer never probes for a topic with a Produce request, so an unknown topic means that its records are being rejected. */
 function isRoutine(api: string, error: ErrorName): boolean {
+  // This is how the schema registry finds out whether the cluster has an authorizer.
+  if (error === 'SECURITY_DISABLED') return api === 'DescribeAcls'
   const isUnknownTopic = error === 'UNKNOWN_TOPIC_OR_PARTITION' || error === 'UNKNOWN_TOPIC_ID'
   return ROUTINE_ERRORS.has(error) && !(isUnknownTopic && api === 'Produce')
 }
