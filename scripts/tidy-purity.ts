@@ -62,6 +62,8 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   // An event that must not go unnoticed becomes a process warning if the application does not listen for events.
   'packages/client/src/client-events.ts': ['process'],
+  // An environment variable states the form of old Avro decimals for all readers of a process, including unchanged applications.
+  'packages/schemas/src/legacy/prefixed-decimal.ts': ['process'],
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
   // The stream processing runtime does its own I/O in two places: the state file, and the progress display on the terminal.
