@@ -169,3 +169,32 @@ test('a sole candidate that has lost a segment is elected only uncleanly, and ke
   for (const id of [1, 2]) await cluster.startBroker(id)
   assert.deepEqual(await w.ends(), [RECORDS + 2, RECORDS + 2, RECORDS + 2])
 })
+
+test('the timeout never elects an out-of-sync replica while the damaged sole candidate is away', async () => {
+  await using w = await crashed({ minInSync: 1 })
+  const { cluster } = w
+  const { time } = cluster
+  for (const id of cluster.ids) await cluster.startBroker(id)
+  await w.ends()
+  for (const id of [1, 2]) await cluster.stopBroker(id)
+  const { log } = [...cluster.broker(3).partitions()][0]!
+  const producer = new Producer(w.client)
+  for (let i = 0; i < 2; i++) {
+    log.roll()
+    await time.until(producer.send('t', { partition: 0, value: 'value' }))
+  }
+  await time.until(producer.close())
+  await cluster.stopBroker(3)
+  cluster.loseFiles(3, [`/data/t-0/${fileName(RECORDS, LOG_SUFFIX)}`])
+  await cluster.startBroker(3)
+  await time.untilTrue(() => w.state().damagedReplica === 3)
+  // The operator stops the broker to check its disk.
+  await cluster.stopBroker(3)
+  await cluster.startBroker(1)
+  await time.run(2 * TIMEOUT_MS)
+  assert.equal(w.state().leader, -1)
+  await cluster.startBroker(3)
+  await time.untilTrue(() => w.state().leader >= 0, 2 * TIMEOUT_MS)
+  await cluster.startBroker(2)
+  assert.deepEqual(await w.ends(), [RECORDS + 2, RECORDS + 2, RECORDS + 2])
+})

@@ -159,7 +159,9 @@ export function dueElections(image: MetadataImage, options: LivenessOptions): Du
       const rules = rulesOf(topic)
       const { index, leaderEpoch, replicas } = partition
       if (partition.damagedReplica !== undefined)
-        return needsUnclean(partition, rules) ? [dueOfDamaged(topic, partition, rules)] : []
+        return needsUnclean(partition, rules) && requiredReplicas(partition, rules).every(rules.isEligible)
+          ? [dueOfDamaged(topic, partition, rules)]
+          : []
       const isUnclean = rules.allowsUnclean && !replicas.some((id) => mayRejoinSoon(image, id, options))
       const needsOperator = !rules.allowsUnclean && possibleLeaders(partition).length === 0
       const isDue = isUnclean || needsOperator || lastKnownElrOf(partition).some(rules.isEligible)
@@ -194,6 +196,14 @@ function comparedReplicas({ replicas }: PartitionImage, rules: TopicRules): read
   return rules.allowsUnclean ? replicas.filter(rules.isEligible) : replicas
 }
 
+/**
+ * The replicas that a damaged partition waits for even after the timeout. The other replicas were out of sync, so they may lack far more
+ * records than the damaged one.
+ */
+function requiredReplicas({ replicas, damagedReplica }: PartitionImage, rules: TopicRules): readonly number[] {
+  return rules.allowsUnclean ? [] : replicas.filter((id) => id === damagedReplica)
+}
+
 const NO_LEADER_ERRORS = {
   preferred: 'PREFERRED_LEADER_NOT_AVAILABLE',
   unclean: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
@@ -224,7 +234,7 @@ function electedBy(
     return best.isComplete ? { next } : { next, replicas: describeReplicas(states, best.leader) }
   }
   const hasReported = (id: number): boolean => live.includes(id) && typeof states.states.get(id) === 'object'
-  const isCompared = recovery === 'timeout' || comparedReplicas(partition, rules).every(hasReported)
+  const isCompared = (recovery === 'timeout' ? requiredReplicas : comparedReplicas)(partition, rules).every(hasReported)
   const isUnclean = recovery === 'unclean' || (partition.damagedReplica !== undefined && isCompared)
   const uncleanLeader = isUnclean
     ? mostComplete({ ...partition, replicas: contenders(partition, { live, states }) }, states)
