@@ -18,14 +18,14 @@ import { findCopy, HistoryBroken, MetadataCopy } from './metadata-copy.ts'
 
 const DIRECTORIES = ['/a', '/b']
 
-function fixture({ seed = 0, syncMs = 0 } = {}) {
+function fixture({ seed = 0, syncMs = 0, directories = DIRECTORIES, delayMs = () => syncMs } = {}) {
   const timers = new FakeTime()
-  const syncDelay = { timers, delayMs: () => syncMs }
+  const syncDelay = { timers, delayMs }
   const disk = new MemoryDisk({ random: seededRandom(`copy ${seed}`), ...(syncMs > 0 && { syncDelay }) })
   for (const path of DIRECTORIES) disk.makeDirectory(path)
   disk.syncAll()
   const logger = new MemoryLogger()
-  const copy = new MetadataCopy({ disk, timers, logger, directories: DIRECTORIES, found: null, history: NO_HISTORY })
+  const copy = new MetadataCopy({ disk, timers, logger, directories, found: null, history: NO_HISTORY })
   let history = NO_HISTORY
   /** Returns the changes of the next commit. */
   const next = (bytes = 10): Change[] => {
@@ -97,11 +97,42 @@ test('metadata that does not continue the stored history is rejected, and leaves
 })
 
 test('a stalled write is reported until it completes', async () => {
-  const { copy, append } = fixture({ syncMs: 6_000 })
+  const { copy, logger, append } = fixture({ syncMs: 6_000, directories: ['/a'] })
   let stalls = 0
   copy.onStalled = () => stalls++
   await append()
   assert.equal(stalls, 2)
+  assert.deepEqual(
+    logger.lines.map(({ fields }) => fields['event']),
+    ['metadata-copy.write-stalled', 'metadata-copy.written'],
+  )
+})
+
+for (const stored of [0, 2]) {
+  test(`a write that hangs after ${stored} changes is repeated in another directory`, async () => {
+    const delaysMs: number[] = []
+    const { timers, copy, append, found } = fixture({ syncMs: 1, delayMs: () => delaysMs.pop() ?? 1 })
+    for (let count = 0; count < stored; count++) await append()
+    delaysMs.push(600_000)
+    const startMs = timers.monotonicMs()
+    // These changes fill several files.
+    for (let count = 0; count < 10; count++) await append(70_000)
+    assert.ok(timers.monotonicMs() - startMs < 6_000)
+    assert.deepEqual([found()!.history.counter, found()!.path.slice(0, 2)], [stored + 10, '/b'])
+    await timers.run(600_000)
+    assert.equal(found()!.history.counter, stored + 10)
+    for (let count = 0; count < 10; count++) await append(70_000)
+    assert.deepEqual([found()!.history.counter, found()!.path.slice(0, 2)], [stored + 20, '/a'])
+    await copy[Symbol.asyncDispose]()
+  })
+}
+
+test('if all directories are slow, each change is still stored before it is published', async () => {
+  const { append, found } = fixture({ syncMs: 7_000 })
+  for (let count = 1; count <= 2; count++) {
+    await append()
+    assert.equal(found()!.history.counter, count)
+  }
 })
 
 test('an image is published after its fsync, and the changes that arrive meanwhile share the next one', async () => {

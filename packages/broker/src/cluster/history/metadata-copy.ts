@@ -3,8 +3,10 @@
  * metadata that continues its own history, and that it has stored.
  *
  * If no log directory accepts the write, the broker continues with an error. It cannot append records in that state, and it must still
- * apply the change that frees its disk.
+ * apply the change that frees its disk. A stalled write is repeated in another log directory, so that one hung disk does not stop the
+ * partitions on the others.
  */
+import { assert, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { Timers } from '@ottla/base/time'
@@ -26,8 +28,10 @@ import {
 import { type Batch, CopyFile, readCopies, type StoredCopy } from './copy-files.ts'
 import { copyPathsIn } from './copy-paths.ts'
 
-/** A write that takes longer than this is reported to `onStalled`. */
+/** A write that takes longer than this is stalled. */
 const WRITE_MS_MAX = 5_000
+
+const TASK = taskFields('metadata-copy')
 
 /** The documents of a cluster at one position. */
 export interface Copy {
@@ -76,7 +80,7 @@ export interface MetadataCopyOptions {
   readonly history: History
 }
 
-export class MetadataCopy implements MetadataKeeper, Disposable {
+export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
   /** Called repeatedly while a write is stalled, because the broker's image is then falling behind. */
   onStalled: () => void = () => {}
   readonly #options: MetadataCopyOptions
@@ -84,8 +88,10 @@ export class MetadataCopy implements MetadataKeeper, Disposable {
   #history: History
   #newest: Pick<StoredCopy, 'path' | 'sequence'> | null
   /** The file with the newest copy, or null if the next write must start a new file. */
-  #file: CopyFile | null = null
-  #isFailing = false
+  #current: { readonly directory: string; readonly file: CopyFile } | null = null
+  /** The directories with an abandoned write. They are not used until that write has ended. */
+  readonly #abandoned = new Map<string, Promise<void>>()
+  #state: 'current' | 'stalled' | 'failing' = 'current'
 
   constructor(options: MetadataCopyOptions) {
     this.#options = options
@@ -110,8 +116,9 @@ export class MetadataCopy implements MetadataKeeper, Disposable {
     await this.#store(revision, changes)
   }
 
-  [Symbol.dispose](): void {
+  async [Symbol.asyncDispose](): Promise<void> {
     this.#closeFile()
+    await Promise.all(this.#abandoned.values())
   }
 
   #continueWith(next: History): void {
@@ -132,26 +139,30 @@ export class MetadataCopy implements MetadataKeeper, Disposable {
     const { timers } = this.#options
     const stalled = (): void => {
       timer = timers.after(WRITE_MS_MAX, stalled)
+      this.#reportStall()
       this.onStalled()
     }
     let timer = timers.after(WRITE_MS_MAX, stalled)
     try {
-      if (!(await this.#append({ revision, changes }))) this.#report(await this.#rewrite(revision))
+      this.#report((await this.#append({ revision, changes })) ? null : await this.#rewrite(revision))
     } finally {
       timer.cancel()
     }
   }
 
-  /** Returns false if there is no file, or if it is full or has failed. */
+  /** Returns false if there is no file, or if it is full, has failed or was abandoned. */
   async #append(batch: Batch): Promise<boolean> {
-    if (this.#file?.hasRoomFor(batch) !== true) return false
-    try {
-      await this.#file.append(batch)
-      return true
-    } catch (error) {
-      if (error instanceof DiskError) return false
-      throw error
-    }
+    if (this.#current?.file.hasRoomFor(batch) !== true) return false
+    const { directory, file } = this.#current
+    const write = file.append(batch).then(
+      () => file,
+      (error) => {
+        file[Symbol.dispose]()
+        throw error
+      },
+    )
+    this.#current = null
+    return (await this.#adopt(write, { directory, others: this.#options.directories })) === 'written'
   }
 
   /** Writes all documents to the first directory that accepts them. Returns the last error if none does. */
@@ -161,36 +172,75 @@ export class MetadataCopy implements MetadataKeeper, Disposable {
     const sequence = (this.#newest?.sequence ?? 0) + 1
     let failure: DiskError | null = null
     this.#closeFile()
-    for (const directory of directories) {
+    for (const [index, directory] of directories.entries()) {
+      if (this.#abandoned.has(directory)) continue
       const path = copyPathsIn(directory).find((one) => one !== this.#newest?.path)!
-      try {
-        this.#file = await CopyFile.create(disk, { directory, path, sequence, snapshot })
+      const write = CopyFile.create(disk, { directory, path, sequence, snapshot })
+      const outcome = await this.#adopt(write, { directory, others: directories.slice(index + 1) })
+      if (outcome === 'written') {
         this.#newest = { path, sequence }
         return null
-      } catch (error) {
-        if (!(error instanceof DiskError)) throw error
-        failure = error
       }
+      if (outcome !== 'abandoned') failure = outcome
     }
+    assert(failure !== null, 'A write must be abandoned only if another directory is tried afterwards')
     return failure
   }
 
+  /** Awaits a write, and continues with its file. Abandons a stalled write if one of the other directories can take over. */
+  async #adopt(
+    write: Promise<CopyFile>,
+    { directory, others }: { readonly directory: string; readonly others: readonly string[] },
+  ): Promise<'written' | 'abandoned' | DiskError> {
+    const stalled = deferred<null>()
+    const hasSpare = others.some((one) => one !== directory && !this.#abandoned.has(one))
+    const timer = hasSpare ? this.#options.timers.after(WRITE_MS_MAX, () => stalled.resolve(null)) : null
+    try {
+      const file = await Promise.race([write, stalled.promise])
+      if (file !== null) {
+        this.#current = { directory, file }
+        return 'written'
+      }
+    } catch (error) {
+      if (error instanceof DiskError) return error
+      throw error
+    } finally {
+      timer?.cancel()
+    }
+    // The outcome no longer matters, because another directory gets the copy.
+    const closed = write.then((file) => file[Symbol.dispose]()).catch(() => {})
+    this.#abandoned.set(
+      directory,
+      closed.then(() => void this.#abandoned.delete(directory)),
+    )
+    return 'abandoned'
+  }
+
+  #reportStall(): void {
+    if (this.#state !== 'current') return
+    this.#state = 'stalled'
+    this.#options.logger.warn(
+      'A write of the local copy of the metadata has stalled. Until it completes, this broker sees no change of leaders, settings or ACLs. Check the disk, or stop this broker',
+      { event: 'metadata-copy.write-stalled', ...TASK },
+    )
+  }
+
   #report(error: DiskError | null): void {
-    if (this.#isFailing === (error !== null)) return
-    this.#isFailing = error !== null
+    const state = error === null ? 'current' : 'failing'
+    if (this.#state === state) return
+    this.#state = state
     const { logger } = this.#options
-    const task = taskFields('metadata-copy')
     if (error === null)
-      logger.info('The local copy of the metadata is current again', { event: 'metadata-copy.written', ...task })
+      logger.info('The local copy of the metadata is current again', { event: 'metadata-copy.written', ...TASK })
     else
       logger.error(
         'Cannot write the local copy of the metadata, so a recovery from the loss of etcd depends on the other brokers. Free space or repair the disk',
-        { event: 'metadata-copy.write-failed', ...task, error },
+        { event: 'metadata-copy.write-failed', ...TASK, error },
       )
   }
 
   #closeFile(): void {
-    this.#file?.[Symbol.dispose]()
-    this.#file = null
+    this.#current?.file[Symbol.dispose]()
+    this.#current = null
   }
 }
