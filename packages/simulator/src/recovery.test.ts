@@ -3,7 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { describeRecovery, type RecoveryOptions, recover } from '@ottla/broker/recovery'
-import { createTopics, describeTopics, listTaskFailures, updateFeatures } from '@ottla/client/admin'
+import {
+  createTopics,
+  describeTopics,
+  incrementalAlterConfigs,
+  listTaskFailures,
+  updateFeatures,
+} from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { StoreView } from '@ottla/metadata/memory'
@@ -138,3 +144,23 @@ test('a controller whose disk hangs resigns, so that the other brokers can chang
   await create('other').catch(() => {})
   await cluster.time.untilTrue(() => ![controllerId, -1].includes(cluster.image.controllerId), 10_000)
 })
+
+for (const isAlone of [false, true]) {
+  test(`a broker applies new settings while its ${isAlone ? 'only' : 'first'} disk hangs`, async (t) => {
+    const { cluster, client } = await fixture({ twoDirectories: isAlone ? [] : [1, 2, 3] })
+    const { time } = cluster
+    const id = cluster.ids.find((one) => one !== cluster.image.controllerId)!
+    await time.run(1_000)
+    cluster.disk(id).holdSyncs('/data')
+    const changes = [{ name: 'max.message.bytes', operation: 'set', value: '5000' } as const]
+    await time.until(incrementalAlterConfigs(client, [{ resource: { type: 'topic', name: 't' }, changes }]))
+    await time.run(10_000)
+    const failures = await time.until(listTaskFailures(client, { nodeIds: [id] }))
+    assert.deepEqual(
+      failures.map(({ task }) => task),
+      isAlone ? ['metadata-copy'] : [],
+    )
+    if (isAlone) t.todo('A broker whose only disk hangs keeps serving with outdated metadata')
+    assert.equal([...cluster.broker(id).partitions()][0]!.rules.maxMessageBytes, 5000)
+  })
+}
