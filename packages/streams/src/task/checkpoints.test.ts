@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, type Random, seededRandom } from '@ottla/base'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
-import { type Stream, StreamsApp } from '../index.ts'
+import { type Stream, StreamsApp, session, tumbling } from '../index.ts'
 import { LEFT, textTopic } from '../testing/app-fixture.ts'
 
 const RECORDS = 120
@@ -89,4 +89,85 @@ test('each commit has exactly the effects of a prefix of the input, while later 
   let overlapCount = 0
   for (let seed = 0; seed < 20; seed++) overlapCount += await run(seededRandom(seed))
   assert.ok(overlapCount > 100)
+})
+
+const TIMED_OUTPUTS = ['timers', 'windows', 'sessions', 'pairs', 'expiring', 'failures']
+
+/** Operators that act on event time, before, between and after asynchronous calls. */
+function timedApplication(call: <V>(value: V) => V | Promise<V>): StreamsApp {
+  const app = new StreamsApp({ id: 'model', partitionWait: 'forever' })
+  const source = app.stream(LEFT)
+  const called = source.map(call, { concurrency: 4 })
+  const timers = called.process<number, string>('timers', {
+    concurrency: 3,
+    async onRecord(value, { state, timers }) {
+      state.set((await call(state.get() ?? 0)) + 1)
+      timers.after(7)
+      if (Number(value) % 11 === 0) throw new Error('rejected')
+    },
+    async onTimer({ state, emit, timestampMs }) {
+      emit(await call(`${state.get()} at ${timestampMs}`))
+    },
+  })
+  timers.to(textTopic('timers'))
+  const write = (topic: string, stream: Stream<string | null, unknown>) =>
+    stream.map((value) => call(JSON.stringify(value)), { concurrency: 2 }).to(textTopic(topic))
+  const windows = source
+    .merge(timers)
+    .groupByKey()
+    .window(tumbling(10, { grace: 0 }))
+  const sessions = called.groupByKey().window(session(4, { grace: 0 }))
+  write('failures', timers.failed())
+  write('windows', windows.count('windows').final())
+  write('sessions', sessions.count('sessions').final())
+  write('expiring', called.groupByKey().count('expiring', { ttl: 6 }).updates())
+  const others = called.filter((value) => Number(value) % 3 === 0)
+  write('pairs', source.leftJoin('pairs', others, { within: 5, grace: 0, combine: (left, right) => [left, right] }))
+  return app
+}
+
+function timedCluster(app: StreamsApp, keys: readonly number[]): MemoryCluster {
+  const cluster = new MemoryCluster(app.compile(), () => 1)
+  for (const [index, key] of keys.entries())
+    cluster.append('l', { key: `${key}`, value: `${index}`, timestampMs: index })
+  return cluster
+}
+
+async function timedOutput(cluster: MemoryCluster): Promise<string[]> {
+  await cluster.settle()
+  const lines = TIMED_OUTPUTS.flatMap((topic) =>
+    cluster.records(topic).map(({ key, value }) => `${topic} ${key} ${value}`),
+  )
+  return lines.sort()
+}
+
+test('timers, windows, joins and expiry give the results of an undisturbed run', async () => {
+  for (let seed = 0; seed < 10; seed++) {
+    const random = seededRandom(seed)
+    const keys = Array.from({ length: 60 }, () => random.below(KEYS))
+    const calls: (() => void)[] = []
+    let isCalm = false
+    const call = <V>(value: V): V | Promise<V> =>
+      isCalm ? value : new Promise((resolve) => calls.push(() => resolve(value)))
+    const cluster = timedCluster(timedApplication(call), keys)
+    const task = cluster.tasks[0]!
+    while ((task.positions.get('l')?.offset ?? 0) < keys.length) {
+      const choice = random.below(200)
+      if (choice < 30 || task.running === null) cluster.process(task, 1 + random.below(3))
+      else if (choice < 45) task.running.task.beginCheckpoint({ isFinal: random.below(4) === 0 })
+      else if (choice < 60) cluster.commit(task)
+      else if (choice < 61) {
+        cluster.close(task)
+        calls.length = 0
+      } else {
+        calls.splice(random.below(calls.length + 1), 1)[0]?.()
+        for (let turn = 0; turn < 12; turn++) await null
+      }
+    }
+    cluster.close(task)
+    isCalm = true
+    const expected = await timedOutput(timedCluster(timedApplication(call), keys))
+    assert.deepEqual(await timedOutput(cluster), expected, `seed ${seed}`)
+    for (const topic of TIMED_OUTPUTS) assert.ok(cluster.records(topic).length > 0, topic)
+  }
 })
