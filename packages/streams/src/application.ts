@@ -9,6 +9,7 @@ import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
 import { type Duration, positiveMs } from './duration.ts'
+import { idlenessOf } from './legacy/deprecated-options.ts'
 import type { TimeOptions } from './operators/operator.ts'
 import { Instance } from './runtime/instance.ts'
 import type { RunningStreams, StreamsMetrics, StreamsRunOptions, StreamsStartOptions } from './runtime/options.ts'
@@ -148,8 +149,10 @@ function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
     (one) => options[one] !== undefined,
   )
   if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
-  const [name = 'partitionWait'] = names
-  const wait = options[name] ?? PARTITION_WAIT_MS
-  if (wait === 'forever' || wait === 'never') return { idleMs: Infinity, usesClock: false, futureMsMax }
-  return { idleMs: positiveMs(wait, name), usesClock: name !== 'partitionWait', futureMsMax }
+  const { partitionWait = PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait, idle } = options
+  if (idle !== undefined) return { ...idlenessOf(idle), futureMsMax }
+  if (clockWait !== undefined)
+    return { idleMs: positiveMs(clockWait, 'advanceByClockAndDropLateAfter'), usesClock: true, futureMsMax }
+  const idleMs = partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait')
+  return { idleMs, usesClock: false, futureMsMax }
 }

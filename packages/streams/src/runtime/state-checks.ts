@@ -1,5 +1,6 @@
 /** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
 import { createHash } from 'node:crypto'
+import { isConfirmedByName, type NamedConfirmations } from '../legacy/deprecated-options.ts'
 import type { RepartitionReader, StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
 import type { Catalog, CatalogEntry, StateEntry } from './catalog.ts'
 import { StreamsError } from './errors.ts'
@@ -28,10 +29,8 @@ interface Risk {
 /** The hash of a change has this many hexadecimal digits for each of its risks. */
 const HASH_DIGITS = 8
 
-interface Confirmations {
+interface Confirmations extends NamedConfirmations {
   readonly confirmChange?: string | undefined
-  readonly retiredState?: readonly string[] | undefined
-  readonly acceptStaleState?: readonly string[] | undefined
 }
 
 export function resetAdvice(applicationId: string, state?: string): string {
@@ -73,17 +72,12 @@ export function checkTakeover(
       .digest('hex')
       .slice(0, HASH_DIGITS)
   const confirmed = settings.confirmChange?.split('-') ?? []
-  const unconfirmed = risks.filter((risk) => !confirmed.includes(hashOf(risk)) && !isListed(risk, settings))
+  const unconfirmed = risks.filter((risk) => !confirmed.includes(hashOf(risk)) && !isConfirmedByName(risk, settings))
   if (unconfirmed.length === 0) return
   const groups = Map.groupBy(unconfirmed, ({ advice }) => advice)
   const texts = Array.from(groups, ([advice, group]) => [...group.map(({ change }) => change), advice].join('. '))
   const text = `${texts.join('. ')}. To continue anyway, start with confirmChange: '${risks.map(hashOf).join('-')}'`
   throw new StreamsError(unconfirmed.every(({ isStale }) => isStale) ? 'stale-state' : 'incompatible-state', text)
-}
-
-/** The deprecated options confirm a risk by the name of its operator. */
-function isListed({ name, isStale }: Risk, { retiredState, acceptStaleState }: Confirmations): boolean {
-  return (isStale ? acceptStaleState : retiredState)?.includes(name) === true
 }
 
 function changedKeyBytes({ applicationId }: Topology, rekeyed: readonly ChangedKey[]): Risk[] {
