@@ -69,11 +69,12 @@ class ExpiringRows extends TimedOperator implements Receiver {
     if (item.key === null) return writer.push(item)
     const id = keyId(item.key)
     const row = this.store.get(ROWS + id) as Row | undefined
-    const isExpired = row !== undefined && item.timestampMs >= row[1] + ttlMs
+    const timeMs = this.scope.trustedTimeOf(item)
+    const isExpired = row !== undefined && timeMs >= row[1] + ttlMs
     if (isExpired) this.#delete(id, row)
     this.scope.current = item
     writer.push(item)
-    if (row === undefined && this.store.get(ROWS + id) !== undefined) this.#schedule.add(item.timestampMs, id)
+    if (row === undefined && this.store.get(ROWS + id) !== undefined) this.#schedule.add(timeMs, id)
   }
 
   /** The end of a bounded run expires nothing. */

@@ -3,8 +3,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseIsoTime } from '@ottla/base/time'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
+import { keyId } from '../encoding/keys.ts'
 import { calendar, StreamsApp, sum } from '../index.ts'
 import { AppFixture, LEFT, OUT, pair, RIGHT } from '../testing/app-fixture.ts'
+import { ROWS, type Row } from './tables.ts'
 
 test('a count expires when its key has had no record for the ttl, and emits a tombstone', async () => {
   const fixture = new AppFixture((app) => app.stream(LEFT).groupByKey().count('counts', { ttl: 10 }).updates())
@@ -122,6 +124,55 @@ test('the sum of an emptied group has no rounding error', async () => {
   )
   assert.match(await fixture.send('l:a:0.1:1 l:b:0.2:2 l:a:-:3 l:b:-:4'), / g=0@4$/)
 })
+
+test('a group keeps its sum if an earlier release has added rows without counting them', async () => {
+  const app = new StreamsApp({ id: 'test' })
+  const groups = app.table('rows', LEFT).groupBy(() => 'g')
+  groups.aggregate('sums', sum(Number)).updates().map(String).to(OUT)
+  const cluster = new MemoryCluster(app.compile(), () => 1)
+  const send = async (key: string, value: string | null): Promise<void> => {
+    cluster.append('l', { key, value })
+    await cluster.settle()
+  }
+  await send('a', '100.5')
+  await send('b', '0.25')
+  const store = cluster.tasks.at(-1)!.stores.get('sums')!
+  store.put(ROWS + keyId('g'), [100.75, 0, 1] satisfies Row)
+  await send('a', null)
+  assert.equal(String(cluster.records('out').at(-1)!.value), '0.25')
+})
+
+test('an emptied group keeps what its aggregator has not subtracted', async () => {
+  const additions = { start: () => 0, add: (total: number) => total + 1, subtract: (total: number) => total }
+  const fixture = new AppFixture((app) =>
+    app
+      .table('rows', LEFT)
+      .groupBy(() => 'g')
+      .aggregate('additions', additions)
+      .updates(),
+  )
+  assert.equal(await fixture.send('l:a:x:1 l:a:y:2 l:a:-:3'), 'g=1@1 g=2@2 g=2@3')
+})
+
+for (const operator of ['count', 'process']) {
+  test(`a record far in the future neither expires nor prolongs the state of ${operator}`, async () => {
+    const fixture = new AppFixture(
+      (app) => {
+        if (operator === 'count') return app.stream(LEFT).groupByKey().count('counts', { ttl: '1s' }).updates()
+        return app.stream(LEFT).process<number, number>('counts', {
+          ttl: '1s',
+          onRecord(_value, { state, emit }) {
+            state.set((state.get() ?? 0) + 1)
+            emit(state.get()!)
+          },
+        })
+      },
+      { nowMs: 1000 },
+    )
+    assert.match(await fixture.send(`l:a:x:1 l:a:x:${365 * 86_400_000} l:a:x:2`), /^a=1@1 a=2@\d+ a=3@2$/)
+    assert.match(await fixture.send('l:a:x:3000'), /a=1@3000$/)
+  })
+}
 
 test('setHeaders replaces and removes headers, and keeps the others', async () => {
   const app = new StreamsApp({ id: 'test' })

@@ -128,6 +128,12 @@ export class Scope {
     return { topic: origin.topic, partition: origin.partition, offset: origin.offset, isDerived: true }
   }
 
+  /** The time that a record has for the state of its key. A timestamp far in the future would expire that state, and then stay in it. */
+  trustedTimeOf({ timestampMs, watermarkMs }: Item): number {
+    const isFuture = timestampMs > Math.max(this.nowMs, watermarkMs) + this.time.futureMsMax
+    return isFuture ? Math.max(watermarkMs, 0) : timestampMs
+  }
+
   /** Makes later errors name this key, for work that a watermark has triggered. */
   actsOn(key: unknown): void {
     this.current = { origin: this.derivedOrigin, key }

@@ -227,8 +227,8 @@ export class Process extends TimedOperator implements Receiver {
       const stored = this.store.get(ROWS + job.id) as Entry | undefined
       const timerMs = stored?.[1][0] ?? Infinity
       const isTimer = timerMs <= job.timeMs
-      if (this.#expireState(job.id, { stored, timeMs: isTimer ? timerMs : (job.record?.timestampMs ?? job.timeMs) }))
-        continue
+      const recordMs = job.record === null ? job.timeMs : this.scope.trustedTimeOf(job.record)
+      if (this.#expireState(job.id, { stored, timeMs: isTimer ? timerMs : recordMs })) continue
       if (!isTimer && job.record === null) {
         if (job.checksExpiry === true && stored?.[2] !== undefined) this.#expiries.add(stored[2], job.id)
         return
@@ -277,7 +277,9 @@ export class Process extends TimedOperator implements Receiver {
         call!.collections?.save()
       }
       if (this.#ttlMs !== Infinity)
-        entry[2] = isTimer ? (stored?.[2] ?? item.timestampMs) : Math.max(stored?.[2] ?? 0, item.timestampMs)
+        entry[2] = isTimer
+          ? (stored?.[2] ?? item.timestampMs)
+          : Math.max(stored?.[2] ?? 0, this.scope.trustedTimeOf(item))
       this.#save(job.id, { stored, entry })
     }
     return isPromise(result) ? result.then(save) : void save(result)

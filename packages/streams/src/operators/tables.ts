@@ -7,6 +7,7 @@
  *     "x" time key id         versioned tables: the expiry schedule, in which each version expires the earlier versions
  */
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
+import { copyValue } from '../encoding/values.ts'
 import type { ReadonlyStore, Store } from '../topology.ts'
 import { CombinedTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
@@ -17,10 +18,12 @@ import type { Fold } from './windowed.ts'
 
 export const ROWS = 'v'
 const HISTORY = 'h'
+/** What remains of a number after a group's last row is subtracted is a rounding error if it is below this share of the number. */
+const ROUNDING_SHARE_MAX = 1e-6
 
 /**
  * In an aggregation, the value is the accumulator. In a versioned table, it is null if the latest version is a tombstone. The
- * aggregation of a table also counts the rows of a group, unless it has stored the group without a count.
+ * aggregation of a table also counts the rows of a group. That count is only a hint, because earlier releases do not maintain it.
  */
 export type Row = [value: unknown, timestampMs: number, memberCount?: number]
 
@@ -148,23 +151,32 @@ export function aggregating(
   return relay(next, (item) => {
     if (item.key === null) return scope.skip(name)
     const key = ROWS + keyId(item.key)
+    const timeMs = scope.trustedTimeOf(item)
     const row: Row =
-      (store.get(key) as Row | undefined) ??
-      (isOfTable ? [fold.start(), item.timestampMs, 0] : [fold.start(), item.timestampMs])
+      (store.get(key) as Row | undefined) ?? (isOfTable ? [fold.start(), timeMs, 0] : [fold.start(), timeMs])
     if (isOfTable) applyChange(fold, row, item)
     else row[0] = fold.add(row[0], item.value, item.timestampMs)
-    if (item.timestampMs > row[1]) row[1] = item.timestampMs
+    if (timeMs > row[1]) row[1] = timeMs
     store.put(key, row)
     if (next !== NOWHERE) next.push(derived(item, fold.result(row[0]), row[1]))
   })
 }
 
-/** An emptied group starts again, so that it keeps no rounding error. */
 function applyChange(fold: Fold, row: Row, { value, timestampMs }: Item): void {
   const [removed, added] = value as Regrouped
-  if (removed !== null) row[0] = row[2] === 1 ? fold.start() : fold.subtract(row[0], removed)
+  if (removed !== null && row[2] === 1) {
+    const before = copyValue(row[0])
+    row[0] = withoutRoundingError(fold.subtract(row[0], removed), before)
+  } else if (removed !== null) row[0] = fold.subtract(row[0], removed)
   if (added !== null) row[0] = fold.add(row[0], added, timestampMs)
   if (row[2] !== undefined) row[2] += Number(added !== null) - Number(removed !== null)
+}
+
+function withoutRoundingError(rest: unknown, before: unknown): unknown {
+  if (Array.isArray(rest) && Array.isArray(before))
+    return rest.map((part, at) => withoutRoundingError(part, before[at]))
+  if (typeof rest !== 'number' || typeof before !== 'number' || Number.isInteger(rest)) return rest
+  return Math.abs(rest) < Math.abs(before) * ROUNDING_SHARE_MAX ? 0 : rest
 }
 
 /** Converts row changes into group changes. The store records the group and value that each row last contributed. */
