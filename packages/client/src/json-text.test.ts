@@ -22,6 +22,27 @@ test('fields that a transformation consumes are written, even if the output also
   assert.equal(jsonText({ id: 1, first: 'Ada', hash: 'x' }, renamed as never), '{"id":1,"first":"Ada"}')
 })
 
+test('an optional field is written if it affects a part of the output that cannot be compared', () => {
+  class Name {
+    readonly #text: string
+    constructor(text = 'nobody') {
+      this.#text = text
+    }
+    toString(): string {
+      return this.#text
+    }
+  }
+  let count = 0
+  const transformations = [
+    ({ first }: User) => new Name(first),
+    ({ id, first }: User) => ({ id, names: [new Name(first)] }),
+    ({ id, first }: User) => ({ id, greet: () => first }),
+    ({ id, first }: User) => ({ id, slug: `${first}-${count++}` }),
+  ]
+  for (const transform of transformations)
+    assert.match(jsonText({ id: 1, first: 'Ada' }, transform as never), /"first":"Ada"/, String(transform))
+})
+
 test('a value that JSON would lose is rejected with its path', () => {
   for (const lost of [new Map([[1, 2]]), new Set([1]), Number.NaN, Infinity, dateOf(Number.NaN), Promise.resolve()])
     assert.throws(() => jsonText({ a: [{ b: lost }] }, null), /Cannot encode a\.0\.b as JSON/)

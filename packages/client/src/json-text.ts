@@ -36,14 +36,21 @@ export function jsonText(value: unknown, validate: Validate | null): string {
 function withoutStripped(text: string, validate: Validate): string {
   const output = readBack(text, validate)
   const written: unknown = JSON.parse(text)
+  const unused = [...unusedFields(written, output, '')]
+  if (unused.length === 0 || !isComparable(output, new Set())) return text
   let kept = text
+  let readPaths: ReadonlySet<string> | undefined
+  const isUnread = ({ path }: Unused): boolean => {
+    readPaths ??= pathsReadBy(validate, { text, output })
+    return !readPaths.has(path)
+  }
   // Usually all fields can be omitted at once. Otherwise each half is tried on its own.
   const omit = (groups: readonly Unused[][]): void => {
     const fields = groups.flat()
     const values = fields.map(({ owner, name }) => owner[name])
     for (const { owner, name } of fields) owner[name] = undefined
     const shorter = JSON.stringify(written)
-    if (readsAs(output, { shorter, text, validate })) {
+    if (readsAs(output, { shorter, text, validate, mayVary: () => fields.every(isUnread) })) {
       kept = shorter
       return
     }
@@ -52,8 +59,7 @@ function withoutStripped(text: string, validate: Validate): string {
     omit(groups.slice(0, groups.length >> 1))
     omit(groups.slice(groups.length >> 1))
   }
-  const groups = [...Map.groupBy(unusedFields(written, output, ''), ({ path }) => path).values()]
-  if (groups.length > 0) omit(groups)
+  omit([...Map.groupBy(unused, ({ path }) => path).values()])
   return kept
 }
 
@@ -81,10 +87,46 @@ function* unusedFields(written: unknown, output: unknown, path: string): Generat
   }
 }
 
-function readsAs(output: unknown, { shorter, text, validate }: { shorter: string; text: string; validate: Validate }) {
+/** Whether a comparison sees all of the value. It does not see the private fields of a class, or the variables of a closure. */
+function isComparable(value: unknown, seen: Set<object>): boolean {
+  if (!isObject(value)) return typeof value !== 'function'
+  if (seen.has(value) || util.types.isDate(value) || ArrayBuffer.isView(value)) return true
+  seen.add(value)
+  if (Array.isArray(value) || util.types.isMap(value) || util.types.isSet(value))
+    return Array.from(value as Iterable<unknown>).every((one) => isComparable(one, seen))
+  // The prototype is not compared with Object.prototype, because the object may come from another realm.
+  const prototype: unknown = Object.getPrototypeOf(value)
+  const isPlain = prototype === null || Object.getPrototypeOf(prototype) === null
+  return isPlain && Object.values(value).every((one) => isComparable(one, seen))
+}
+
+/** Returns the paths of the unused fields whose values the schema reads. */
+function pathsReadBy(validate: Validate, { text, output }: { text: string; output: unknown }): Set<string> {
+  const paths = new Set<string>()
+  const probe: unknown = JSON.parse(text)
+  for (const { owner, name, path } of [...unusedFields(probe, output, '')]) {
+    let value = owner[name]
+    const get = (): unknown => {
+      paths.add(path)
+      return value
+    }
+    const set = (next: unknown): void => {
+      value = next
+    }
+    Object.defineProperty(owner, name, { get, set })
+  }
+  validate(probe)
+  return paths
+}
+
+/** `mayVary` tells whether the omitted fields are known not to cause a difference between outputs that vary anyway. */
+function readsAs(
+  output: unknown,
+  { shorter, text, validate, mayVary }: { shorter: string; text: string; validate: Validate; mayVary: () => boolean },
+): boolean {
   try {
     const actual = validate(JSON.parse(shorter))
-    return util.isDeepStrictEqual(output, actual) || agrees(output, actual, validate(JSON.parse(text)))
+    return util.isDeepStrictEqual(output, actual) || (mayVary() && agrees(output, actual, validate(JSON.parse(text))))
   } catch {
     // The schema requires the field.
     return false
