@@ -140,3 +140,23 @@ test('records for a partition that no longer exists fail long before their deliv
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'UNKNOWN_TOPIC_OR_PARTITION' }))
   await assert.rejects(settled(time, kafka.send('t', { value: 'x' }), 8_000), /"t-0": the topic no longer exists/)
 })
+
+test('buffered records outlast an outage that follows one report of a missing topic', async () => {
+  const { time, kafka, broker } = await fixture()
+  await settled(time, kafka.send('t', { value: 'x' }))
+  const produced = (errorCode: number) => () => ({
+    responses: [{ name: 't', topicId: TOPIC_ID, partitionResponses: [{ index: 0, errorCode, baseOffset: 1 }] }],
+  })
+  const recovered = Promise.withResolvers<void>()
+  broker.on(Produce, produced(3))
+  broker.on(Metadata, () => {
+    broker.on(Metadata, () => recovered.promise.then(() => metadataResponse({ names: ['t'], partitions: 1 })))
+    return metadataResponse({ names: ['t'], partitions: 0, error: 'UNKNOWN_TOPIC_OR_PARTITION' })
+  })
+  const sending = kafka.send('t', { value: 'x' })
+  sending.catch(() => {})
+  await time.run(20_000)
+  broker.on(Produce, produced(0))
+  recovered.resolve()
+  await settled(time, sending, 5_000)
+})

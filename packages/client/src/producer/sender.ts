@@ -87,8 +87,8 @@ export class Sender {
   readonly #connecting = new Set<number>()
   /** The last connection error, by broker. */
   readonly #unreachable = new Map<number, Error>()
-  /** Since when the metadata has lacked a queue's topic or partition, in monotonic ms. */
-  readonly #missingSinceMs = new WeakMap<PartitionQueue, number>()
+  /** Since when the metadata has lacked a queue's topic or partition, in monotonic ms, and its last report within `topicTimeoutMs`. */
+  readonly #missing = new WeakMap<PartitionQueue, { readonly sinceMs: number; readonly report: unknown }>()
   readonly #disposing = new AbortController()
   #isScheduled = false
   #isObtaining = false
@@ -193,7 +193,7 @@ export class Sender {
   #leaderOf(queue: PartitionQueue): number | null {
     if (queue.isEmpty) {
       this.#active.delete(queue)
-      this.#missingSinceMs.delete(queue)
+      this.#missing.delete(queue)
       return null
     }
     const { transactions } = this.#options
@@ -380,14 +380,18 @@ export class Sender {
     }
   }
 
-  /** Fails the batches of a deleted topic, or of a partition that its successor lacks, after the time that a first send would wait. */
+  /**
+   * Fails the batches of a deleted topic, or of a partition that its successor lacks, after the time that a first send would wait. A broker
+   * must report it again at the end of that time, because the cached report may come from a lagging broker that has since become unreachable.
+   */
   #failIfMissing(queue: PartitionQueue, nowMs: number): void {
-    const { error, partitions } = this.#client.metadata.topic(queue.topic) ?? {}
+    const report = this.#client.metadata.topic(queue.topic)
+    const { error, partitions } = report ?? {}
     const isMissing = error === 'NONE' ? queue.partition >= partitions!.length : error === 'UNKNOWN_TOPIC_OR_PARTITION'
-    const sinceMs = this.#missingSinceMs.get(queue) ?? nowMs
-    const isOver = nowMs - sinceMs >= this.#options.topicTimeoutMs
-    if (isMissing && !isOver) this.#missingSinceMs.set(queue, sinceMs)
-    else this.#missingSinceMs.delete(queue)
+    const earlier = this.#missing.get(queue) ?? { sinceMs: nowMs, report }
+    const isOver = nowMs - earlier.sinceMs >= this.#options.topicTimeoutMs && report !== earlier.report
+    if (isMissing && !isOver) this.#missing.set(queue, { sinceMs: earlier.sinceMs, report })
+    else this.#missing.delete(queue)
     if (!isMissing || !isOver) return
     const text = `Cannot deliver to "${queue.topic}-${queue.partition}": the ${error === 'NONE' ? 'partition' : 'topic'} no longer exists`
     const failure = new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', text)
