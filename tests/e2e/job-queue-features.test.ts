@@ -206,6 +206,39 @@ describe('a job queue', { concurrency: 4 }, () => {
     assert.deepEqual(await it.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
   })
 
+  test('hands a job back if its handler returns early because close has aborted the signal', async () => {
+    await using it = await fixture()
+    await it.queue.add('long')
+    const { kafka, queue } = it.open()
+    await queue.work(async ({ signal }) => {
+      void kafka.close()
+      await aborted(signal)
+    })
+    await kafka.close()
+    assert.deepEqual(await it.queue.counts(), { waiting: 1, active: 0, delayed: null, dead: 0 })
+  })
+
+  test('runs a job once more if its worker crashes right after it has stored the retry', async (t) => {
+    await using it = await fixture()
+    await it.queue.add('bad')
+    const crashed = deferred<void>()
+    // The event follows the stored retry, and precedes the request that finishes the old record.
+    const onEvent = ({ type }: ClientEvent) => type === 'record-released' && crashed.resolve(crash())
+    await using kafka = new Kafka({ brokers: it.cluster.bootstrap, onEvent })
+    const { connections } = await kafka.client()
+    const crash = async (): Promise<void> => await connections[Symbol.asyncDispose]()
+    const backoff = { firstMs: HOUR_MS, maxMs: HOUR_MS }
+    const queue = kafka.queue('mails', { value: formats.text })
+    queue.work(() => Promise.reject(new Error('No')), { backoff }).catch(() => {})
+    await crashed.promise
+    const attempts: number[] = []
+    void it.queue.work(({ attempt }) => void attempts.push(attempt))
+    await it.cluster.advanceClock(1.2 * HOUR_MS)
+    await it.cluster.caughtUp('mails')
+    t.todo('A crash while a retry is stored duplicates the job')
+    assert.deepEqual(attempts, [2])
+  })
+
   test('lets a handler use the client while close waits for it', async () => {
     await using it = await fixture()
     await it.queue.add('job')

@@ -15,6 +15,7 @@ import { ProducerFencedError, SchemaRegistryError } from '@ottla/client/errors'
 import { Kafka } from '@ottla/client/kafka'
 import type { Job, WorkOptions } from '@ottla/client/queue'
 import { SchemaRegistry } from '@ottla/client/registry'
+import { waitUntil } from '../support/wait-until.ts'
 
 const NO_BACKOFF = { firstMs: 1, maxMs: 1 }
 const DAY_MS = 24 * 3_600_000
@@ -329,4 +330,38 @@ test('reset-offsets --share creates a share group', async () => {
   await it.ottla('group', 'reset-offsets', 'audit', '--share', '--topic', 'mails', '--to', 'earliest', '--execute')
   assert.match(await it.ottla('group', 'list', '--type', 'share'), /^audit /m)
   assert.match(await it.ottla('queue', 'describe', 'audit'), /^audit +1 +0 +- +-$/m)
+})
+
+test('a worker that may neither write to its queue nor see a pause retries jobs, also across a rollout', async () => {
+  await using it = await fixture({
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    'allow.everyone.if.no.acl.found': 'true',
+  })
+  await it.queue.add('bad')
+  const anyone = { principal: 'User:ANONYMOUS', host: '*', patternType: 'literal' } as const
+  const allow = (resourceType: 'topic' | 'group', resourceName: string, operation: 'read' | 'write') =>
+    ([operation, 'describeConfigs'] as const).map(
+      (one) => ({ ...anyone, resourceType, resourceName, operation: one, permission: 'allow' }) as const,
+    )
+  await (await it.kafka.admin()).createAcls([
+    ...allow('topic', 'mails', 'read'),
+    ...allow('group', 'mails', 'read'),
+    ...allow('topic', 'dlq.mails', 'write'),
+    { ...anyone, resourceType: 'topic', resourceName: 'mails.control', operation: 'all', permission: 'deny' },
+  ])
+  const attempts: number[] = []
+  for (const last of [1, 2]) {
+    const kafka = it.connect()
+    const handler = ({ attempt }: Job<string>): never => {
+      attempts.push(attempt)
+      throw new Error('No')
+    }
+    const options = { attempts: 2, backoff: { firstMs: DAY_MS, maxMs: DAY_MS } }
+    const working = kafka.queue('mails', { value: formats.json<string>() }).work(handler, options)
+    const awaited = last === 1 ? 'record-released' : 'job-dead'
+    await waitUntil(awaited, () => it.events.some(({ type }) => type === awaited))
+    await Promise.all([kafka.close(), working])
+  }
+  assert.deepEqual(attempts, [1, 2])
+  assert.deepEqual(await it.queue.counts(), { waiting: 0, active: 0, delayed: null, dead: 1 })
 })

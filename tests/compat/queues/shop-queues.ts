@@ -57,7 +57,11 @@ async function onOttla(port: number): Promise<ShopQueue> {
         rateLimit: { max: PER_SECOND_MAX, perMs: 1_000 },
       }
       const unrecoverable = (message: string) => new UnrecoverableError(message)
-      void queue.work(({ value: { id, kind }, slotMs, attempt, signal, progress }) => {
+      void queue.work((job) => {
+        const { value, slotMs, attempt, progress } = job
+        const { id, kind } = value
+        // Only a report stops early. A handler that accesses the signal has its job handed back by `close`.
+        const signal = kind === 'report' ? job.signal : undefined
         return handler({ id: slotMs === null ? id : `tick-${slotMs}`, kind, attempt, signal, progress, unrecoverable })
       }, options)
     },

@@ -16,8 +16,9 @@ export interface Job<Value> {
   /** The attempt number, starting at 1. Includes deliveries to workers that crashed. */
   readonly attempt: number
   /**
-   * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then stop. If it throws
-   * because of `kafka.close`, the job goes to another worker, and the attempt is not counted.
+   * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then stop. If a
+   * handler has accessed this signal and ends after `kafka.close`, by returning or by throwing, the job goes to another worker, and the
+   * attempt is not counted.
    */
   readonly signal: AbortSignal
 }

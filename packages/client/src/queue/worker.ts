@@ -194,6 +194,8 @@ export class Worker<Value> {
     const job = new DeliveredJob(record, { value, report: this.#reportProgress })
     this.#running.set(record, job)
     const result = await (timeoutMs === undefined ? this.#handler(job) : this.#callWithin(job, timeoutMs))
+    // A handler may obey its signal by returning early, so a return does not show that the job is done.
+    if (job.wasAbortedBy(this.#closing.signal.reason)) return record.handBack()
     // A handler that was abandoned at the deadline of `kafka.close` no longer speaks for its job.
     if (encodeResult === null || record.isSettled) return
     await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })
