@@ -6,8 +6,8 @@ import { CreateTopics } from '@ottla/protocol/apis/19-create-topics.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 /** A cluster without partitions, whose controller still reaches the store, but not the given number of other brokers. */
-async function cutOff(seed: string, count: number) {
-  const cluster = await SimulatedCluster.start({ seed })
+async function cutOff(seed: string, count: number, brokerCount = 3) {
+  const cluster = await SimulatedCluster.start({ seed, brokers: brokerCount })
   const { time, network } = cluster
   const { controllerId, brokers } = cluster.image
   const addressOf = (id: number) => brokers.get(id)!.listeners[0]!
@@ -61,4 +61,12 @@ test('one broker that cannot reach the controller does not depose it, and withdr
   w.heal()
   await w.cluster.time.run(5000)
   assert.equal(w.cluster.image.silentReports.size, 0)
+})
+
+test('in a cluster of two, a controller that the other broker cannot reach is replaced', async (t) => {
+  await using w = await cutOff('two', 1, 2)
+  assert.equal((await w.create('t', 2000)).error, 'REQUEST_TIMED_OUT')
+  await w.cluster.time.run(40_000)
+  t.todo('An unreachable controller stays in office in a cluster of two brokers')
+  assert.notEqual(w.cluster.image.controllerId, w.controllerId)
 })

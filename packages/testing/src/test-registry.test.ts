@@ -90,3 +90,21 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   const list = registry.avro({ type: 'array', items: 'Item' }, { references, subject: () => ':.eu:lists' })
   assert.deepEqual(await list.decode((await list.encode([{ book: 'Emma' }], part)) as Buffer, part), [{ book: 'Emma' }])
 })
+
+test('a running consumer does not decode with a cached schema whose id has become ambiguous', async (t) => {
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
+  const part = { topic: 'orders', part: 'value' as const, headers: [] }
+  const running = (await connect()).avro()
+  const first = (await (await connect()).avro(order('buyer')).encode({ buyer: 'Ann' }, part)) as Buffer
+  assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
+
+  const inContext = await connect('/contexts/.eu')
+  const second = (await inContext.avro(order('book')).encode({ book: 'Emma' }, part)) as Buffer
+  const restarted = (await connect()).avro()
+  await assert.rejects(async () => await restarted.decode(second, part), { code: 'invalid' })
+  assert.deepEqual(await inContext.avro().decode(second, part), { book: 'Emma' })
+  t.todo('A running consumer keeps a cached schema after its id has become ambiguous')
+  await assert.rejects(async () => await running.decode(second, part), { code: 'invalid' })
+})

@@ -80,6 +80,19 @@ for (const [name, index, byte, mask] of [
   })
 }
 
+test('without a checksum yet, recovery does not retain a flipped epoch that is in order', async (t) => {
+  const w = await written()
+  await w.kill()
+  assert.equal(w.fixture.disk.exists(CHECKSUMS), false)
+  // The epochs become 2, 2, 3, 4, 4, 4.
+  w.flip(2 * BYTES + 15, 1)
+  const log = await w.open(REPLICATED)
+  const headers = await w.headers(log)
+  assert.ok(log.logEndOffset >= 2)
+  t.todo('A corrupt leader epoch can go unnoticed after a crash')
+  assert.deepEqual(headers, [...EPOCHS.entries()].slice(0, log.logEndOffset))
+})
+
 test('recovery retains the irregular offsets and epochs of imported and compacted logs', async () => {
   for (const [epochs, offsets, options] of [
     [[9, 9, 0, 0], [0, 1, 2, 3], REPLICATED],
