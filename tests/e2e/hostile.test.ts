@@ -78,7 +78,6 @@ const REJECTED: Readonly<Record<string, readonly [ErrorName, () => Promise<Error
   'data that is not a record batch': ['INVALID_RECORD', () => produced(Buffer.from('this is no batch'))],
   'a batch that is too large': ['MESSAGE_TOO_LARGE', () => produced(bad.tooLarge())],
   'an unknown topic': ['UNKNOWN_TOPIC_OR_PARTITION', () => produced(batchOf(['value']), 'nowhere')],
-  'an unknown topic in Metadata': ['UNKNOWN_TOPIC_OR_PARTITION', () => described('nowhere')],
   'an invalid topic name in Metadata': ['INVALID_TOPIC_EXCEPTION', () => described('no/such name')],
   'an invalid topic name in CreateTopics': ['INVALID_TOPIC_EXCEPTION', () => created('no/such name')],
   'the topic name ".."': ['INVALID_TOPIC_EXCEPTION', () => created('..')],
@@ -95,6 +94,12 @@ for (const [kind, [error, provoke]] of Object.entries(REJECTED)) {
     await fixture.assertOneLogLine()
   })
 }
+
+test('an unknown topic in Metadata is not logged, because clients ask for a topic before they create it', async () => {
+  assert.equal(await described('nowhere'), 'UNKNOWN_TOPIC_OR_PARTITION')
+  assert.equal(await created('no/such name either'), 'INVALID_TOPIC_EXCEPTION')
+  await fixture.assertOneLogLine()
+})
 
 test('an invalid batch sent with acks=0 closes the connection and is logged once', async () => {
   await using client = await connect(fixture.broker)

@@ -1,6 +1,5 @@
 /** The Network interface, with its implementations on sockets and in memory. */
 
-export { ConnectionRelay, joinConnections, type Peer } from './connection-relay.ts'
 export { listenAddress } from './listen-address.ts'
 export { MemoryNetwork } from './memory-network.ts'
 export {

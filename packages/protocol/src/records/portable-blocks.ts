@@ -2,7 +2,7 @@
  * Compresses and decompresses LZ4 and snappy blocks where the native modules cannot be loaded, as in a bundled application. The functions
  * have the interfaces of the native modules, and reject the same input. They run on the calling thread.
  */
-import codecs from './portable-codecs.cts'
+import codecs from './portable-codecs.cjs'
 
 interface Lz4Library {
   /** The block begins with its decompressed size, as a little-endian uint32. */

@@ -3,9 +3,8 @@
  * that the host has handed over. Those for another service or a probe go back to the host.
  */
 import { type Deferred, deferred } from '@ottla/base'
-import { HttpConnections, type HttpRequest, type HttpResponse } from '@ottla/base/http'
+import { ConnectionRelay, HttpConnections, type HttpRequest, type HttpResponse } from '@ottla/base/http'
 import type { LogFields, Logger, LogLevel } from '@ottla/base/logging'
-import { ConnectionRelay } from '@ottla/base/network'
 import type { BackgroundThreadHost } from '@ottla/base/threads'
 import type { Timers } from '@ottla/base/time'
 import {

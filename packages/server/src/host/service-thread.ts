@@ -4,10 +4,10 @@
  * idle, which frees its memory. If it fails, its requests fail and its connections close, and the next request starts a new thread.
  */
 import { type Deferred, deferred } from '@ottla/base'
-import type { HttpResponse } from '@ottla/base/http'
+import { ConnectionRelay, type HttpResponse, joinConnections } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { family, type MetricDefinition } from '@ottla/base/metrics'
-import { type Connection, ConnectionRelay, joinConnections } from '@ottla/base/network'
+import type { Connection } from '@ottla/base/network'
 import type { BackgroundThread, BackgroundThreads } from '@ottla/base/threads'
 import type { Timer, Timers } from '@ottla/base/time'
 import {

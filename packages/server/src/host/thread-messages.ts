@@ -1,6 +1,7 @@
 /** The messages between the host and a service's thread. */
+
+import type { Peer } from '@ottla/base/http'
 import type { LogFields, LogLevel } from '@ottla/base/logging'
-import type { Peer } from '@ottla/base/network'
 import type { Arrival, ServiceConfig, Traffic } from '@ottla/service/host'
 import type { ChannelMessage } from './request-channel.ts'
 

@@ -8,8 +8,8 @@
  */
 import { assert } from '../assert.ts'
 import { freeBuffer } from '../free-buffer.ts'
+import type { Connection, ConnectionHandlers } from '../network/network.ts'
 import type { Timers } from '../time/timers.ts'
-import type { Connection, ConnectionHandlers } from './network.ts'
 
 export const WINDOW_BYTES_MAX = 64 * 1024
 /** A reader reports its progress after this many bytes, so that small requests and responses need no further frame. */

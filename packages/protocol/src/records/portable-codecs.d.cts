@@ -1,0 +1,3 @@
+/** The types of portable-codecs.cjs. */
+declare const codecs: { readonly lz4: () => unknown; readonly snappy: () => unknown }
+export = codecs
