@@ -92,7 +92,7 @@ const HEADER_BYTES_MAX = 65_536
 const CONNECTIONS_MAX = 1_000
 const FILES_DIVISOR = 8
 /** The abort reason of the `gone` signal. It is shared because the default reason would capture a stack trace for each request. */
-const RESPONSE_ENDED = new DOMException('The response has ended', 'AbortError')
+const RESPONSE_ENDED = Object.assign(new Error('The response has ended'), { name: 'AbortError' })
 const ABSOLUTE_FORM = /^https?:\/\/([^/?#]+)/i
 const FAILED: HttpResponse = { status: 500, contentType: 'text/plain', body: 'Internal server error\n' }
 

@@ -38,7 +38,7 @@ interface Exchange {
 }
 
 /** A shared abort reason. The default reason would capture a stack trace for each request. */
-const DONE = new DOMException('The response has ended', 'AbortError')
+const DONE = Object.assign(new Error('The response has ended'), { name: 'AbortError' })
 const DISCONNECTED = 'The client has disconnected'
 
 export class RequestChannel {
