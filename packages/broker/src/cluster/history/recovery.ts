@@ -167,11 +167,13 @@ async function load(
     deletes: [],
   })
   if (claim.type !== 'committed') return false
-  const isReplaced = (key: string): boolean =>
-    key !== CLUSTER_KEY && !key.startsWith(HISTORY_PREFIX) && !key.startsWith(REPORTS_PREFIX)
   const present = new Map(content.snapshot.entries.map(({ key, value }) => [key, value]))
+  const nested = nestedPrefixes(new Set([...present.keys(), ...documents.keys()]))
+  const isOwn = (key: string): boolean => !nested.some((prefix) => key.startsWith(prefix))
+  const isReplaced = (key: string): boolean =>
+    isOwn(key) && key !== CLUSTER_KEY && !key.startsWith(HISTORY_PREFIX) && !key.startsWith(REPORTS_PREFIX)
   const puts = Array.from(documents, ([key, value]) => ({ key, value })).filter(
-    (put) => present.get(put.key) !== put.value,
+    (put) => isOwn(put.key) && present.get(put.key) !== put.value,
   )
   const deletes = [...present.keys()].filter((key) => isReplaced(key) && !documents.has(key))
   const last: ChangeSet = { ifRevision: [], puts: identity, deletes: [HOLD_KEY] }
@@ -181,6 +183,12 @@ async function load(
     if (outcome.type !== 'committed') return false
   }
   return true
+}
+
+/** Returns the prefixes of other clusters whose keys lie below this cluster's prefix, as with `/ottla` and `/ottla/b`. */
+export function nestedPrefixes(keys: ReadonlySet<string>): string[] {
+  const withBrokers = keys.values().flatMap((key) => /^(.+\/)brokers\/\d+$/.exec(key)?.slice(1) ?? [])
+  return [...new Set(withBrokers)].filter((prefix) => keys.has(prefix + CLUSTER_KEY) && !prefix.startsWith('configs/'))
 }
 
 function summaryOf({ store, reports, without, plan }: Survey): RecoverySummary {
