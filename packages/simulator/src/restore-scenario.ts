@@ -67,6 +67,8 @@ class RestoreRun {
   #writes = 0
   /** The broker that is down for maintenance. */
   #down: number | null = null
+  /** Whether the recovery has stopped for an operator's decision, which ends the run. */
+  #isForked = false
 
   constructor(trial: Trial, cluster: SimulatedCluster, client: Client) {
     this.#trial = trial
@@ -83,9 +85,8 @@ class RestoreRun {
     if (trial.has('tiered', 3)) await this.#create('tiered', { configs: TIERED })
     if (trial.has('diskless', 3))
       await this.#create('diskless', { configs: { 'remote.storage.enable': 'true', 'diskless.enable': 'true' } })
-    for (let round = trial.pick('two-rounds', [1, 2]); round > 0 && this.#anomalies.length === 0; round--)
-      await this.#round()
-    if (this.#anomalies.length === 0) {
+    for (let round = trial.pick('two-rounds', [1, 2]); round > 0 && this.#canContinue; round--) await this.#round()
+    if (this.#canContinue) {
       await cluster.time.until(this.#producer[Symbol.asyncDispose]())
       await cluster.time.until(this.#client[Symbol.asyncDispose]())
       await cluster[Symbol.asyncDispose]()
@@ -113,7 +114,7 @@ class RestoreRun {
       cluster.healToStore(id)
     }
     await this.#recover(without)
-    if (this.#anomalies.length === 0) await this.#check(before)
+    if (this.#canContinue) await this.#check(before)
   }
 
   async #step(): Promise<void> {
@@ -172,6 +173,10 @@ class RestoreRun {
     const summary = await time.until(recover(options).catch(String), { withinMs: 2 * WAIT_MS })
     this.#trial.log(`recover: ${JSON.stringify(summary)}`)
     if (summary === null) this.#anomalies.push('no hold: the cluster has continued with the restored metadata')
+    // A broker that was down since the snapshot cannot detect the restore. If it serves alone before the others start, the command stops,
+    // and the operator must give up its disk.
+    this.#isForked = String(summary).endsWith(` or --without ${this.#down}`)
+    if (this.#isForked) return
     if (typeof summary === 'string') this.#anomalies.push(`not recovered: ${summary}`)
     // Produce while the brokers restart. The partitions of a broker that was given up have to wait for it.
     this.#write()
@@ -243,6 +248,8 @@ class RestoreRun {
     this.#trial.log(`${MOVED} gets partition ${count - 1}`)
     await this.#accepted(createPartitions(this.#client, [{ name: MOVED, total: count }]))
     this.#topics.set(MOVED, count)
+    // Each broker stores the change before it reports the partition, and a producer asks only one broker before it rejects a record.
+    await this.#cluster.time.run(500)
   }
 
   async #move(): Promise<void> {
@@ -339,6 +346,10 @@ class RestoreRun {
   async #accepted(request: Promise<readonly { readonly error: Error | null }[]>): Promise<void> {
     const [outcome] = await this.#cluster.time.until(request)
     if (outcome!.error !== null) throw outcome!.error
+  }
+
+  get #canContinue(): boolean {
+    return this.#anomalies.length === 0 && !this.#isForked
   }
 
   get #partitions() {

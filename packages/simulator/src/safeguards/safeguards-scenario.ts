@@ -83,7 +83,8 @@ async function damageSoleCandidate(run: SafeguardRun): Promise<string[]> {
     file.close()
   }
   await cluster.startBroker(sole)
-  await cluster.time.run(random.below(RECOVERY_TIMEOUT_MS / 2))
+  // The broker is named as the leader until it has reported the loss, but its log is offline meanwhile.
+  await cluster.time.run(1_000 + random.below(RECOVERY_TIMEOUT_MS / 2))
   const anomalies = run.state.leader < 0 ? [] : [`elected: broker ${sole} leads without waiting for the other replicas`]
   const isAbandoned = trial.has('followers-stay-away', 4)
   if (isAbandoned) await cluster.time.untilTrue(() => run.state.leader === sole)
