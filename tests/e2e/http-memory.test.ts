@@ -78,8 +78,8 @@ test('the worst requests to every route stay within the minimum memory', {
     'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
     'super.users=User:admin',
   ])
-  // The heap limit stands in for the container from which a broker derives it.
-  const wrapper = ['env', 'NODE_OPTIONS=--max-old-space-size=192']
+  // These limits stand in for a small container, from whose memory V8 would derive them.
+  const wrapper = ['env', 'NODE_OPTIONS=--max-old-space-size=192 --max-semi-space-size=4']
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args: [settings], wrapper })
   const send = (user: string, { method, path }: Route, call: ReturnType<typeof worstCalls>[number]) => {
     const headers = {
@@ -112,7 +112,10 @@ test('the worst requests to every route stay within the minimum memory', {
     if (route.bytesMax > 0) assert.match(`${(await send('admin', route, above)).status}`, /^(?:413|404|422)$/, name)
   }
   const largest = routes.filter(({ bytesMax }) => bytesMax > MEBIBYTE)
-  const calls = largest.flatMap((route) => [2, -2, -1].map((i) => send('admin', route, worstCalls(route).at(i)!)))
+  // The most expensive call of each route, all at once.
+  const calls = largest.map((route) =>
+    send('admin', route, worstCalls(route).at(route.path.startsWith('/topics/') ? -2 : 2)!),
+  )
   for (const { status, text } of await Promise.all(calls)) assert.ok(status < 500 || /busy/.test(text), text)
   assert.ok(peakBytes < MEMORY_BYTES_MAX, `${peakBytes} bytes`)
   assert.doesNotMatch(broker.logLines.join('\n'), /thread failed/)

@@ -36,7 +36,7 @@ export const VALUES_WAIT_MS_MAX = 10_000
 const RESPONSES_LENGTH_MAX = 64 * MEBIBYTE
 
 /** After a request that has used this much memory, the thread collects its garbage. */
-const LARGE_BYTES_MIN = 8 * MEBIBYTE
+const LARGE_BYTES_MIN = 4 * MEBIBYTE
 
 export interface MemoryPorts {
   readonly timers: Pick<Timers, 'after'>

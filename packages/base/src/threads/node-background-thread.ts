@@ -10,7 +10,7 @@ import type {
 
 const MEBIBYTE = 1024 * 1024
 /** V8 would otherwise size the young generation by the machine's memory, in addition to the heap limit. */
-const YOUNG_MEBIBYTES_MAX = 24
+const YOUNG_MEBIBYTES_MAX = 12
 
 class NodeBackgroundThreads implements BackgroundThreads {
   start(module: URL, options: BackgroundThreadOptions): BackgroundThread {
