@@ -148,20 +148,23 @@ function conditions(makeStore: MakeStore): void {
 
   test('exactly one of several concurrent ifMatch puts succeeds', async (t) => {
     const store = await makeStore(t)
-    let version = await put(store, 'x/y', '0', { onlyIfAbsent: true })
+    await put(store, 'x/y', '0', { onlyIfAbsent: true })
+    // Puts may resolve in another order than they took effect, so each version is looked up by its content.
+    const versions = new Map<string, string>()
     const add = async (): Promise<void> => {
       for (;;) {
         const current = await store.get('x/y', WHOLE)
         const next = String(Number(current.content.toString()) + 1)
         const outcome = await put(store, 'x/y', next, { ifMatch: current.version }).catch((error) => error.failure)
         if (outcome === 'precondition-failed') continue
-        version = outcome
+        versions.set(next, outcome)
         return
       }
     }
     await Promise.all(Array.from({ length: 6 }, add))
+    assert.deepEqual([...versions.keys()].toSorted(), ['1', '2', '3', '4', '5', '6'])
     assert.equal(await textOf(store, 'x/y'), '6')
-    assert.equal((await store.get('x/y', WHOLE)).version, version)
+    assert.equal((await store.get('x/y', WHOLE)).version, versions.get('6'))
   })
 
   test('an ifMatch put with the version of a deleted object fails', async (t) => {
