@@ -87,8 +87,12 @@ async function consume(name: string, { consumer, streams }: Member, topics: read
   )
 }
 
-/** `close(true)` closes the streams itself. Closing them here would allow a heartbeat without topics in between. */
+/**
+ * `close` unsubscribes from a stream's topics before it waits for the stream's last commit. A heartbeat during that wait would have no
+ * topics, and cause a rebalance of its own. An extra reference keeps the subscription until the member has left.
+ */
 async function leave(name: string, { consumer }: Member): Promise<void> {
+  consumer.topics.trackAll(...consumer.topics.current)
   await consumer.close(true)
   printReport({ member: name, left: true })
 }
