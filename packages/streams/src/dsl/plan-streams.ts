@@ -8,7 +8,17 @@ import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts
 import type { Item, Receiver } from '../operators/item.ts'
 import { changed, fanOut, mergeInputs, NOWHERE, relay, type Scope } from '../operators/operator.ts'
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
-import { type AnyTopic, branching, calling, type Handler, idOfKey, sink, synchronous } from '../operators/stateless.ts'
+import {
+  type AnyTopic,
+  branching,
+  type CallingOptions,
+  calling,
+  type Handler,
+  idOfKey,
+  sink,
+  synchronous,
+} from '../operators/stateless.ts'
+import { UnorderedCalls } from '../operators/unordered-calls.ts'
 import type { InputOptions } from '../task/input.ts'
 import { encodeKey, isSameKeyFormat, type KeyFormat } from '../task/key-formats.ts'
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
@@ -103,34 +113,41 @@ export function handled(
   }: {
     label: keyof typeof DELIVERIES
     handler: unknown
-    options: (FailureOptions & { concurrency?: number }) | undefined
+    options: (FailureOptions & { concurrency?: number; unordered?: string }) | undefined
   },
 ): Flow {
-  checkOptions(`${label}()`, options, HANDLER_OPTIONS)
+  checkOptions(`${label}()`, options, [...HANDLER_OPTIONS, 'unordered'])
   const handle = checkedFunction(handler, `The argument of ${label}()`)
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   const policy = checkedPolicy(options)
   const invoke = (item: Item): unknown => handle(item.value, item)
+  const store = options.unordered === undefined ? undefined : storeOfCalls(flow, options.unordered)
   const port = flow.graph.add({
     label,
     outputs: ['', 'failed'],
     parents: [flow.port],
     needsSingleEvents: concurrency > 1 || isAsyncFunction(handle),
+    ...(store === undefined ? {} : { store, drainsAtBarrier: true }),
     create(scope, [next, failed]) {
       const attempts = new Attempts(scope, { name: label, policy, failed: failed! })
       const hasPolicy = policy.retries > 0 || policy.timeoutMs !== null || failed !== NOWHERE
-      const receiver = calling(scope, {
+      const calls: CallingOptions<unknown> = {
         concurrency,
         idOf: idOfKey,
         call: hasPolicy ? (item) => attempts.run(item, invoke) : invoke,
         deliver: (item, result) =>
           hasPolicy && result instanceof Failure ? attempts.divert(result) : deliver(next!, item, result),
         next: failed === NOWHERE ? next! : fanOut([next!, failed!]),
-      })
-      return [receiver]
+      }
+      return [store === undefined ? calling(scope, calls) : new UnorderedCalls(scope, { ...calls, name: store.name })]
     },
   })
   return { ...flow, port }
+}
+
+function storeOfCalls({ graph }: Flow, name: unknown): StoreDefinition {
+  if (typeof name === 'string') return graph.store(name, { kind: 'unordered handler' })
+  throw new TypeError(`The option "unordered" takes a name for the state of the calls in flight, such as 'lookups'`)
 }
 
 function isAsyncFunction(handler: unknown): boolean {

@@ -43,10 +43,14 @@ import type { Windows } from './windows.ts'
 
 export interface HandlerOptions extends FailureOptions {
   /**
-   * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap, and results keep the
-   * order of the input. Default: 1.
+   * The number of asynchronous calls in flight for each partition, up to 10,000. Calls for one key never overlap. Default: 1.
    */
   readonly concurrency?: number
+  /**
+   * Emits each result when its call has finished, so that a slow call delays only its own key. The value names the state that stores the
+   * records in flight, which must therefore be storable. Default: results keep the order of the input.
+   */
+  readonly unordered?: string
 }
 
 export interface ExpiryOptions {

@@ -4,7 +4,8 @@
  * epoch that the barrier ends, and its later output goes to the next epoch.
  *
  * Invariant: an operator receives a barrier after all records that derive from earlier input, and before any record that derives from later
- * input. A complete epoch therefore has all effects of a prefix of the input, and no others.
+ * input. A complete epoch therefore has all effects of a prefix of the input, and no others. For an unordered call, the effect may be that its
+ * record is stored (unordered-calls.ts).
  */
 import { getOrInsert } from '@ottla/base'
 import type { ProducerRecord } from '@ottla/client/producer'
@@ -44,6 +45,8 @@ export class Epoch {
   positions: ReadonlyMap<string, InputPosition> = new Map()
   /** The last record that the task had read at the barrier. */
   origin: Origin | null = null
+  /** Whether the barrier precedes a shutdown or a rebalance. */
+  isFinal = false
   inputBytes = 0
   outputBytes = 0
   /** The number of operators that the barrier has not passed yet. */

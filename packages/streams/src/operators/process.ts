@@ -17,10 +17,10 @@ import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
 import type { Store } from '../topology.ts'
 import { Attempts, Failure, type FailureOptions, type FailurePolicy } from './attempts.ts'
+import { Calls } from './calls.ts'
 import type { Item, Receiver, StreamRecord } from './item.ts'
 import { deleteCollections, KeyCollections, type KeyList, type KeyMap } from './key-collections.ts'
 import { changed, fanOut, isPromise, type Scope } from './operator.ts'
-import { OrderedCalls } from './ordered-calls.ts'
 import { Schedule } from './schedule.ts'
 import { ROWS } from './tables.ts'
 import { TimedOperator } from './timed.ts'
@@ -118,7 +118,7 @@ export class Process extends TimedOperator implements Receiver {
   readonly #timers = new Schedule(this.store, 's')
   readonly #ttlMs: number
   readonly #expiries = new Schedule(this.store, 'x')
-  readonly #calls: OrderedCalls<Job, void>
+  readonly #calls: Calls<Job, void>
   /**
    * The time of the last timer that fires at the end of a bounded run, valid until the next record. Without this limit, a periodic timer
    * would keep the run from ending.
@@ -137,7 +137,7 @@ export class Process extends TimedOperator implements Receiver {
     this.#ttlMs = options.ttlMs
     this.#outputs = fanOut([next, failed])
     this.#attempts = new Attempts(scope, options)
-    this.#calls = new OrderedCalls<Job, void>(scope, {
+    this.#calls = new Calls<Job, void>(scope, {
       concurrency: options.concurrency,
       idOf: ({ id }) => id,
       subjectOf: ({ subject }) => subject,

@@ -3,10 +3,10 @@ import { TypedTopic } from '@ottla/client'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
 import { keyId } from '../encoding/keys.ts'
+import { type CallOptions, Calls } from './calls.ts'
 import type { InputTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
 import { isPromise, NOWHERE, type Scope } from './operator.ts'
-import { type CallOptions, OrderedCalls } from './ordered-calls.ts'
 
 export type AnyTopic = TypedTopic<unknown, unknown, unknown, unknown>
 export type Handler<Result = unknown> = (value: unknown, item: Item) => Result
@@ -16,12 +16,13 @@ const COALESCED_KEYS_MAX = 100_000
 /** An asynchronous format waits only for its first schema, so this bound is rarely reached. */
 export const ENCODINGS_IN_FLIGHT_MAX = 64
 
+export interface CallingOptions<Result> extends Omit<CallOptions<Item, Result>, 'subjectOf' | 'isUnordered'> {
+  readonly next: Pick<Receiver, 'advance'>
+}
+
 /** Calls a handler that may be asynchronous. A watermark is forwarded only after the records that precede it. */
-export function calling<Result>(
-  scope: Scope,
-  options: Omit<CallOptions<Item, Result>, 'subjectOf'> & { next: Pick<Receiver, 'advance'> },
-): Receiver {
-  const calls = new OrderedCalls(scope, { ...options, subjectOf: (item: Item) => item })
+export function calling<Result>(scope: Scope, options: CallingOptions<Result>): Receiver {
+  const calls = new Calls(scope, { ...options, subjectOf: (item: Item) => item })
   const { next } = options
   scope.stage.hold = (pass) => calls.afterEarlier(pass)
   return {

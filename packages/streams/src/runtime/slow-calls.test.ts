@@ -29,6 +29,48 @@ test('a slow call delays neither the records before it nor other tasks', () =>
     assert.equal((await fixture.untilOutput(4)).length, 4)
   }))
 
+test('a slow unordered call delays only its key, and is repeated by the next owner of its task', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const application = (slow: Promise<string>): StreamsApp => {
+      const app = new StreamsApp({ id: 'app' })
+      app
+        .stream(WORDS)
+        .map(async (word) => (word === 'slow' ? await slow : word), { concurrency: 4, unordered: 'calls' })
+        .to(COUNTS)
+      return app
+    }
+    await using producer = new Producer(fixture.client)
+    const records = ['a=slow', 'a=second', 'b=other'].map((text) => ({ key: text[0]!, value: text.slice(2) }))
+    await producer.sendBatch(
+      WORDS.name,
+      records.map((record) => ({ ...record, partition: 0 })),
+    )
+    const slow = deferred<string>()
+    const first = await application(slow.promise).start(fixture.options())
+    assert.deepEqual(await fixture.untilOutput(1), ['b=other'])
+    slow.reject(new Error('HTTP 503'))
+    await assert.rejects(first.closed, /key 'a' at offset 0 of "words-0": HTTP 503/)
+    await application(Promise.resolve('done')).run({ ...fixture.options('second'), until: 'end' })
+    assert.deepEqual(await fixture.output(), ['a=done', 'a=second', 'b=other'])
+  }))
+
+test('a shutdown finishes the unordered calls in flight', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const app = new StreamsApp({ id: 'app' })
+    let hasBegun = false
+    const call = async (word: string): Promise<string> => {
+      hasBegun = true
+      await fixture.broker.time.sleep(3000)
+      return word
+    }
+    app.stream(WORDS).map(call, { unordered: 'calls' }).to(COUNTS)
+    await fixture.send(['a'])
+    const running = await app.start(fixture.options())
+    await fixture.until(() => hasBegun && running.metrics().commits > 0)
+    await running.close()
+    assert.deepEqual(await fixture.output(), ['a=a'])
+  }))
+
 test('calls keep their slots in use while an earlier call is slow', () =>
   RuntimeFixture.run(async (fixture) => {
     const { time } = fixture.broker

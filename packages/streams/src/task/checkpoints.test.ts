@@ -141,6 +141,28 @@ async function timedOutput(cluster: MemoryCluster): Promise<string[]> {
   return lines.sort()
 }
 
+/** Interleaves processing, barriers, commits, crashes and the ends of calls until all input is committed, and then crashes. */
+async function disturb(
+  cluster: MemoryCluster,
+  { random, calls, length }: { random: Random; calls: (() => void)[]; length: number },
+): Promise<void> {
+  const task = cluster.tasks[0]!
+  while ((task.positions.get('l')?.offset ?? 0) < length) {
+    const choice = random.below(200)
+    if (choice < 30 || task.running === null) cluster.process(task, 1 + random.below(3))
+    else if (choice < 45) task.running.task.beginCheckpoint({ isFinal: random.below(4) === 0 })
+    else if (choice < 60) cluster.commit(task)
+    else if (choice < 61) {
+      cluster.close(task)
+      calls.length = 0
+    } else {
+      calls.splice(random.below(calls.length + 1), 1)[0]?.()
+      for (let turn = 0; turn < 12; turn++) await null
+    }
+  }
+  cluster.close(task)
+}
+
 test('timers, windows, joins and expiry give the results of an undisturbed run', async () => {
   for (let seed = 0; seed < 10; seed++) {
     const random = seededRandom(seed)
@@ -150,24 +172,55 @@ test('timers, windows, joins and expiry give the results of an undisturbed run',
     const call = <V>(value: V): V | Promise<V> =>
       isCalm ? value : new Promise((resolve) => calls.push(() => resolve(value)))
     const cluster = timedCluster(timedApplication(call), keys)
-    const task = cluster.tasks[0]!
-    while ((task.positions.get('l')?.offset ?? 0) < keys.length) {
-      const choice = random.below(200)
-      if (choice < 30 || task.running === null) cluster.process(task, 1 + random.below(3))
-      else if (choice < 45) task.running.task.beginCheckpoint({ isFinal: random.below(4) === 0 })
-      else if (choice < 60) cluster.commit(task)
-      else if (choice < 61) {
-        cluster.close(task)
-        calls.length = 0
-      } else {
-        calls.splice(random.below(calls.length + 1), 1)[0]?.()
-        for (let turn = 0; turn < 12; turn++) await null
-      }
-    }
-    cluster.close(task)
+    await disturb(cluster, { random, calls, length: keys.length })
     isCalm = true
     const expected = await timedOutput(timedCluster(timedApplication(call), keys))
     assert.deepEqual(await timedOutput(cluster), expected, `seed ${seed}`)
     for (const topic of TIMED_OUTPUTS) assert.ok(cluster.records(topic).length > 0, topic)
   }
+})
+
+/** The second handler stores the results of the first, and a merge aligns them with the barriers of the source. */
+function unorderedApplication(call: <V>(value: V) => V | Promise<V>): StreamsApp {
+  const app = new StreamsApp({ id: 'model', partitionWait: 'forever' })
+  const source = app.stream(LEFT)
+  const called = source
+    .map(call, { concurrency: 4, unordered: 'first' })
+    .map(call, { concurrency: 2, unordered: 'second' })
+  called.to(textTopic('called'))
+  source
+    .merge(called.map(call, { concurrency: 3 }))
+    .groupByKey()
+    .window(tumbling(10, { grace: 0 }))
+    .count('windows')
+    .final()
+    .map((window) => JSON.stringify(window))
+    .to(textTopic('windows'))
+  return app
+}
+
+test('unordered calls overtake each other and commits, but keep the order of each key, and their results are not late', async () => {
+  let overtakenCount = 0
+  for (let seed = 0; seed < 20; seed++) {
+    const random = seededRandom(seed)
+    const keys = Array.from({ length: 60 }, () => random.below(KEYS))
+    const calls: (() => void)[] = []
+    let isCalm = false
+    const call = <V>(value: V): V | Promise<V> =>
+      isCalm || random.below(5) === 0 ? value : new Promise((resolve) => calls.push(() => resolve(value)))
+    const cluster = timedCluster(unorderedApplication(call), keys)
+    await disturb(cluster, { random, calls, length: keys.length })
+    overtakenCount += keys.length - cluster.records('called').length
+    isCalm = true
+    const calm = timedCluster(unorderedApplication(call), keys)
+    assert.deepEqual(await timedOutput(cluster), await timedOutput(calm), `seed ${seed}`)
+    const byKey = (one: MemoryCluster) =>
+      one
+        .records('called')
+        .toSorted((left, right) => left.key!.compare(right.key!))
+        .map(({ key, value, timestampMs }) => `${key} ${value} ${timestampMs}`)
+    assert.deepEqual(byKey(cluster), byKey(calm), `seed ${seed}`)
+    assert.deepEqual(cluster.events, [])
+  }
+  assert.ok(overtakenCount > 20, `${overtakenCount} records were in flight at their commit`)
 })

@@ -90,6 +90,7 @@ export class StreamTask implements Task {
     this.#scope.check()
     if (!isFinal && !this.#checkpoints.canBegin) return
     try {
+      this.#scope.epoch.isFinal = isFinal
       this.#beginCheckpoint()
       // A barrier can release buffered records, so only the next one can prove that the task has finished.
       if (!this.#wasFinished && this.#hasFinished) this.#beginCheckpoint()

@@ -1,6 +1,6 @@
 /**
  * Runs the handler calls of one operator. Execution stays synchronous until a call returns a promise. Calls then run concurrently, except
- * that those of the same key run sequentially, and results are delivered in input order.
+ * that those of the same key run sequentially, and results are delivered in input order unless `isUnordered` is set.
  */
 import type { Item } from './item.ts'
 import { isPromise, type Scope } from './operator.ts'
@@ -12,6 +12,8 @@ const QUEUED_PER_CALL_MAX = 512
 
 export interface CallOptions<Job, Result> {
   readonly concurrency: number
+  /** Delivers each result as soon as it is known. */
+  readonly isUnordered?: boolean
   /** Jobs with the same id do not overlap. A job with a null id may run concurrently with any other. */
   idOf(job: Job): string | null
   /** The record that an error names. */
@@ -24,7 +26,8 @@ interface Slot<Job> {
   readonly job: Job
   readonly id: string | null
   nextOfKey: Slot<Job> | null
-  readonly turn: Turn
+  /** Null if results are unordered. */
+  readonly turn: Turn | null
 }
 
 /** A position in the output order. `act` is null until the result is known. */
@@ -35,7 +38,7 @@ interface Turn {
   readonly isWatermark: boolean
 }
 
-export class OrderedCalls<Job, Result> {
+export class Calls<Job, Result> {
   readonly #scope: Scope
   readonly #options: CallOptions<Job, Result>
   #first: Turn | null = null
@@ -54,7 +57,7 @@ export class OrderedCalls<Job, Result> {
   }
 
   get isEmpty(): boolean {
-    return this.#first === null
+    return this.#first === null && this.#unfinishedCount === 0
   }
 
   get isFull(): boolean {
@@ -78,7 +81,7 @@ export class OrderedCalls<Job, Result> {
     this.#startReady()
   }
 
-  /** Runs `act` when the results of all earlier jobs have been delivered. */
+  /** Runs `act` when the results of all earlier jobs have been delivered. Unordered results of later jobs can precede it. */
   afterEarlier(act: () => void): void {
     if (this.isEmpty) act()
     else this.#append({ act, next: null, isWatermark: false })
@@ -102,9 +105,9 @@ export class OrderedCalls<Job, Result> {
   }
 
   #enqueue(job: Job): { slot: Slot<Job>; isFirstOfKey: boolean } {
-    const turn = { act: null, next: null, isWatermark: false }
+    const turn = this.#options.isUnordered === true ? null : { act: null, next: null, isWatermark: false }
     const slot: Slot<Job> = { job, id: this.#options.idOf(job), nextOfKey: null, turn }
-    this.#append(turn)
+    if (turn !== null) this.#append(turn)
     this.#unfinishedCount++
     this.#queuedCount++
     this.#scope.busy.add(this)
@@ -150,7 +153,7 @@ export class OrderedCalls<Job, Result> {
     this.#runningCount--
     this.#complete(slot, result)
     this.#startReady()
-    while (this.#first?.act) {
+    while (this.#first?.act && (this.#options.isUnordered !== true || this.#unfinishedCount === 0)) {
       const { act, next } = this.#first
       this.#first = next
       act()
@@ -161,11 +164,13 @@ export class OrderedCalls<Job, Result> {
 
   #complete(slot: Slot<Job>, result: Result): void {
     this.#unfinishedCount--
-    slot.turn.act = () => {
+    const deliver = (): void => {
       this.#queuedCount--
       this.#scope.current = this.#options.subjectOf(slot.job)
       this.#options.deliver(slot.job, result)
     }
+    if (slot.turn === null) deliver()
+    else slot.turn.act = deliver
     if (slot.id === null) return
     if (this.#chains.get(slot.id)!.length-- === UNFINISHED_PER_CALL_MAX) this.#fullChainCount--
     if (slot.nextOfKey === null) this.#chains.delete(slot.id)
