@@ -134,6 +134,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
     ...(handler && { otherPaths: handler }),
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
+    replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,

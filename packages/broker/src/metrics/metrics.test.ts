@@ -193,10 +193,11 @@ test('the metric for the longest event loop iteration is reset on each scrape', 
   }
 })
 
-test('the HTTP endpoint serves /live, /ready and /metrics', async () => {
+test('the HTTP endpoint serves the health checks', async () => {
   await using opened = await open()
   assert.deepEqual((await opened.get('/live')).status, 200)
   assert.deepEqual((await opened.get('/ready')).status, 200)
+  assert.deepEqual((await opened.get('/in-sync')).body, 'in sync\n')
   assert.deepEqual((await opened.get('/nothing')).status, 404)
 })
 

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoint for operators. It serves `/live` (the process responds), `/ready` (200 if the broker serves clients, otherwise 503) and
- * `/metrics`, and its owner may add other paths. While the endpoint is open, it also measures the event loop delay.
+ * The HTTP endpoint for operators. It serves the health checks and `/metrics`, and its owner may add other paths. While the endpoint is
+ * open, it also measures the event loop delay.
  */
 
 import { deferred } from '@ottla/base'
@@ -8,6 +8,7 @@ import { type HttpHandler, type HttpResponse, HttpServer } from '@ottla/base/htt
 import { EventLoopDelay, LongestTurn, processStats } from '@ottla/base/metrics'
 import { type Clock, PerTurnQueue, type Timers } from '@ottla/base/time'
 import type { ServerTls } from '@ottla/base/tls'
+import { type LocalReplicas, outOfSyncReplicas } from './in-sync.ts'
 import { type MetricSources, metricsText } from './metrics.ts'
 import { shareMetrics } from './share-metrics.ts'
 import { TopicMetrics } from './topic-metrics.ts'
@@ -25,6 +26,7 @@ export interface AdminOptions {
   /** Additional text for /metrics. */
   readonly otherMetrics?: () => Promise<string>
   readonly isReady: () => boolean
+  readonly replicas: () => LocalReplicas
   readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
   /** Whether the metrics have a series for each partition. */
   readonly byPartition: () => boolean
@@ -36,6 +38,7 @@ interface AdminRoute {
   readonly summary: string
   readonly respond: (broker: {
     isReady: () => boolean
+    replicas: () => LocalReplicas
     holdMessage: () => string | undefined
     metrics: () => AsyncIterable<string>
   }) => HttpResponse
@@ -53,6 +56,17 @@ export const ADMIN_ROUTES: readonly AdminRoute[] = [
       'Readiness probe: 200 while the broker serves clients, otherwise 503, with the reason if the cluster is on hold',
     respond: ({ isReady, holdMessage }) =>
       isReady() ? text(200, 'ready\n') : text(503, `${holdMessage() ?? 'not ready'}\n`),
+  },
+  {
+    path: '/in-sync',
+    summary:
+      "Gate for a rolling restart: 200 while the broker is ready and its replicas are in their partitions' ISRs, otherwise 503",
+    respond: ({ isReady, holdMessage, replicas }) => {
+      if (!isReady()) return text(503, `${holdMessage() ?? 'not ready'}\n`)
+      const behind = outOfSyncReplicas(replicas())
+      if (behind.length === 0) return text(200, 'in sync\n')
+      return text(503, `replicas out of sync: ${behind.length}, such as ${behind[0]}\n`)
+    },
   },
   {
     path: '/metrics',
@@ -82,14 +96,14 @@ export class AdminServer implements AsyncDisposable {
       yield* texts.read(allMetrics(shown, topics, byPartition()))
       if (options.otherMetrics !== undefined) yield await options.otherMetrics()
     }
-    const { host, port, isReady, certificates, otherPaths = onlyPages } = options
+    const { host, port, isReady, replicas, certificates, otherPaths = onlyPages } = options
     const holdMessage = () => sources.health.failures().find(({ task }) => task === 'metadata-hold')?.message
     const handler: HttpHandler = (request) => {
       const path = request.url.split('?', 1)[0]
       const route = ADMIN_ROUTES.find((one) => one.path === path)
       if (route === undefined) return otherPaths(request)
       const isRead = request.method === 'GET' || request.method === 'HEAD'
-      return isRead ? route.respond({ isReady, holdMessage, metrics }) : METHOD_NOT_ALLOWED
+      return isRead ? route.respond({ isReady, replicas, holdMessage, metrics }) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
       await HttpServer.listen({ host, port, respond: handler, ...(certificates && { tls: certificates }) }),
@@ -106,7 +120,7 @@ const METHOD_NOT_ALLOWED = text(405, 'Only GET and HEAD are supported\n')
 
 function onlyPages({ method }: { readonly method: string }): HttpResponse {
   if (method !== 'GET' && method !== 'HEAD') return METHOD_NOT_ALLOWED
-  return text(404, 'Not found. The paths are /live, /ready and /metrics\n')
+  return text(404, 'Not found. The paths are /live, /ready, /in-sync and /metrics\n')
 }
 
 function text(status: number, body: string): HttpResponse {
