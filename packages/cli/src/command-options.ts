@@ -7,6 +7,7 @@ import type { CommandContext } from './context.ts'
 export type Runner = (act: (context: CommandContext) => Promise<void>) => Promise<void>
 
 export const PARTITIONS_MAX = 1_000_000
+export const REPLICAS_MAX = 32_767
 export const BROKER_ID_MAX = 0x7fff_ffff
 
 export function brokerCommand(parent: Command, nameAndArguments: string, description: string): Command {

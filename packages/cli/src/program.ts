@@ -14,6 +14,7 @@ import {
   brokerGroup,
   collect,
   PARTITIONS_MAX,
+  REPLICAS_MAX,
   type Runner,
   registryOption,
   wholeUpTo,
@@ -24,6 +25,7 @@ import { EXIT_CODES_HELP } from './exit-codes.ts'
 import { FORMAT_HELP } from './format.ts'
 import { CLUSTERS_HELP } from './named-clusters.ts'
 import { addAcl } from './program-acl.ts'
+import { addApply } from './program-apply.ts'
 import { addBucket } from './program-bucket.ts'
 import { addBroker, addCluster, addTop } from './program-cluster.ts'
 import { addGateway } from './program-gateway.ts'
@@ -36,7 +38,6 @@ import { addStreams } from './program-streams.ts'
 import { addTelemetry } from './program-telemetry.ts'
 import { addUser } from './program-user.ts'
 
-const REPLICAS_MAX = 32_767
 const COMMIT_INTERVAL_MS_MAX = 86_400_000
 const MINUTES_MAX = 35_791
 /** The broker default for transaction.max.timeout.ms, in minutes. */
@@ -92,6 +93,7 @@ export function buildProgram(runner: Runner): Command {
   addQuota(program, run)
   addTelemetry(program, run)
   addUser(program, run)
+  addApply(program, run)
   addLog(program, run)
   addCompletion(program, run)
   completeAll(program, 'ottla')

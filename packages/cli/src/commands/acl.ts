@@ -65,14 +65,19 @@ export async function list(
   await show(context, found, options)
 }
 
-export async function add(context: CommandContext, principal: string, options: PermissionOptions): Promise<void> {
+/** Returns one ACL for each resource and operation. Throws UsageError if either is missing, or if they do not fit together. */
+export function aclsOf(principal: string, options: Omit<PermissionOptions, 'bootstrap'>): Acl[] {
   const resources = resourcesOf(options)
   const permissions = permissionsOf(options)
   if (resources.length === 0)
     throw new UsageError('Specify a resource: --topic, --group, --transactional-id or --cluster')
   if (permissions.length === 0) throw new UsageError('Specify an operation: --allow or --deny OPERATION')
   const whom = { principal: principalOf(principal), host: options.host ?? '*' }
-  const acls = resources.flatMap((resource) => permissions.map((right) => checked({ ...whom, ...resource, ...right })))
+  return resources.flatMap((resource) => permissions.map((right) => checked({ ...whom, ...resource, ...right })))
+}
+
+export async function add(context: CommandContext, principal: string, options: PermissionOptions): Promise<void> {
+  const acls = aclsOf(principal, options)
   const notes = new Set(acls.map(checkedAcl).filter((note) => note !== null))
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -113,7 +118,7 @@ export async function remove(
   else if (removed.size === 0) context.streams.writeError('No ACL matches: nothing was removed.\n')
 }
 
-function resourcesOf(options: ResourceOptions): Resource[] {
+function resourcesOf(options: Omit<ResourceOptions, 'bootstrap'>): Resource[] {
   const patternType = options.prefix === true ? 'prefixed' : 'literal'
   const named = (resourceType: Acl['resourceType'], names: readonly string[] = []): Resource[] =>
     names.map((resourceName) => ({ resourceType, resourceName, patternType }))
@@ -126,7 +131,7 @@ function resourcesOf(options: ResourceOptions): Resource[] {
   ]
 }
 
-function permissionsOf({ allow, deny }: PermissionOptions): Right[] {
+function permissionsOf({ allow, deny }: Pick<PermissionOptions, 'allow' | 'deny'>): Right[] {
   const all = Object.values(OPERATIONS).flat()
   const right = (permission: Acl['permission'], text = ''): Right[] =>
     text === ''
@@ -163,7 +168,7 @@ async function show(context: CommandContext, acls: readonly Acl[], options: Reso
 }
 
 /** Converts a resource type to words, for example `transactionalId` to `transactional id`. */
-function labelOf(resourceType: Acl['resourceType']): string {
+export function labelOf(resourceType: Acl['resourceType']): string {
   return resourceType.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
 }
 

@@ -10,7 +10,7 @@ import type { CommandContext } from '../context.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
 
 /** Settings that are not copied, because they refer to brokers in the other cluster or configure mirroring. */
-const CLUSTER_SPECIFIC_SETTINGS = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
+export const CLUSTER_SPECIFIC_SETTINGS = /^(leader|follower)\.replication\.throttled\.replicas$|^mirror\./
 /**
  * This setting is copied only if the topic overrides it, because the new cluster's default is suited to that cluster's replication factor.
  */

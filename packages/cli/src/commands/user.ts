@@ -12,7 +12,7 @@ export interface MechanismOptions extends BrokerOptions {
 }
 
 /** The maximum password size. Longer input is probably the wrong file rather than a password. */
-const PASSWORD_BYTES_MAX = 4096
+export const PASSWORD_BYTES_MAX = 4096
 
 export async function list(context: CommandContext, options: BrokerOptions & { json?: boolean }): Promise<void> {
   await using client = await context.openClient(options.bootstrap)

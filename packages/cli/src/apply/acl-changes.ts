@@ -1,0 +1,38 @@
+/**
+ * Plans the changes to ACLs. Deny rules are created before allow rules and deleted after them, so that no intermediate state permits
+ * what both the old and the new ACLs deny.
+ */
+import { type Acl, createAcls, deleteAcls, listAcls } from '@ottla/client/admin'
+import { labelOf } from '../commands/acl.ts'
+import { throwFirst } from '../exit-codes.ts'
+import type { Change, Planning } from './change.ts'
+
+export async function aclChanges(declared: readonly Acl[], { client, signal, prune }: Planning): Promise<Change[]> {
+  const [wanted, existing] = [byKey(declared), byKey(await listAcls(client, {}, { signal }))]
+  const creations = missingFrom(existing, wanted).map((acl): Change => {
+    const execute = async () => throwFirst((await createAcls(client, [acl], { signal })).map(({ error }) => error))
+    return { action: 'create', ...described(acl), execute }
+  })
+  const unlisted = prune.has('acls') ? missingFrom(wanted, existing).toReversed() : []
+  const deletions = unlisted.map((acl): Change => {
+    const execute = async () => void (await deleteAcls(client, [acl], { signal }))
+    return { action: 'delete', ...described(acl), execute }
+  })
+  return [...creations, ...deletions]
+}
+
+function byKey(acls: readonly Acl[]): Map<string, Acl> {
+  return new Map(acls.map((acl) => [JSON.stringify(acl, Object.keys(acl).toSorted()), acl]))
+}
+
+/** Returns the ACLs of `all` that `some` lacks, with the deny rules first. */
+function missingFrom(some: ReadonlyMap<string, Acl>, all: ReadonlyMap<string, Acl>): Acl[] {
+  const missing = [...all].filter(([key]) => !some.has(key)).map(([, acl]) => acl)
+  return missing.toSorted((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'))
+}
+
+function described(acl: Acl): Pick<Change, 'kind' | 'name' | 'detail'> {
+  const resource = `${labelOf(acl.resourceType)} ${acl.resourceName}${acl.patternType === 'prefixed' ? '…' : ''}`
+  const from = acl.host === '*' ? '' : ` from ${acl.host}`
+  return { kind: 'acl', name: acl.principal, detail: `${acl.permission} ${acl.operation} on ${resource}${from}` }
+}

@@ -1,0 +1,20 @@
+/** The unit of a plan of `ottla apply`. */
+import type { Client } from '@ottla/client'
+
+export const PRUNABLE = ['topics', 'settings', 'users', 'acls'] as const
+
+export interface Change {
+  readonly action: 'create' | 'alter' | 'delete'
+  readonly kind: 'topic' | 'user' | 'acl'
+  readonly name: string
+  readonly detail: string
+  /** Makes the change. `mayBeDone` is true if an earlier attempt has an unknown outcome. */
+  readonly execute: (mayBeDone: boolean) => Promise<void>
+}
+
+/** What a planner needs. Planning changes nothing, and throws if the cluster cannot be made to match the file. */
+export interface Planning {
+  readonly client: Client
+  readonly signal: AbortSignal
+  readonly prune: ReadonlySet<(typeof PRUNABLE)[number]>
+}

@@ -1,0 +1,127 @@
+/** Plans the changes to topics. The brokers validate each creation and alteration, so that a bad entry stops the whole plan. */
+import {
+  type ConfigChange,
+  createPartitions,
+  createTopics,
+  deleteTopics,
+  describeConfigs,
+  describeTopics,
+  incrementalAlterConfigs,
+  listTopics,
+  type TopicDescription,
+} from '@ottla/client/admin'
+import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
+import { replicationOf } from '../commands/topic-list.ts'
+import { CommandError, throwFirst } from '../exit-codes.ts'
+import { countOf } from '../output.ts'
+import type { Change, Planning } from './change.ts'
+import type { DeclaredTopic } from './declaration.ts'
+
+export async function topicChanges(declared: readonly DeclaredTopic[], planning: Planning): Promise<Change[]> {
+  const { client, signal, prune } = planning
+  const existing = new Map((await listTopics(client, { signal })).map((topic) => [topic.name, topic]))
+  const changes: Change[] = []
+  for (const topic of declared) {
+    const found = existing.get(topic.name)
+    existing.delete(topic.name)
+    if (found === undefined) changes.push(await creation(topic, planning))
+    else changes.push(...(await alterations(topic, found, planning)))
+  }
+  if (!prune.has('topics')) return changes
+  // By convention, a name with a leading underscore belongs to a service, such as the schema registry's _schemas.
+  const unlisted = [...existing.values()].filter(({ name, isInternal }) => !isInternal && !name.startsWith('_'))
+  return [...changes, ...unlisted.map((topic) => deletion(topic, planning))]
+}
+
+async function creation(declared: DeclaredTopic, { client, signal }: Planning): Promise<Change> {
+  const { name, partitions, replicationFactor, settings } = declared
+  const topic = {
+    name,
+    configs: Object.fromEntries(settings),
+    ...(partitions !== undefined && { partitions }),
+    ...(replicationFactor !== undefined && { replicationFactor }),
+  }
+  const planned = (await createTopics(client, [topic], { validateOnly: true, signal }))[0]!
+  throwFirst([planned.error])
+  const size = [countOf(planned.partitions, 'partition'), `replication factor ${planned.replicationFactor}`]
+  const detail = [...size, ...Array.from(settings, (pair) => pair.join('='))].join(', ')
+  const execute = async (mayBeDone: boolean): Promise<void> => {
+    const { error } = (await createTopics(client, [topic], { signal }))[0]!
+    if (!mayBeDone || error?.error !== 'TOPIC_ALREADY_EXISTS') throwFirst([error])
+  }
+  return { action: 'create', kind: 'topic', name, detail, execute }
+}
+
+async function alterations(declared: DeclaredTopic, found: TopicDescription, planning: Planning): Promise<Change[]> {
+  throwFirst([found.error])
+  const { name, replicationFactor } = declared
+  const replicas = replicationOf(found.partitions)
+  if (replicationFactor !== undefined && replicationFactor !== replicas) {
+    throw new CommandError(
+      `Cannot apply topic "${name}": its replication factor is ${replicas}, not ${replicationFactor}. ` +
+        `To move its data, run: ottla topic alter ${name} --replication-factor ${replicationFactor} --execute`,
+    )
+  }
+  return [...(await settingChanges(declared, planning)), ...(await growth(declared, found, planning))]
+}
+
+async function growth(
+  { name, partitions: total }: DeclaredTopic,
+  { partitions: { length } }: TopicDescription,
+  { client, signal }: Planning,
+): Promise<Change[]> {
+  if (total === undefined || total === length) return []
+  if (total < length)
+    throw new CommandError(
+      `Cannot apply topic "${name}": it has ${length} partitions, which cannot be reduced to ${total}`,
+    )
+  const grow = async (validateOnly: boolean) =>
+    (await createPartitions(client, [{ name, total }], { validateOnly, signal }))[0]!.error
+  throwFirst([await grow(true)])
+  const execute = async (mayBeDone: boolean): Promise<void> => {
+    const error = await grow(false)
+    if (!mayBeDone || error?.error !== 'INVALID_PARTITIONS') throwFirst([error])
+  }
+  const detail = `partitions: ${length} -> ${total}; keys will map to other partitions`
+  return [{ action: 'alter', kind: 'topic', name, detail, execute }]
+}
+
+async function settingChanges(
+  { name, settings }: DeclaredTopic,
+  { client, signal, prune }: Planning,
+): Promise<Change[]> {
+  const resource = { type: 'topic', name } as const
+  const { entries, error } = (await describeConfigs(client, [resource], { signal }))[0]!
+  throwFirst([error])
+  const overrides = new Map(entries.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]))
+  const differing = [...settings].filter(([key, value]) => overrides.get(key) !== value)
+  const unlisted = [...overrides.keys()].filter((key) => !settings.has(key) && !CLUSTER_SPECIFIC_SETTINGS.test(key))
+  const changes = [
+    ...differing.map(([key, value]): ConfigChange => ({ name: key, operation: 'set', value })),
+    ...(prune.has('settings') ? unlisted : []).map(
+      (key): ConfigChange => ({ name: key, operation: 'delete', value: null }),
+    ),
+  ]
+  if (changes.length === 0) return []
+  const alter = async (validateOnly: boolean): Promise<void> => {
+    const outcomes = await incrementalAlterConfigs(client, [{ resource, changes }], { validateOnly, signal })
+    throwFirst(outcomes.map((outcome) => outcome.error))
+  }
+  await alter(true)
+  const detail = changes
+    .map(({ name: key, value }) => `${key}: ${overrides.get(key) ?? '(default)'} -> ${value ?? '(default)'}`)
+    .join(', ')
+  return [{ action: 'alter', kind: 'topic', name, detail, execute: () => alter(false) }]
+}
+
+function deletion({ name, topicId }: TopicDescription, { client, signal }: Planning): Change {
+  const execute = async (): Promise<void> => {
+    const now = (await describeTopics(client, [name], { signal }))[0]!
+    if (now.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
+    throwFirst([now.error])
+    // A topic that was recreated under this name is not the one in the plan.
+    if (now.topicId !== topicId) return
+    throwFirst((await deleteTopics(client, [name], { signal })).map(({ error }) => error))
+  }
+  return { action: 'delete', kind: 'topic', name, detail: 'with all its records', execute }
+}
