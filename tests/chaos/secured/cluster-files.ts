@@ -1,5 +1,5 @@
 /**
- * The files of a secured cluster: certificates, the trust store, settings and the initial user. etcd and each broker have their own
+ * The files of a secured cluster: certificates, the trust store, settings and the initial users. etcd and each broker have their own
  * certificate, and all of them share one trust store. Certificates and settings are rotated as an operator would, by overwriting the files.
  */
 import { readFileSync } from 'node:fs'
@@ -8,6 +8,8 @@ import { storeSettings, writeKeyStore } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 
 export const ADMIN = { username: 'admin', password: 'admin-secret' }
+/** The inter-broker user. As in production, it has no ACLs and is no super user. */
+export const BROKER = { username: 'broker', password: 'broker-secret' }
 export const MECHANISM = 'SCRAM-SHA-256'
 
 export const read = (path: string): string => readFileSync(path, 'utf8')
@@ -18,12 +20,15 @@ export class ClusterFiles implements Disposable {
 
   constructor(listeners: (id: number) => readonly string[]) {
     this.#listeners = listeners
-    this.#directory.write('admin.scram', [`${MECHANISM}=[name=${ADMIN.username},password=${ADMIN.password}]`])
+    const users = [ADMIN, BROKER].map(
+      ({ username, password }) => `${MECHANISM}=[name=${username},password=${password}]`,
+    )
+    this.#directory.write('users.scram', users)
   }
 
   /** The initial users of a new cluster. */
   get users(): string {
-    return this.#directory.of('admin.scram')
+    return this.#directory.of('users.scram')
   }
 
   get trustStore(): string {
@@ -55,7 +60,7 @@ export class ClusterFiles implements Disposable {
 
   /** Writes the settings for the next start of a broker. `more` may override the default security settings. */
   configure(id: number, more: readonly string[]): void {
-    const credentials = `username="${ADMIN.username}" password="${ADMIN.password}"`
+    const credentials = `username="${BROKER.username}" password="${BROKER.password}"`
     this.#directory.write(`broker-${id}.properties`, [
       `listeners=${this.#listeners(id).join(',')}`,
       'security.inter.broker.protocol=SASL_SSL',

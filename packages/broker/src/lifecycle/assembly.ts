@@ -460,9 +460,10 @@ function makeHandling(
     mirrors: () => links.mirrors(),
     verifyLink: (request) => links.verify(request),
     health: lifetime.health,
-    controllerAs: ({ principal, clientAddress: address }, request) => {
+    controllerAs: ({ principal, clientAddress: address, brokerId: sender }, request) => {
       const deadlineMs = deadlineOf(request, ports.clock)
-      return respondOnceOpened(forwarding.clientFor({ principal, address }, deadlineMs), {
+      const caller = sender === null ? { principal, address } : null
+      return respondOnceOpened(forwarding.clientFor(caller, deadlineMs), {
         ...ports,
         partitions,
         deadlineMs,

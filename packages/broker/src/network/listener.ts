@@ -202,7 +202,7 @@ export class BrokerListener implements AsyncDisposable {
     const { config, frames, limits, authorizer } = options
     const connectionId = limits.newId()
     const client = new ClientIdentity({ listener: this.name, address: socket.remoteAddress, connectionId, authorizer })
-    client.brokerId = brokerId
+    client.acceptBroker(brokerId)
     const connection = new ClientConnection({
       ...options,
       logger: this.#clientLog,

@@ -11,7 +11,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { BrokerConfig } from '@ottla/config'
-import { type MemoryContent, MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { type MemoryContent, MemoryStore, memoryContent, StoreView } from '@ottla/metadata/memory'
 import { type ErrorName, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -54,6 +54,8 @@ export interface BrokerFixtureOptions {
   readonly disk?: MemoryDisk
   readonly time?: FakeTime
   readonly content?: MemoryContent
+  /** The metadata store that the brokers of one cluster share. It replaces `content`. */
+  readonly store?: MemoryStore
   /** The memory limit that the broker sees. */
   readonly memoryBytes?: number
   /** The object store that the `object.store` setting refers to. */
@@ -112,7 +114,7 @@ export class BrokerFixture implements AsyncDisposable {
       logger,
       disk,
       network: network.join(fixture.#host),
-      openStore: async () => new MemoryStore({ content }),
+      openStore: async () => (options.store ? new StoreView(options.store) : new MemoryStore({ content })),
       openObjects: async () => objects,
     }
     const { memoryBytes = 2 ** 34 } = options

@@ -108,7 +108,7 @@ export function notController(): ProtocolError {
 
 export interface QuotaEntityOptions {
   /** The quota entity that is charged for created or deleted partitions. If omitted, nothing is charged. */
-  readonly quotaEntity?: MutationQuotaEntity
+  readonly quotaEntity?: MutationQuotaEntity | undefined
 }
 
 export interface MutationOptions extends QuotaEntityOptions {

@@ -103,9 +103,10 @@ export class ForwardingClient implements AsyncDisposable {
   /**
    * Returns a client that makes requests on behalf of `caller`. If the controller is another broker, it authorizes the caller again. At
    * the monotonic time `deadlineMs`, a call fails with REQUEST_TIMED_OUT. If it has not been sent by then, it never will be.
+   * Without a caller, the requests are a broker's own work, which needs no ACL.
    */
-  clientFor(caller: Caller, deadlineMs = Number.POSITIVE_INFINITY): ControllerClient {
-    return clientOf((call) => this.#callUntil({ ...call, caller }, deadlineMs))
+  clientFor(caller: Caller | null, deadlineMs = Number.POSITIVE_INFINITY): ControllerClient {
+    return clientOf((call) => this.#callUntil(caller === null ? call : { ...call, caller }, deadlineMs))
   }
 
   async #callUntil(call: ForwardedCall, deadlineMs: number): Promise<Result> {

@@ -38,10 +38,10 @@ export interface BrokerParts {
   readonly features: readonly SupportedFeature[]
   /**
    * Returns a client for the cluster's controller, which may be on this broker or on another. The client acts on behalf of the sender of
-   * this request. If the request has a timeout, calls end when it has elapsed.
+   * this request, or of this broker if the sender is a broker. If the request has a timeout, calls end when it has elapsed.
    */
   controllerAs(
-    context: Pick<RequestContext, 'principal' | 'clientAddress'>,
+    context: Pick<RequestContext, 'principal' | 'clientAddress' | 'brokerId'>,
     request?: { readonly timeoutMs: number },
   ): ControllerClient
   /** The controller on this broker. It rejects commands while another broker is the active controller. */

@@ -81,6 +81,15 @@ export class ClientIdentity {
     return this.brokerId !== null
   }
 
+  /**
+   * Gives the connection the identity of a broker, whichever user it authenticated as. Authentication yields only principals of type User,
+   * so no client has this principal. The principal names the broker in the log; its permissions come from `brokerId`.
+   */
+  acceptBroker(brokerId: number): void {
+    this.brokerId = brokerId
+    this.principal = `Broker:${brokerId}`
+  }
+
   abortClosed(): void {
     this.#isClosed = true
     this.#closing?.abort()
@@ -179,7 +188,7 @@ export class ClientRequestContext implements RequestContext {
     return this.#client.brokerId
   }
   acceptBroker(brokerId: number): void {
-    this.#client.brokerId = brokerId
+    this.#client.acceptBroker(brokerId)
   }
   impersonate(caller: ForwardedPrincipal): void {
     this.#client.impersonate(caller)

@@ -5,9 +5,13 @@ import type { RequestContext } from './context.ts'
 
 /**
  * Older request versions have no error for an exceeded quota. For these versions, the controller executes the request, and the client is
- * throttled afterwards.
+ * throttled afterwards. Brokers have no quota.
  */
-export function quotaEntityOf(context: RequestContext, { strictSince }: { strictSince: number }): MutationQuotaEntity {
-  const { principal, clientId, apiVersion } = context
+export function quotaEntityOf(
+  context: RequestContext,
+  { strictSince }: { strictSince: number },
+): MutationQuotaEntity | undefined {
+  const { principal, clientId, apiVersion, brokerId } = context
+  if (brokerId !== null) return undefined
   return { user: userOf(principal), clientId, isStrict: apiVersion >= strictSince }
 }
