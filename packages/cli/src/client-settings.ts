@@ -83,8 +83,8 @@ async function saslOf(
   if (username !== undefined && password !== undefined) {
     return { mechanism, username, password, ...(isToken && { tokenauth: true }) }
   }
-  const example =
-    'org.apache.kafka.common.security.plain.PlainLoginModule required username="NAME" password="PASSWORD";'
+  const module = mechanism === 'PLAIN' ? 'plain.PlainLoginModule' : 'scram.ScramLoginModule'
+  const example = `org.apache.kafka.common.security.${module} required username="NAME" password="PASSWORD";`
   throw new UsageError(`Invalid "sasl.jaas.config" in ${path}: expected ${example}`)
 }
 

@@ -7,14 +7,15 @@ const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512']
 export function addUser(program: Command, run: Runner): void {
   const user = brokerGroup(program, 'user', 'list, set and remove SCRAM credentials')
   const load = () => import('./commands/user.ts')
-  const mechanism = () => new Option('-m, --mechanism <name>', 'SCRAM mechanism').choices(MECHANISMS)
+  const mechanism = (which: string) =>
+    new Option('-m, --mechanism <name>', `SCRAM mechanism; by default, the first that ${which}`).choices(MECHANISMS)
   brokerCommand(user, 'list', 'list the users')
     .option('--json', 'print JSON')
     .action((options) => run(async (context) => (await load()).list(context, options)))
   brokerCommand(user, 'set <name>', 'create a user, or change its password, which is read from standard input')
-    .addOption(mechanism().default(MECHANISMS[0]))
+    .addOption(mechanism('the cluster has enabled'))
     .action((name, options) => run(async (context) => (await load()).set(context, name, options)))
   brokerCommand(user, 'remove <name>', 'remove the password of a user')
-    .addOption(mechanism().default(MECHANISMS[0]))
+    .addOption(mechanism('the user has'))
     .action((name, options) => run(async (context) => (await load()).remove(context, name, options)))
 }

@@ -114,3 +114,7 @@ test('a frame that outgrows its buffer keeps the bytes that were already read', 
     at += count
   }
 })
+
+test('a TLS alert in place of a frame is reported as a port that requires TLS', () => {
+  assert.throws(() => readIn([Buffer.from([0x15, 3, 3, 0, 2, 2, 0x50])], 10), /The port requires TLS/)
+})

@@ -14,10 +14,17 @@ const SIZE_BYTES = 4
  */
 const RESERVE_BYTES_MAX = 17 * 1024 * 1024
 
+/** The first two bytes of a TLS alert record, with which a TLS server responds to plaintext. */
+const TLS_ALERT = 0x1503
+
 /** The size of a frame is negative or above the maximum. The peer is probably not a Kafka broker. */
 export class FrameSizeError extends Error {
   constructor(size: number, sizeMax: number) {
-    super(`Cannot read a frame of ${size} bytes: at most ${sizeMax} are allowed (is this a Kafka broker's port?)`)
+    super(
+      size >>> 16 === TLS_ALERT
+        ? 'The port requires TLS, but the client connected without it (set security.protocol to SSL or SASL_SSL)'
+        : `Cannot read a frame of ${size} bytes: at most ${sizeMax} are allowed (is this a Kafka broker's port?)`,
+    )
     this.name = 'FrameSizeError'
   }
 }

@@ -1,5 +1,13 @@
 /** Implements `ottla user list`, `set` and `remove`, which manage SCRAM credentials. */
-import { deleteUserCredential, listUserCredentials, setUserCredential, type UserCredential } from '@ottla/client/admin'
+import type { Client } from '@ottla/client'
+import {
+  deleteUserCredential,
+  describeCluster,
+  describeConfigs,
+  listUserCredentials,
+  setUserCredential,
+  type UserCredential,
+} from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { inputLines } from '../input-text.ts'
@@ -8,8 +16,13 @@ import { json, table } from '../output.ts'
 import { retryChange } from '../retry-change.ts'
 
 export interface MechanismOptions extends BrokerOptions {
-  readonly mechanism: UserCredential['mechanism']
+  readonly mechanism?: Mechanism
 }
+
+type Mechanism = UserCredential['mechanism']
+
+/** In order of preference. */
+const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 
 /** The maximum password size. Longer input is probably the wrong file rather than a password. */
 export const PASSWORD_BYTES_MAX = 4096
@@ -28,25 +41,47 @@ export async function set(context: CommandContext, user: string, options: Mechan
   const password = checked(await (context.readSecretLine?.() ?? firstLine(context)))
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
-  const credential = { user, password, mechanism: options.mechanism }
+  const enabled = await enabledMechanisms(client, context)
+  const own = context.clientSettings?.sasl?.mechanism.toUpperCase()
+  const mechanism = options.mechanism ?? preferred(enabled ?? [own])
+  const credential = { user, password, mechanism }
   await retryChange(client, async () => await setUserCredential(client, credential, { signal }), { signal })
-  await print(context, `User ${user} can authenticate with ${options.mechanism}\n`)
+  await print(context, `User ${user} can authenticate with ${mechanism}\n`)
+  // This is no error, because users must exist before a listener starts to require their mechanism.
+  if (enabled?.includes(mechanism) === false)
+    context.streams.writeError(`No listener accepts ${mechanism} yet: add it to sasl.enabled.mechanisms\n`)
+}
+
+function preferred(available: readonly (string | undefined)[]): Mechanism {
+  return MECHANISMS.find((one) => available.includes(one)) ?? MECHANISMS[0]
+}
+
+/** The SASL mechanisms of a broker's listeners, or null if the broker does not disclose its settings to this user. */
+async function enabledMechanisms(client: Client, { signal }: CommandContext): Promise<string[] | null> {
+  const { brokers } = await describeCluster(client, { signal })
+  const resource = { type: 'broker', name: String(brokers[0]!.nodeId) } as const
+  const { error, entries } = (await describeConfigs(client, [resource], { signal }))[0]!
+  if (error !== null) return null
+  const lists = entries.filter(({ name }) => name.endsWith('sasl.enabled.mechanisms'))
+  return lists.flatMap(({ value }) => value?.split(',').map((item) => item.trim().toUpperCase()) ?? [])
 }
 
 export async function remove(context: CommandContext, user: string, options: MechanismOptions): Promise<void> {
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
+  const stored = async () => (await listUserCredentials(client, { signal })).filter((one) => one.user === user)
+  const mechanism = options.mechanism ?? preferred((await stored()).map((one) => one.mechanism))
   await retryChange(
     client,
     async (mayBeDone) => {
-      const deletion = deleteUserCredential(client, { user, mechanism: options.mechanism }, { signal })
+      const deletion = deleteUserCredential(client, { user, mechanism }, { signal })
       await deletion.catch((error: Error & { readonly error?: unknown }) => {
         if (!mayBeDone || error.error !== 'RESOURCE_NOT_FOUND') throw error
       })
     },
     { signal },
   )
-  await print(context, `User ${user} can no longer authenticate with ${options.mechanism}\n`)
+  await print(context, `User ${user} can no longer authenticate with ${mechanism}\n`)
 }
 
 /** Reads the first input line, allowing for the encoding and line endings that a Windows editor or shell may have used. */
