@@ -42,7 +42,7 @@ export class Mirror {
   verifiedOffset = 0
   /** The value of `Log.truncations` at the last `begin`, or −1 if a truncation was in progress. */
   #truncations = 0
-  /** The time at which the mirror started lagging, or null if it is caught up. */
+  /** The time at which the mirror started lagging or failed, or null if it is known to be caught up. */
   #laggingSinceMs: number | null = null
   #sourceOffset = -1
   #responseCount = 0
@@ -100,6 +100,7 @@ export class Mirror {
   fail(reason: string, retryAfterMs: number | null): void {
     this.state = 'failed'
     this.error = reason
+    this.#laggingSinceMs ??= this.#clock.monotonicMs()
     this.position = null
     this.retryAtMs = retryAfterMs === null ? Number.POSITIVE_INFINITY : this.#clock.monotonicMs() + retryAfterMs
   }
@@ -118,7 +119,7 @@ export class Mirror {
     // Only a mirror that is caught up can detect an unresponsive source. A lagging mirror may be blocked on the local disk, and then sends
     // no fetches.
     if (!isLagging && nowMs - this.#respondedMs > UNRESPONSIVE_MS) this.error ??= 'The source is not responding'
-    if (!isLagging) this.#laggingSinceMs = null
+    if (!isLagging && this.error === null) this.#laggingSinceMs = null
     else this.#laggingSinceMs ??= nowMs
   }
 
@@ -132,9 +133,12 @@ export class Mirror {
     return this.#sourceOffset
   }
 
+  /** For how long the mirror has not been known to be caught up, or −1 if it is starting. Never 0 for a failed mirror. */
   get behindMs(): number {
-    if (this.#sourceOffset < 0) return -1
-    return this.#laggingSinceMs === null ? 0 : this.#clock.monotonicMs() - this.#laggingSinceMs
+    const sinceMs = this.#laggingSinceMs
+    const behindMs = sinceMs === null ? 0 : this.#clock.monotonicMs() - sinceMs
+    if (this.reportedState === 'failed') return Math.max(1, behindMs)
+    return this.#sourceOffset < 0 ? -1 : behindMs
   }
 
   /**

@@ -239,8 +239,14 @@ const OBJECT_STORE = {
 }
 
 const LINKS = {
-  ottla_mirror_lag_records: gauge('Records of the source topic that this broker has not replicated yet.', MIRROR),
-  ottla_mirror_lag_seconds: gauge('Time for which the mirror has been lagging behind the source topic.', MIRROR),
+  ottla_mirror_lag_records: gauge(
+    'Records of the source topic that this broker has not replicated yet. Absent if a failure hides the lag.',
+    MIRROR,
+  ),
+  ottla_mirror_lag_seconds: gauge(
+    'Time for which the mirror has been lagging behind the source topic, or failing.',
+    MIRROR,
+  ),
   ottla_mirror_failed_partitions: gauge('Mirror partitions whose replication has stopped.', MIRROR),
 }
 

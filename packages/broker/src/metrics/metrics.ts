@@ -350,10 +350,12 @@ export function mirrorMetrics(mirrors: Iterable<DescribedMirror>): string {
   }
   const each = (value: (topic: MirrorLag) => number): Sample[] =>
     Array.from(topics.values(), (topic) => [topic.labels, value(topic)])
+  // A failed mirror does not learn of new records, so a lag of 0 would be a guess.
+  const withKnownLag = [...topics.values()].filter(({ records, failed }) => records > 0 || failed === 0)
   return [
     metric(
       'ottla_mirror_lag_records',
-      each(({ records }) => records),
+      withKnownLag.map(({ labels, records }): Sample => [labels, records]),
     ),
     metric(
       'ottla_mirror_lag_seconds',

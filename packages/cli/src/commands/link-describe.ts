@@ -2,19 +2,19 @@
  * Implements `ottla link describe`, which shows the mirroring progress of a link, and `ottla link verify`, which shows how this cluster
  * differs from its source.
  */
-import { printable } from '@ottla/base'
-import {
-  describeMirrors,
-  type LinkComparison,
-  listTaskFailures,
-  type MirrorDescription,
-  worstState,
-} from '@ottla/client/admin'
+import { describeMirrors, type LinkComparison, type MirrorDescription, totalLag, worstState } from '@ottla/client/admin'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
 import { mustExist } from './link.ts'
-import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
+import {
+  type AcceptOptions,
+  BRIEF_TIMEOUT_MS,
+  compare,
+  differencesText,
+  failuresText,
+  unaccepted,
+} from './link-differences.ts'
 
 interface DescribeOptions extends BrokerOptions {
   readonly json?: boolean
@@ -37,13 +37,8 @@ export async function describe(context: CommandContext, name: string, options: D
   const bounds = { timeoutMs: BRIEF_TIMEOUT_MS, signal }
   const comparison = await compare(client, name, bounds)
   await print(context, `\n${summaryOf(comparison)}${differencesText(comparison.differences)}`)
-  const failures = (await listTaskFailures(client, bounds)).filter(({ task, subject }) => {
-    return task === 'link' && subject.startsWith(`${name} `)
-  })
-  const lines = failures.map(({ nodeId, message, durationMs }) => {
-    return `Failing on broker ${nodeId} for ${Math.round(durationMs / 1000)} s: ${printable(message)}\n`
-  })
-  if (lines.length > 0) await print(context, `\n${lines.join('')}`)
+  const failures = await failuresText(client, name, bounds)
+  if (failures !== '') await print(context, `\n${failures}`)
 }
 
 export async function verify(context: CommandContext, name: string, options: VerifyOptions): Promise<void> {
@@ -75,9 +70,10 @@ function mirrorTable(mirrors: readonly MirrorDescription[], { partitions }: Desc
 
 /** Summarizes the mirrors: their least healthy state, their lag in records and in time, and the first reported problem. */
 function stateOf(mirrors: readonly MirrorDescription[]): (string | number | null)[] {
-  const areKnown = mirrors.every(({ sourceOffset }) => sourceOffset >= 0)
-  const records = mirrors.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
-  const seconds = Math.round(Math.max(...mirrors.map(({ behindMs }) => behindMs)) / 1000)
+  const records = totalLag(mirrors)
+  const seconds = Math.max(...mirrors.map(({ behindMs }) => behindMs)) / 1000
+  // While the lag in records is unknown, the time is a lower bound, which must not read as 0.
+  const duration = records !== null ? `${Math.round(seconds)} s` : seconds > 0 ? `${Math.ceil(seconds)} s` : null
   const problem = mirrors.find(({ error }) => error !== null)?.error ?? null
-  return [worstState(mirrors), areKnown ? records : null, areKnown ? `${seconds} s` : null, problem]
+  return [worstState(mirrors), records, duration, problem]
 }

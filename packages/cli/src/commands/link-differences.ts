@@ -2,8 +2,10 @@
 import { printable } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
+  type AdminOptions,
   type LinkComparison,
   type LinkDifference,
+  listTaskFailures,
   matchesAny,
   type VerifyOptions,
   verifyLink,
@@ -45,6 +47,17 @@ export function differencesText(differences: readonly LinkDifference[]): string 
     return `${printable(`${name} (${status}): ${sentence(reason)}`)}\n  ${printable(sentence(remedy))}\n`
   })
   return texts.join('')
+}
+
+/** A line for each failure that the brokers report for the link's background work. */
+export async function failuresText(client: Client, link: string, options: AdminOptions): Promise<string> {
+  const failures = await listTaskFailures(client, options)
+  const lines = failures
+    .filter(({ task, subject }) => task === 'link' && subject.startsWith(`${link} `))
+    .map(({ nodeId, message, durationMs }) => {
+      return `Failing on broker ${nodeId} for ${Math.round(durationMs / 1000)} s: ${printable(message)}\n`
+    })
+  return lines.join('')
 }
 
 function sentence(text: string): string {

@@ -13,9 +13,16 @@ import {
 } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { CommandError } from '../exit-codes.ts'
+import { CommandError, errorText } from '../exit-codes.ts'
 import { alter, mustExist } from './link.ts'
-import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
+import {
+  type AcceptOptions,
+  BRIEF_TIMEOUT_MS,
+  compare,
+  differencesText,
+  failuresText,
+  unaccepted,
+} from './link-differences.ts'
 
 interface PromoteOptions extends BrokerOptions, AcceptOptions {
   readonly topic?: readonly string[]
@@ -77,7 +84,7 @@ async function untilEqual(promotion: Promotion): Promise<readonly LinkDifference
 async function promotionError(promotion: Promotion, open: readonly LinkDifference[]): Promise<Error> {
   const advice =
     'To ignore a difference, use --accept NAME. If the source cluster is permanently unavailable, use --now'
-  const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${advice}`
+  const text = `Nothing was promoted, because this cluster differs from the source:\n${differencesText(open)}${await failuresOf(promotion)}${advice}`
   const failed = (await statesOf(promotion)).find(({ state }) => state === 'failed')
   if (failed === undefined) return new CommandError(text)
   return new UsageError(
@@ -115,14 +122,35 @@ async function stopMirrors(promotion: Promotion, modes: ReadonlyMap<string, stri
     if (left.length === 0) return
     const states = (await statesOf(promotion)).filter(({ topic }) => mirrors.has(topic))
     const lag = states.reduce((sum, one) => sum + Math.max(0, one.sourceOffset - one.endOffset), 0)
-    if (progress.isStalled(left.length + lag)) {
-      const reason = states.find(({ error }) => error !== null)?.error ?? 'a cluster or a partition is unavailable'
-      const advice =
-        'The promotion continues in the background. If the source cluster is permanently unavailable, use --now'
-      throw new CommandError(`Not promoted yet: ${left.join(', ')}: ${reason}\n${advice}`)
-    }
+    if (progress.isStalled(left.length + lag)) throw await stallError(promotion, { topics: left, states })
     await client.ports.timers.sleep(POLL_MS, { signal: context.signal })
   }
+}
+
+async function stallError(
+  promotion: Promotion,
+  { topics, states }: { topics: readonly string[]; states: readonly MirrorDescription[] },
+): Promise<Error> {
+  const unfinished = states.filter(({ state }) => state !== 'ended')
+  const blocked = unfinished.find(({ error }) => error !== null) ?? unfinished[0]
+  const failures = await failuresOf(promotion)
+  const otherwise = failures === '' ? 'a partition has no leader, or a cluster does not respond' : 'the link is failing'
+  const reason =
+    blocked === undefined
+      ? otherwise
+      : (blocked.error ?? `${blocked.topic}-${blocked.partition} is still ${blocked.state}`)
+  const force = promotion.options.now === true ? '' : '. If the source cluster is permanently unavailable, use --now'
+  return new CommandError(
+    `Not promoted yet: ${topics.join(', ')}: ${reason}\n${failures}The promotion continues in the background${force}`,
+  )
+}
+
+/** Never rejects, because the result only explains another error. */
+async function failuresOf({ context, client, link }: Promotion): Promise<string> {
+  const bounds = { timeoutMs: BRIEF_TIMEOUT_MS, signal: context.signal }
+  return await failuresText(client, link, bounds).catch(
+    (error) => `Cannot list the link's failures: ${errorText(error)}\n`,
+  )
 }
 
 async function statesOf({ context, client, link, options }: Promotion): Promise<MirrorDescription[]> {

@@ -11,7 +11,7 @@ export {
   surveySource,
 } from './link-access.ts'
 export { type LinkComparison, type LinkDifference, type VerifyOptions, verifyLink } from './link-verification.ts'
-export { describeMirrors, type MirrorDescription, type MirrorState, worstState } from './mirrors.ts'
+export { describeMirrors, type MirrorDescription, type MirrorState, totalLag, worstState } from './mirrors.ts'
 export { describeRemoteLogs } from './remote-logs.ts'
 export { alterShareOffsets, listShareOffsets } from './share-group-offsets.ts'
 export { describeShareRecords } from './share-records.ts'

@@ -15,6 +15,12 @@ export function worstState(mirrors: readonly MirrorDescription[]): MirrorState {
   return WORST_FIRST.find((state) => mirrors.some((mirror) => mirror.state === state)) ?? 'starting'
 }
 
+/** The total lag of the mirrors in offsets, or null if it is unknown. A failed mirror does not learn of new records. */
+export function totalLag(mirrors: readonly MirrorDescription[]): number | null {
+  if (mirrors.some(({ sourceOffset, state }) => sourceOffset < 0 || state === 'failed')) return null
+  return mirrors.reduce((sum, { sourceOffset, endOffset }) => sum + Math.max(0, sourceOffset - endOffset), 0)
+}
+
 export interface MirrorDescription {
   readonly link: string
   readonly topic: string
@@ -22,9 +28,9 @@ export interface MirrorDescription {
   readonly state: MirrorState
   /** All records below this offset are committed in this cluster. */
   readonly endOffset: number
-  /** The end offset of the partition in the source cluster, or −1 until the source has responded. */
+  /** The end offset of the partition when the source cluster last responded, or −1 until it has responded. */
   readonly sourceOffset: number
-  /** How long the mirror has lagged behind the source, in ms, or −1 if unknown. */
+  /** How long the mirror has lagged behind the source or has been failing, in ms, or −1 if unknown. */
   readonly behindMs: number
   readonly error: string | null
 }

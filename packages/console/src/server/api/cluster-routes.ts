@@ -1,7 +1,7 @@
 /** The routes for the cluster and its brokers. */
 import { VERSION } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { describeMirrors, listGroups, worstState } from '@ottla/client/admin'
+import { describeMirrors, listGroups, totalLag, worstState } from '@ottla/client/admin'
 import { RESPONSE_MS_MAX, readCluster } from '@ottla/insight/cluster'
 import type { ClusterOverview, MirrorSummary } from '../../api.ts'
 import type { ApiContext, Route } from './route.ts'
@@ -28,14 +28,12 @@ async function mirrors(client: Client): Promise<MirrorSummary[]> {
   const topics = Map.groupBy(all, ({ link, topic }) => `${link} ${topic}`)
   return Array.from(topics.values(), (parts) => {
     const { link, topic } = parts[0]!
-    const areKnown = parts.every(({ sourceOffset }) => sourceOffset >= 0)
-    const behind = parts.reduce((sum, { sourceOffset, endOffset }) => sum + Math.max(0, sourceOffset - endOffset), 0)
     return {
       link,
       topic,
       partitions: parts.length,
       state: worstState(parts),
-      behind: areKnown ? behind : null,
+      behind: totalLag(parts),
       error: parts.find(({ error }) => error !== null)?.error ?? null,
     }
   })
