@@ -5,7 +5,8 @@ import { brokerCommand, brokerGroup, collect, type Runner } from './command-opti
 const CREATE_HELP = `
 A link mirrors topics of another Kafka cluster to this one: each batch at its original offset, with the topic settings and the
 group offsets. Mirrors are read-only until "ottla link promote". In a PATTERN, * matches any text; separate patterns with commas.
-The credentials for the source cluster come from a client properties file (--from-config). This cluster stores them.`
+The credentials for the source cluster come from a client properties file (--from-config). This cluster stores them.
+The command first checks the link from this machine and from the controller, and lists what the link will not copy.`
 
 const PROMOTE_HELP = `
 Stop the producers and consumers of the topics first. The command waits until this cluster matches the source, as "ottla link verify"
@@ -15,6 +16,7 @@ writes. With --now, differences are printed but do not stop the promotion. Use i
 const VERIFY_HELP = `
 Queries both clusters, and compares topics, partitions, settings, start and end offsets, the last batch of each partition, the offsets
 of groups, and ACLs and quotas if the link mirrors them. Resources that the link's user may not access are reported as unknown.
+Notes list what the link does not copy: users, group settings, inherited settings, and other ACLs and quotas.
 The exit code is 1 if there is a difference. Each difference has a name, such as topic:orders, records:orders, group:billing or acls.`
 
 const ACCEPT = [
@@ -34,6 +36,7 @@ export function addLink(program: Command, run: Runner): void {
     .option('--acls', 'also mirror the ACLs of topics, groups and transactional ids')
     .option('--quotas', 'also mirror client quotas')
     .option('--from-config <file>', 'client properties file for the source cluster: TLS and credentials')
+    .option('--dry-run', 'only check; the exit code is 1 if a difference would stop the promotion')
     .option(...ACCEPT)
     .addHelpText('after', CREATE_HELP)
     .action((name, options) => run(async (context) => (await load()).create(context, name, options)))

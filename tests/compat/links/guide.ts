@@ -33,6 +33,8 @@ const USERS = { link: 'link-secret', shop: 'shop-secret', [ADMIN.username]: ADMI
 
 const page = readFileSync(`${REPOSITORY}docs/operate/migration.md`, 'utf8')
 const blocks = Array.from(page.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block!)
+  // cutover.ts runs the commands for a source that allows everyone.
+  .filter((block) => !block.includes('acl list'))
 const shop = await jvmProgram('Shop', [])
 using directory = new TempDirectory('guide')
 using ca = await CertificateAuthority.make()

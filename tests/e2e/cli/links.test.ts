@@ -110,3 +110,28 @@ test('a link with an unreachable source, without a name, or with a duplicate nam
   assert.match(await here(nowhere, { code: 3 }), /Cannot reach any broker/)
   assert.match(await here(['link', 'describe', 'none'], { code: 2 }), /Link "none" does not exist/)
 })
+
+test('link create --dry-run reports what would stop the promotion, and creates nothing', async () => {
+  // The shared broker may have a link that mirrors every topic.
+  await using broker = await Broker.start({ storage: 'memory', port: 0 })
+  const ottla = ottlaAt(broker.bootstrap)
+  await there(['topic', 'create', 'dry-a', 'dry-x.y'])
+  await ottla(['topic', 'create', 'dry-x_y'])
+  const check = ['link', 'create', 'dry', '--from', source!.bootstrap, '--dry-run', '--topics']
+  assert.equal(await ottla([...check, 'dry-a']), 'Link dry would mirror 1 topic. Nothing was created.\n')
+  assert.match(await ottla([...check, 'dry-*'], { code: 1 }), /^topic:dry-x\.y \(different\)/m)
+  assert.doesNotMatch(await ottla(['link', 'list']), /dry/)
+})
+
+test('user set and user remove default to a mechanism that the cluster has enabled', async () => {
+  const settings = { 'sasl.enabled.mechanisms': 'SCRAM-SHA-512' }
+  await using broker = await Broker.start({ storage: 'memory', port: 0, settings })
+  const ottla = ottlaAt(broker.bootstrap)
+  assert.equal(
+    await ottla(['user', 'set', 'shop'], { file: 'secret\n' }),
+    'User shop can authenticate with SCRAM-SHA-512\n',
+  )
+  assert.match(await ottla(['user', 'remove', 'shop']), /no longer authenticate with SCRAM-SHA-512/)
+  const other = await ottla(['user', 'set', 'shop', '--mechanism', 'SCRAM-SHA-256'], { file: 'secret\n' })
+  assert.match(other, /No listener accepts SCRAM-SHA-256 yet/)
+})

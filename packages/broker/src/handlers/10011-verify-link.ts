@@ -2,7 +2,7 @@
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
+import { type AclOperation, CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import type { Handler } from './request/context.ts'
 import { type ServedApi, serve } from './request/served-api.ts'
@@ -13,7 +13,9 @@ type Response = ResponseInputOf<typeof VerifyLink>
 export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<typeof VerifyLink> {
   const handle: Handler<Request, Response> = async (context, request) => {
     // Both permissions are required, because the response reveals the topics, groups, ACLs and quotas of both clusters.
-    const operations = ['describe', 'describeConfigs'] as const
+    const operations: AclOperation[] = ['describe', 'describeConfigs']
+    // A proposed link makes the broker connect to an address of the client's choice, so it needs the permission to create a link.
+    if (request.proposed.length > 0) operations.push('alterConfigs')
     if (!operations.every((operation) => context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME))) {
       return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
     }

@@ -27,10 +27,13 @@ export class BrokerLinks implements AsyncDisposable {
     return this.#links?.mirrors() ?? []
   }
 
-  /** Compares this cluster with the source of a link. Rejects with ProtocolError. */
+  /** Compares this cluster with the source of an existing or proposed link. Rejects with ProtocolError. */
   async verify(request: VerifyRequest): Promise<Verification> {
+    const isProposed = request.proposed.length > 0
+    if (isProposed && this.#image !== null) this.#loading ??= this.#load()
     await this.#loading
-    if (this.#links === null || this.#isOver || !configuredNames(this.#image!, 'link').includes(request.link)) {
+    const isKnown = () => isProposed || configuredNames(this.#image!, 'link').includes(request.link)
+    if (this.#links === null || this.#isOver || !isKnown()) {
       throw new ProtocolError('RESOURCE_NOT_FOUND', 'the cluster link is unknown to this broker')
     }
     return await this.#links.verify(request)

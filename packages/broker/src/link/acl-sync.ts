@@ -11,7 +11,7 @@ import { type ComparedClusters, WAIT } from './compared-clusters.ts'
 
 type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
 
-/** ACLs on cluster, user and delegation token resources are specific to the source cluster's operators, and are not copied. */
+/** ACLs on cluster, user and delegation token resources may belong to the source cluster's operators, so they are only reported. */
 const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
 
 /** Whether to copy the ACL. The source may have ACLs that cannot match any client, which this cluster would reject. */
@@ -67,6 +67,18 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
   }
 }
 
+/** Describes the source's ACLs that are missing in this cluster and that the link will not add. */
+export async function uncopiedAcls(
+  { source, own, bounds }: Clusters,
+  { copies, linkUser }: { readonly copies: boolean; readonly linkUser: string | null },
+): Promise<string[]> {
+  const [theirs, ours] = await Promise.all([aclsOf(source, bounds), aclsOf(own, bounds)])
+  const known = new Set(ours?.map(aclText))
+  const isOfLink = ({ principal }: Acl): boolean => linkUser !== null && principal === `User:${linkUser}`
+  const left = (theirs ?? []).filter((acl) => !(copies && isWanted(acl)) && !isOfLink(acl))
+  return left.map(aclText).filter((text) => !known.has(text))
+}
+
 /** Returns each quota entity of the source, together with its local quotas, if any. */
 async function pairedQuotas({ source, own, bounds }: Clusters) {
   const theirs = await listQuotas(source, {}, bounds)
@@ -74,6 +86,11 @@ async function pairedQuotas({ source, own, bounds }: Clusters) {
   const textOf = (entity: object): string => JSON.stringify(entity, Object.keys(entity).sort())
   const ours = new Map((await listQuotas(own, {}, bounds)).map(({ entity, values }) => [textOf(entity), values]))
   return theirs.map((quotas) => ({ ...quotas, text: textOf(quotas.entity), here: ours.get(textOf(quotas.entity)) }))
+}
+
+/** Describes the entities that have quotas only in the source. */
+export async function uncopiedQuotas(clusters: Clusters): Promise<string[]> {
+  return (await pairedQuotas(clusters)).filter(({ here }) => here === undefined).map(({ text }) => text)
 }
 
 export async function copyQuotas(clusters: Clusters): Promise<void> {

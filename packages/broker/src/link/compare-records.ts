@@ -4,7 +4,14 @@ import type { Client } from '@ottla/client'
 import { listOffsets, type MirrorDescription } from '@ottla/client/admin'
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
 import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
-import { type BatchPosition, type Bounds, batchesConflict, endOfEpoch, fetchBatches } from './stored-batches.ts'
+import {
+  type BatchPosition,
+  type Bounds,
+  batchesConflict,
+  endOfEpoch,
+  fetchBatches,
+  isAbortMarker,
+} from './stored-batches.ts'
 
 /** A topic that exists in both clusters. */
 export interface SharedTopic {
@@ -39,6 +46,8 @@ export const COPY_AGAIN = 'Delete the topic in this cluster so that the link cop
 const FETCH_BYTES_MAX = 1024 * 1024
 /** The time after which a full comparison stops and responds with its current progress. */
 const ROUND_MS = 3000
+/** The number of trailing abort markers that are skipped, with one fetch each. A log with more is reported as different. */
+const ABORTS_MAX = 1000
 
 export async function compareLogs(clusters: ComparedClusters, topic: SharedTopic): Promise<ComparedLog[]> {
   const { source, own, bounds, differences } = clusters
@@ -137,10 +146,26 @@ async function ofWritable(clusters: ComparedClusters, log: ComparedLog, topic: S
     return { status: 'unknown', reason, remedy: `If the topic was not promoted: ${COPY_AGAIN.toLowerCase()}` }
   }
   // A promoted log is longer than the source's, because the control record that ends mirroring takes one offset.
-  if (ours.end > theirs.end && !(await haveDiverged(clusters, log))) return null
+  const isCopiedUpTo = async (end: number) =>
+    ours.end > end && !(await haveDiverged(clusters, { ...log, theirs: { ...theirs, end } }))
+  if ((await isCopiedUpTo(theirs.end)) || (await isCopiedUpTo(await endBeforeAborts(clusters, log)))) return null
   const reason = `The source has records of ${log.topic}-${log.partition} that are missing in this cluster, and the local topic is not a mirror`
   const remedy = `If it was promoted, stop its source producers and resend their last records. Otherwise, ${COPY_AGAIN.toLowerCase()}`
   return { status: 'different', reason, remedy }
+}
+
+/**
+ * The source's end offset without the abort markers at the end of its log. The source aborts the transactions of stopped producers when
+ * they time out, which may be after the promotion has aborted them in this cluster.
+ */
+async function endBeforeAborts({ source, bounds }: ComparedClusters, { topic, partition, theirs }: ComparedLog) {
+  let { end } = theirs
+  while (end > Math.max(theirs.start, theirs.end - ABORTS_MAX)) {
+    const batch = (await fetchBatches(source, { topic, partition, offset: end - 1 }, bounds))?.[0]
+    if (batch === undefined || batchBaseOffset(batch, 0) !== end - 1 || !isAbortMarker(batch)) break
+    end--
+  }
+  return end
 }
 
 /** Whether the logs have diverged, based on the last batch that both logs contain. */

@@ -11,6 +11,7 @@ import {
   deleteTopics,
   listGroupOffsets,
   listTaskFailures,
+  totalLag,
   verifyLink,
 } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
@@ -266,4 +267,43 @@ test('reports that a mirror is lagging even if some of its records were deleted 
     [whileLagging, await differences(clusters)],
     [['records:orders pending'], ['records:orders different']],
   )
+})
+
+for (const [ending, expected] of [
+  ['aborts', []],
+  ['commits', ['records:orders different']],
+] as const) {
+  test(`a transaction that the source ${ending} after the promotion is ${expected.length > 0 ? 'a' : 'no'} difference`, async () => {
+    await using clusters = await withOrders(['a'])
+    const producer = new Producer(clusters.there, { transactionalId: 'till' })
+    const [sent, promoted] = [deferred<void>(), deferred<void>()]
+    const transacting = producer.transaction(async (transaction) => {
+      await transaction.send('orders', { value: 'b' })
+      sent.resolve()
+      await promoted.promise
+      if (ending === 'aborts') throw new Error('aborts')
+    })
+    await clusters.until(sent.promise)
+    await clusters.link('orders')
+    await clusters.reach(isCaughtUp(2))
+    await promote(clusters)
+    promoted.resolve()
+    await clusters.until(Promise.allSettled([transacting]))
+    await clusters.until(producer[Symbol.asyncDispose]())
+    await clusters.time.run(1000)
+    assert.deepEqual(await differences(clusters), expected)
+  })
+}
+
+test('a mirror that was caught up when it failed reports a growing lag in time, and no lag in records', async () => {
+  await using clusters = await withOrders(['a'])
+  await clusters.link('orders')
+  await clusters.reach(isCaughtUp(1))
+  await clusters.until(deleteTopics(clusters.there, ['orders']))
+  await clusters.until(createTopics(clusters.there, [{ name: 'orders' }]))
+  await clusters.reach(([mirror]) => mirror?.state === 'failed')
+  await clusters.time.run(10_000)
+  const mirrors = await clusters.mirrors()
+  assert.ok(mirrors[0]!.behindMs >= 10_000, JSON.stringify(mirrors))
+  assert.equal(totalLag(mirrors), null)
 })

@@ -24,10 +24,11 @@ import { EPOCHS_SKIPPED } from '../cluster/controller/failed-log-plans.ts'
 import { compareAcls, compareQuotas } from './acl-sync.ts'
 import { COPY_AGAIN, type ComparedLog, compareBatches, compareLogs } from './compare-records.ts'
 import { type ComparedClusters, compareEach, Differences, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
-import { type LinkSettings, linkSettings, OwnGroups } from './link-settings.ts'
+import { type LinkSettings, linkSettings, linkUser, OwnGroups } from './link-settings.ts'
 import { isSameTopic, mirrorSettings, newMirror, settingChanges } from './mirror-settings.ts'
 import { committedIn, partitionKey } from './mirrored-offsets.ts'
 import type { BatchPosition } from './stored-batches.ts'
+import { effectiveValues, Uncopied } from './uncopied.ts'
 
 const SET_OFFSETS = 'set the offsets in this cluster (ottla group reset-offsets)'
 
@@ -38,6 +39,8 @@ export interface Verification extends LinkComparison {
 }
 
 export interface ComparisonOptions extends Pick<ComparedClusters, 'source' | 'own'> {
+  /** The link's settings. */
+  readonly values: ReadonlyMap<string, string>
   readonly image: () => MetadataImage
   readonly signal: AbortSignal
 }
@@ -51,14 +54,16 @@ export class Comparison {
   readonly #settings: LinkSettings
   readonly #differences = new Differences()
   readonly #clusters: ComparedClusters
+  readonly #uncopied: Uncopied
   readonly #logs: ComparedLog[] = []
 
-  constructor(request: VerifyRequest, { source, own, image, signal }: ComparisonOptions) {
+  constructor(request: VerifyRequest, { source, own, values, image, signal }: ComparisonOptions) {
     this.#request = request
     this.#image = image
-    this.#settings = linkSettings(dynamicConfig(image(), 'link', request.link).values)
+    this.#settings = linkSettings(values)
     const timeoutMs = Math.min(Math.max(request.timeoutMs, TIMEOUT_MS_MIN), TIMEOUT_MS_MAX)
     this.#clusters = { source, own, bounds: { timeoutMs, signal }, differences: this.#differences }
+    this.#uncopied = new Uncopied(this.#clusters, { settings: this.#settings, linkUser: linkUser(values) })
   }
 
   /** Runs the comparison. Never rejects: an item that cannot be read is reported as unknown. */
@@ -96,6 +101,7 @@ export class Comparison {
     })
     if (acls) await compareAcls(this.#clusters).catch((error) => this.#differences.unknown('acls', error))
     if (quotas) await compareQuotas(this.#clusters).catch((error) => this.#differences.unknown('quotas', error))
+    await this.#uncopied.report(survey.groups.map(({ groupId }) => groupId))
     const unverified = this.#logs
       .filter(({ topic }) => records && this.#isMirror(topic))
       .map(({ topic, partition, theirs, ours }) => ({ topic, partition, offset: Math.max(theirs.start, ours.start) }))
@@ -207,9 +213,13 @@ export class Comparison {
   /** Determines why a topic is missing, by validating the topic creation request that the link would send. */
   async #explainMissing(topic: TopicDescription): Promise<void> {
     const { own, bounds } = this.#clusters
-    const { values } = await this.#sourceSettings(topic.name)
-    const mirror = newMirror(topic, { link: this.#request.link, values })
-    const { error } = (await createTopics(own, [mirror], { ...bounds, validateOnly: true }))[0]!
+    const { link, proposed } = this.#request
+    const { values, adjustments, inherited } = await this.#sourceSettings(topic.name)
+    // The controller rejects a mirror of a link that does not exist yet, so an ordinary topic takes its place.
+    const mirror = { ...newMirror(topic, { link, values }), ...(proposed.length > 0 && { configs: values }) }
+    const { error, configs } = (await createTopics(own, [mirror], { ...bounds, validateOnly: true }))[0]!
+    if (configs !== undefined) this.#uncopied.addTopic(inherited, configs)
+    this.#noteAdjustments(topic.name, adjustments)
     const name = `topic:${topic.name}`
     if (error === null || error.error === 'TOPIC_ALREADY_EXISTS') {
       return this.#differences.add(name, { status: 'pending', reason: 'The topic is not mirrored yet', remedy: WAIT })
@@ -224,20 +234,28 @@ export class Comparison {
 
   async #compareSettings(mirror: TopicImage): Promise<void> {
     const name = `settings:${mirror.name}`
-    const { values, adjustments } = await this.#sourceSettings(mirror.name)
+    const { values, adjustments, inherited } = await this.#sourceSettings(mirror.name)
+    const { own, bounds } = this.#clusters
+    this.#uncopied.addTopic(inherited, await effectiveValues(own, { type: 'topic', name: mirror.name }, bounds))
     for (const { name: setting, value } of settingChanges(mirror.configs, values)) {
       const reason = `${setting} is ${value ?? 'not set'} in the source and ${mirror.configs.get(setting) ?? 'not set'} in this cluster`
       this.#differences.add(name, { status: 'pending', reason, remedy: WAIT })
     }
+    this.#noteAdjustments(mirror.name, adjustments)
+  }
+
+  #noteAdjustments(topic: string, adjustments: readonly string[]): void {
     if (adjustments.length === 0) return
-    this.#differences.add(name, { status: 'note', reason: adjustments.join('; '), remedy: NO_ACTION })
+    this.#differences.add(`settings:${topic}`, { status: 'note', reason: adjustments.join('; '), remedy: NO_ACTION })
   }
 
   async #sourceSettings(name: string) {
     const { source, bounds } = this.#clusters
     const { error, entries } = (await describeConfigs(source, [{ type: 'topic', name }], bounds))[0]!
     if (error !== null) throw error
-    return mirrorSettings(entries)
+    const copied = mirrorSettings(entries)
+    const inherited = entries.filter((entry) => entry.source !== 'topic' && !(entry.name in copied.values))
+    return { ...copied, inherited }
   }
 }
 

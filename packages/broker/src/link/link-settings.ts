@@ -83,6 +83,11 @@ export function linkSecurity(values: Values, readFile: (path: string) => Buffer)
   return { tls, sasl: protocol.startsWith('SASL') ? saslOf(values) : null }
 }
 
+/** The user as which the link authenticates with SASL, if any. */
+export function linkUser(values: Values): string | null {
+  return parseJaas(values.get('sasl.jaas.config') ?? '')?.options.get('username') ?? null
+}
+
 function saslOf(values: Values): SaslOptions {
   const mechanism = MECHANISMS.find((one) => one === values.get('sasl.mechanism'))
   if (mechanism === undefined) throw new Error(`sasl.mechanism must be one of ${MECHANISMS.join(', ')}`)

@@ -17,6 +17,7 @@ import {
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { securedNetwork } from '@ottla/base/tls'
 import { Client, openClient } from '@ottla/client'
+import { linkConfigProblem } from '@ottla/config'
 import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import type { Partition } from '../partition/partition.ts'
@@ -91,7 +92,7 @@ export class Links implements AsyncDisposable {
     for (const [link, { reader }] of this.#open) for (const mirror of reader.mirrors) yield { link, mirror }
   }
 
-  /** Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the link exists. */
+  /** Compares this cluster with the link's source. Rejects with ProtocolError. The caller must have checked that the link exists or is proposed. */
   async verify(request: VerifyRequest): Promise<Verification> {
     if (this.#comparisons.size >= COMPARISONS_MAX) {
       throw new ProtocolError(
@@ -99,7 +100,7 @@ export class Links implements AsyncDisposable {
         `${COMPARISONS_MAX} cluster link comparisons are already in progress: retry later`,
       )
     }
-    const comparing = this.#compare(request)
+    const comparing = this.#compare(request, this.#valuesOf(request))
     this.#comparisons.add(comparing)
     try {
       const verification = await comparing
@@ -115,10 +116,19 @@ export class Links implements AsyncDisposable {
   }
 
   /** Runs a comparison with new clients, so that it uses no cached metadata. */
-  async #compare(request: VerifyRequest): Promise<Verification> {
-    await using source = this.#sourceClient(request.link, dynamicConfig(this.#image, 'link', request.link).values)
+  async #compare(request: VerifyRequest, values: Values): Promise<Verification> {
+    await using source = this.#sourceClient(request.link, values)
     await using own = await this.#ownClient(request.link)
-    return await new Comparison(request, { source, own, image: () => this.#image, signal: this.#stop.signal }).run()
+    const options = { source, own, values, image: () => this.#image, signal: this.#stop.signal }
+    return await new Comparison(request, options).run()
+  }
+
+  #valuesOf({ link, proposed }: VerifyRequest): Values {
+    if (proposed.length === 0) return dynamicConfig(this.#image, 'link', link).values
+    const values = new Map(proposed.map(({ name, value }) => [name, value]))
+    const problem = linkConfigProblem(values)
+    if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
+    return values
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -59,3 +59,15 @@ test('applies source setting changes to the mirror, except for link-managed sett
     { name: 'retention.ms', operation: 'set', value: '2000' },
   ])
 })
+
+test('the single timestamp limit of an earlier Kafka applies to each direction without a limit of its own', () => {
+  const entries = [
+    entry('message.timestamp.difference.max.ms', '5000', 'static-broker'),
+    entry('message.timestamp.after.max.ms', '9223372036854775807', 'default'),
+    entry('message.timestamp.before.max.ms', '7000'),
+  ]
+  assert.deepEqual(mirrorSettings(entries), {
+    values: { 'message.timestamp.after.max.ms': '5000', 'message.timestamp.before.max.ms': '7000' },
+    adjustments: [],
+  })
+})

@@ -5,14 +5,18 @@ import type { TopicImage } from '@ottla/metadata'
 import { ZERO_UUID } from '@ottla/protocol'
 
 /**
- * These settings determine which records a topic retains and accepts. Their effective values are copied even if they are broker defaults in
- * the source, because this cluster's defaults may differ: a mirror must not delete records that its source retains.
+ * These settings determine which records a topic retains and accepts, and how consumers receive them. Their effective values are copied even
+ * if they are broker defaults in the source, because this cluster's defaults may differ: a mirror must not delete records that its source
+ * retains, nor reject records that its source accepts.
  */
 const EFFECTIVE: ReadonlySet<string> = new Set([
   'cleanup.policy',
+  'compression.type',
   'delete.retention.ms',
   'max.compaction.lag.ms',
   'max.message.bytes',
+  'message.timestamp.after.max.ms',
+  'message.timestamp.before.max.ms',
   'message.timestamp.type',
   'min.compaction.lag.ms',
   'retention.bytes',
@@ -25,6 +29,15 @@ const EFFECTIVE: ReadonlySet<string> = new Set([
  */
 const OF_BROKERS = /^(diskless|mirror|remote|local)\.|throttled\.replicas$|^(preallocate|deletion\.protection)$/
 
+/** Before Kafka 3.6, this setting limits timestamps in both directions. Until 4.0, it applies to a direction that has no limit of its own. */
+const TIMESTAMP_DIFFERENCE = 'message.timestamp.difference.max.ms'
+const TIMESTAMP_LIMITS = ['message.timestamp.after.max.ms', 'message.timestamp.before.max.ms']
+
+/** Whether a mirror gets this setting if its source topic sets it. */
+export function isCopiedIfSet(name: string): boolean {
+  return !OF_BROKERS.test(name)
+}
+
 export interface MirrorSettings {
   readonly values: Readonly<Record<string, string>>
   /** A message for each setting that is not copied unchanged. */
@@ -34,7 +47,7 @@ export interface MirrorSettings {
 export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings {
   const values: Record<string, string> = {}
   const adjustments: string[] = []
-  for (const { name, value, source } of entries) {
+  for (const { name, value, source } of withTimestampLimits(entries)) {
     if (value === null || (source !== 'topic' && !EFFECTIVE.has(name))) continue
     const key = OF_BROKERS.test(name) ? undefined : TOPIC_KEYS.get(name)
     const valid = key === undefined ? null : nearestValid(key, value)
@@ -44,6 +57,16 @@ export function mirrorSettings(entries: readonly ConfigEntry[]): MirrorSettings 
       adjustments.push(`${name}=${value} is out of range, so the mirror uses ${valid}`)
   }
   return { values, adjustments }
+}
+
+function withTimestampLimits(entries: readonly ConfigEntry[]): readonly ConfigEntry[] {
+  const difference = entries.find(({ name }) => name === TIMESTAMP_DIFFERENCE)
+  if (difference === undefined) return entries
+  const unset = TIMESTAMP_LIMITS.filter(
+    (limit) => !entries.some(({ name, source }) => name === limit && source !== 'default'),
+  )
+  const others = entries.filter((entry) => entry !== difference && !unset.includes(entry.name))
+  return [...others, ...unset.map((name) => ({ ...difference, name }))]
 }
 
 /** Returns the nearest valid value, or null if there is none. This is needed because earlier Kafka versions allow wider ranges. */

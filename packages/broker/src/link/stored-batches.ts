@@ -5,7 +5,14 @@ import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { batchesIn, hasDeleteHorizon, readBatchHeader, withoutMirrorEnds } from '@ottla/protocol/records'
+import {
+  batchesIn,
+  hasDeleteHorizon,
+  isControl,
+  readBatchHeader,
+  readControlRecord,
+  withoutMirrorEnds,
+} from '@ottla/protocol/records'
 
 export interface BatchPosition {
   readonly topic: string
@@ -76,6 +83,13 @@ async function leaderConnection(client: Client, { topic, partition }: Omit<Batch
   const leader = client.metadata.leader(topic, partition)
   if (leader === undefined) throw new ProtocolError('LEADER_NOT_AVAILABLE', `"${topic}-${partition}" has no leader`)
   return await client.connections.to(leader.leaderId, 'main', { signal: bounds.signal })
+}
+
+export function isAbortMarker(batch: Buffer): boolean {
+  const { attributes, recordCount } = readBatchHeader(batch, 0)
+  if (!isControl(attributes) || recordCount === 0) return false
+  const record = readControlRecord(batch)
+  return record.kind === 'end-transaction' && !record.commit
 }
 
 /**

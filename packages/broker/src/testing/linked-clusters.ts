@@ -7,6 +7,8 @@ import { type Client, openClient, type SaslOptions } from '@ottla/client'
 import { describeMirrors, incrementalAlterConfigs, type MirrorDescription } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { BrokerFixture, NOW_MS, type Settings } from './broker-fixture.ts'
+// Simulated time does not wait for a lazily loaded module.
+import '../link/links.ts'
 
 export const LINK = { type: 'link', name: 'old' } as const
 

@@ -19,7 +19,7 @@ import { UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { fileSettings } from '../client-settings.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
-import { DeniedError, throwFirst } from '../exit-codes.ts'
+import { CommandError, DeniedError, throwFirst } from '../exit-codes.ts'
 import { countOf, json, table } from '../output.ts'
 import { retryChange } from '../retry-change.ts'
 import { type AcceptOptions, BRIEF_TIMEOUT_MS, compare, differencesText, unaccepted } from './link-differences.ts'
@@ -31,6 +31,7 @@ interface CreateOptions extends BrokerOptions, AcceptOptions {
   readonly fromConfig?: string
   readonly acls?: boolean
   readonly quotas?: boolean
+  readonly dryRun?: boolean
 }
 
 interface JsonOptions extends BrokerOptions {
@@ -71,24 +72,30 @@ export async function create(context: CommandContext, name: string, options: Cre
   await using client = await context.openClient(options.bootstrap)
   const taken = new Set((await listTopics(client, { signal })).map((topic) => topic.name))
   const resource = { type: 'link', name } as const
-  const known = await settingsOf(client, name, context)
-  if (known.length > 0)
+  if ((await settingsOf(client, name, context)).length > 0)
     throw new UsageError(`The link "${name}" already exists: delete it first, or choose another name`)
-  await alter(context, client, resource, { 'bootstrap.servers': from, topics, groups, ...syncSettings, ...security })
-  for (const topic of found) {
-    if (taken.has(topic.name))
-      await print(context, `${topic.name} already exists in this cluster and is not mirrored.\n`)
-  }
-  const count = found.filter((topic) => !taken.has(topic.name)).length
-  await print(
-    context,
-    `Created link ${name}, which mirrors ${countOf(count, 'topic')}: see "ottla link describe ${name}".\n`,
-  )
-  for (const pattern of patterns.topics) {
-    if (found.some((topic) => matchesWildcards(pattern, topic.name))) continue
-    await print(context, `No source topic matches ${pattern}. The only supported wildcard is *.\n`)
-  }
-  await print(context, differencesText(uncertain))
+  const proposed = { 'bootstrap.servers': from, topics, groups, ...syncSettings, ...security }
+  // The controller repeats the check, because it may not reach what this machine reaches. It also finds what the link will not copy.
+  const { differences } = await compare(client, name, { proposed, signal })
+  const reported = new Set([...denied, ...uncertain].map((one) => one.name))
+  const lasting = differences.filter((one) => one.status !== 'pending' && !reported.has(one.name))
+  const findings = [...uncertain, ...lasting.filter((one) => one.name !== 'topics')]
+  if (options.dryRun !== true) await alter(context, client, resource, proposed)
+  const [local, mirrored] = [true, false].map((is) => found.filter((topic) => taken.has(topic.name) === is))
+  const count = countOf(mirrored!.length, 'topic')
+  const lines = [
+    ...local!.map((topic) => `${topic.name} already exists in this cluster and is not mirrored.\n`),
+    options.dryRun === true
+      ? `Link ${name} would mirror ${count}. Nothing was created.\n`
+      : `Created link ${name}, which mirrors ${count}: see "ottla link describe ${name}".\n`,
+    ...patterns.topics
+      .filter((pattern) => !found.some((topic) => matchesWildcards(pattern, topic.name)))
+      .map((pattern) => `No source topic matches ${pattern}. The only supported wildcard is *.\n`),
+  ]
+  await print(context, lines.join('') + differencesText(findings))
+  const open = unaccepted(findings, options)
+  if (options.dryRun === true && open.length > 0)
+    throw new CommandError(`The link could not be promoted, because of ${open.map((one) => one.name).join(', ')}`)
 }
 
 function itemsOf(list: string): string[] {

@@ -5,11 +5,14 @@ import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, errorOf } from './call.ts'
 
 export interface LinkDifference {
-  /** `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas` or `source`. */
+  /**
+   * `topic:T`, `settings:T`, `records:T`, `group:G`, `topics`, `groups`, `acls`, `quotas` or `source`. The notes on what a link does not
+   * copy are `users`, `other-acls`, `other-quotas`, `defaults`, `group-settings` and `group-settings:G`.
+   */
   readonly name: string
   /**
    * `pending`: the link is expected to resolve the difference. `different`: an operator must resolve it. `unknown`: one side could not be
-   * read. `note`: informational; no source data is missing.
+   * read. `note`: informational; nothing that the link copies is missing.
    */
   readonly status: 'pending' | 'different' | 'unknown' | 'note'
   readonly reason: string
@@ -31,6 +34,8 @@ export interface VerifyOptions extends AdminOptions {
   readonly topics?: readonly string[] | undefined
   /** Whether to compare the checksum of every batch. This transfers all records of both clusters to one broker. */
   readonly records?: boolean | undefined
+  /** The settings of a link that does not exist yet. The broker compares with them, and stores nothing. Needs AlterConfigs on the cluster. */
+  readonly proposed?: Readonly<Record<string, string>> | undefined
 }
 
 /** The timeout of each request that the broker sends to either cluster. */
@@ -44,12 +49,14 @@ const RESPONSE_TIMEOUT_MS = 300_000
  */
 export async function verifyLink(client: Client, link: string, options: VerifyOptions = {}): Promise<LinkComparison> {
   const { topics = null, records = false, timeoutMs = REQUEST_TIMEOUT_MS } = options
+  const proposed = Object.entries(options.proposed ?? {}).map(([name, value]) => ({ name, value }))
   await client.metadata.refresh(abortOf(options))
   // Send the request to the controller, because it runs the link and can immediately mirror any missing data.
   const { controllerId } = client.metadata
   const broker = client.connections.brokers.has(controllerId) ? { nodeId: controllerId } : {}
   const send = async (resumeFrom: readonly { topic: string; partition: number; offset: number }[]) => {
-    const call = { api: VerifyLink, request: { link, topics, timeoutMs, records, resumeFrom }, reads: false, ...broker }
+    const request = { link, topics, timeoutMs, records, resumeFrom, proposed }
+    const call = { api: VerifyLink, request, reads: false, versionMin: proposed.length > 0 ? 1 : 0, ...broker }
     const response = await adminRequest(client, call, { timeoutMs: RESPONSE_TIMEOUT_MS, ...abortOf(options) })
     const error = errorOf(`verify link "${link}"`, response.errorCode, response.errorMessage)
     if (error !== null) throw error

@@ -7,7 +7,7 @@ import { array, bool, int16, int32, int64, string } from '../types.ts'
 
 const position = { topic: string, partition: int32, offset: int64 }
 
-export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible: 0, listeners: ['broker'] }, {
+export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 1], flexible: 0, listeners: ['broker'] }, {
   request: {
     link:       string,
     /** The topics to compare, or null for all topics of the link. */
@@ -18,6 +18,8 @@ export const VerifyLink = api(10_011, 'VerifyLink', { versions: [0, 0], flexible
     records:    bool,
     /** The `unverified` positions of the previous response. If not empty, the broker only resumes comparing batches, for a few seconds. */
     resumeFrom: array(position),
+    /** The settings of a link that does not exist yet, which the broker uses for this request only. Empty for an existing link. */
+    proposed:   array({ name: string, value: string }).since(1).default([]),
   },
   response: {
     throttleTimeMs: int32.default(0),
