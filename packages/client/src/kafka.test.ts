@@ -47,6 +47,32 @@ test('close() flushes all producers and then rejects further calls', async () =>
   assert.equal(time.pendingTimers, 0)
 })
 
+test('close waits for a first send, which is still connecting', async () => {
+  const { time, kafka } = await fixture()
+  const sending = kafka.send('t', { value: 'x' })
+  await settled(time, kafka.close())
+  assert.equal((await sending).offset, 7)
+  assert.equal(time.pendingTimers, 0)
+})
+
+test('close waits for a send without a broker only until its own limit, or until the caller gives up', async () => {
+  const rows = [
+    { send: {}, close: {}, endMs: 10_000, error: 'DisposedError' },
+    { send: {}, close: { timeoutMs: 3_000 }, endMs: 3_000, error: 'DisposedError' },
+    { send: { timeoutMs: 2_000 }, close: {}, endMs: 2_000, error: 'TimeoutError' },
+  ]
+  for (const { send, close, endMs, error } of rows) {
+    const { time, ports } = await fakeCluster()
+    const kafka = new Kafka({ brokers: 'late:9092', ports, waitForBrokersMs: 60_000 })
+    const failed = assert.rejects(kafka.send('t', { value: 'x' }, send), { name: error })
+    const startMs = time.monotonicMs()
+    const closed = kafka.close(close).then(() => time.monotonicMs() - startMs)
+    assert.equal(await settled(time, closed, 20_000), endMs)
+    await failed
+    assert.equal(time.pendingTimers, 0)
+  }
+})
+
 function textOf(batch: Buffer): string {
   return Array.from(readRecords(batch), ({ value }) => String(value)).join()
 }

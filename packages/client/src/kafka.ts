@@ -19,6 +19,7 @@ import { Queue, type QueueOptions } from './queue/queue.ts'
 import { QueueHost } from './queue/queue-host.ts'
 import type { RegistryAddress } from './registry/registry-connection.ts'
 import type { SchemaRegistry, SchemaRegistryOptions } from './registry/schema-registry.ts'
+import { UnsentCalls } from './unsent-calls.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
   /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. */
@@ -29,6 +30,8 @@ export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
 
 /** How long `close` continues after its deadline, to hand back unfinished work and to flush, in ms. */
 const AFTER_DEADLINE_MS_MAX = 2_000
+/** How long `close` waits for unsent calls by default, as it does for a producer's records. */
+const UNSENT_MS_MAX = 10_000
 
 type Operations = typeof operations
 type OnClient<F> = F extends (client: Client, ...rest: infer R) => infer T ? (...rest: R) => T : never
@@ -41,6 +44,7 @@ export class Kafka {
   readonly #options: ClientOptions
   readonly #producerOptions: ProducerOptions
   readonly #queues: QueueHost
+  readonly #unsent = new UnsentCalls()
   /** Aborts when `close` is called. No consumer or worker starts after that. */
   readonly #closing = new AbortController()
   /** Aborts when `close` no longer waits for handlers, which may use the client until then. */
@@ -61,7 +65,8 @@ export class Kafka {
       throw new TypeError('The shared producer has no transactionalId: use kafka.producer({ transactionalId })')
     this.#producerOptions = producer
     const client = (): Promise<Client> => this.client()
-    this.#queues = new QueueHost({ client, timers: this.#timers, producer, closing: this.#closing.signal })
+    const { signal: closing } = this.#closing
+    this.#queues = new QueueHost({ client, timers: this.#timers, producer, closing, unsent: this.#unsent })
   }
 
   /**
@@ -96,10 +101,15 @@ export class Kafka {
     checkOptions('send', options)
     const what = 'an acknowledgement; the record may still be stored'
     return await withinLimits({ ...options, timers: this.#timers, what }, async (signal) => {
-      const client = await this.client()
-      signal?.throwIfAborted()
-      this.#producer ??= new Producer(client, this.#producerOptions)
-      return await this.#producer.sendSoon(topic, coming)
+      const sent = this.#unsent.begin(signal)
+      try {
+        const client = await this.client()
+        signal?.throwIfAborted()
+        this.#producer ??= new Producer(client, this.#producerOptions)
+        return this.#producer.sendSoon(topic, coming)
+      } finally {
+        sent()
+      }
     })
   }
 
@@ -167,7 +177,8 @@ export class Kafka {
 
   /**
    * Shuts down gracefully: the signals of running handlers abort, consumers and workers wait for those handlers and leave their groups,
-   * producers flush, and the connections close. Handlers can use the client until they end. Idempotent.
+   * producers flush, also the records of earlier calls of `send` and `queue.add`, and the connections close.
+   * Handlers can use the client until they end. Idempotent.
    *
    * By default, a consumer waits 5 s for its handlers, and a queue 20 s. With `timeoutMs` or `signal`, both wait until that deadline, and
    * the call resolves at most 2 s after it. Records that are not delivered by then fail with DisposedError.
@@ -178,13 +189,11 @@ export class Kafka {
     const { signal, timeoutMs } = limits
     checkTimeout(timeoutMs)
     this.#closing.abort(new DisposedError('client'))
-    if (this.#opened === null) this.#closed.abort(this.#closing.signal.reason)
-    const client = this.#opened ?? (await this.#opening?.catch(() => null))
-    if (client == null) return
-    if (signal === undefined && timeoutMs === undefined) await this.#closeParts(client, null)
-    else await this.#closePartsWithin(client, limits)
+    if (signal === undefined && timeoutMs === undefined) await this.#closeParts(null)
+    else await this.#closePartsWithin(limits)
     this.#closed.abort(this.#closing.signal.reason)
-    await client[Symbol.asyncDispose]()
+    const client = this.#opened ?? (await this.#opening?.catch(() => null))
+    await client?.[Symbol.asyncDispose]()
   }
 
   /** Like `close`. */
@@ -202,7 +211,7 @@ export class Kafka {
     return client
   }
 
-  async #closePartsWithin(client: Client, { signal, timeoutMs }: WaitOptions): Promise<void> {
+  async #closePartsWithin({ signal, timeoutMs }: WaitOptions): Promise<void> {
     const timeout = new AbortController()
     const done = new AbortController()
     const timer = timeoutMs === undefined ? null : this.#timers.after(timeoutMs, () => timeout.abort())
@@ -210,19 +219,32 @@ export class Kafka {
     const late = aborted(deadline).then(() =>
       pause(AFTER_DEADLINE_MS_MAX, { timers: this.#timers, signal: done.signal }),
     )
-    await Promise.race([this.#closeParts(client, deadline), late]).finally(() => {
+    await Promise.race([this.#closeParts(deadline), late]).finally(() => {
       timer?.cancel()
       done.abort()
     })
   }
 
-  async #closeParts(client: Client, deadline: AbortSignal | null): Promise<void> {
+  async #closeParts(deadline: AbortSignal | null): Promise<void> {
     const close = (part: ClientPart) => (deadline && part.closeBy?.(deadline)) ?? part[Symbol.asyncDispose]()
-    const consumers = [...client.parts].filter((part) => !(part instanceof Producer))
+    const parts = (): ClientPart[] => [...(this.#opened?.parts ?? [])]
+    const consumers = parts().filter((part) => !(part instanceof Producer))
     if (consumers.length > 0) await Promise.all(consumers.map(close))
+    if (!this.#unsent.isEmpty) await this.#awaitUnsent(deadline)
     this.#closed.abort(this.#closing.signal.reason)
     await this.#queues.close()
     // The parts are listed again, because the handlers may have used further producers.
-    await Promise.all([...client.parts].filter((part) => part instanceof Producer).map(close))
+    await Promise.all(
+      parts()
+        .filter((part) => part instanceof Producer)
+        .map(close),
+    )
+  }
+
+  /** A call that is still unsent afterwards fails with DisposedError. */
+  async #awaitUnsent(deadline: AbortSignal | null): Promise<void> {
+    const limit = deadline === null ? { timeoutMs: UNSENT_MS_MAX } : { signal: deadline }
+    const wait = { ...limit, timers: this.#timers, what: 'unsent records' }
+    await withinLimits(wait, () => this.#unsent.emptied()).catch(() => {})
   }
 }

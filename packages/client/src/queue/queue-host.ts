@@ -9,6 +9,7 @@ import { DisposedError } from '../errors.ts'
 import { withDefaults } from '../option-names.ts'
 import { Producer } from '../producer/producer.ts'
 import type { ProducerOptions } from '../producer/producer-options.ts'
+import { UnsentCalls } from '../unsent-calls.ts'
 
 export interface QueueHostOptions {
   readonly client: () => Promise<Client>
@@ -17,6 +18,8 @@ export interface QueueHostOptions {
   readonly producer: ProducerOptions
   /** Aborts when `kafka.close` is called. */
   readonly closing: AbortSignal
+  /** The calls for which `kafka.close` waits. */
+  readonly unsent?: UnsentCalls
 }
 
 interface Setup {
@@ -34,6 +37,7 @@ const NEW_TOPIC_MS_MAX = 5_000
 export class QueueHost {
   readonly closing: AbortSignal
   readonly timers: Timers
+  readonly unsent: UnsentCalls
   readonly #options: QueueHostOptions
   #connection: QueueConnection | null = null
 
@@ -41,6 +45,7 @@ export class QueueHost {
     this.#options = options
     this.closing = options.closing
     this.timers = options.timers
+    this.unsent = options.unsent ?? new UnsentCalls()
   }
 
   /** The connection, or null before the first `connect` has resolved. */
