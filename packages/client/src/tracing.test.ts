@@ -5,6 +5,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { Kafka } from './kafka.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
 import { fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
+import { classicFixture, places } from './testing/group-fixture.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
 /** A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active context. */
@@ -27,7 +28,7 @@ function fakeApi() {
         },
       }),
     },
-    context: { active: () => active },
+    context: Object.assign({ active: () => active }, { with: (_context: string, act: () => unknown) => act() }),
     propagation: {
       inject: (context, carrier) => {
         carrier['traceparent'] = context
@@ -115,4 +116,31 @@ test('a client with tracing traces every kind of send once, and a relay only con
   const seen = spans.map((span) => `${span['messaging.kafka.message.key']} ${span['parent']} ${span['ended']}`)
   assert.deepEqual(seen, ['shared none true', 'batch span 1 true', 'deprecated span 2 true', 'relayed upstream true'])
   await settled(time, kafka.close())
+})
+
+test('each iteration of a loop, and each call of a batch handler, gets one span that lasts as long as it does', async () => {
+  const { api, spans } = fakeApi()
+  const it = await classicFixture()
+  it.script.assigned = places(0)
+  const tracing = new Tracing(api)
+  const kafka = new Kafka({ brokers: 'broker:9092', ports: it.ports, tracing })
+  const taken = () => spans.splice(0).map((span) => [span['messaging.batch.message_count'] ?? 1, span['ended']].join())
+  const assignments = [{ topic: 't', partition: 0, from: 0, until: 6 }]
+  const run = async (): Promise<void> => {
+    const consumer = await kafka.consumer({ group: 'g', topics: ['t'], from: 'beginning' })
+    const body = tracing.process('g', () => assert.equal(spans.at(-1)!['ended'], undefined))
+    for await (const record of consumer.records()) {
+      await body(record)
+      if (record.offset === 1) break
+    }
+    assert.deepEqual(taken(), ['1,true', '1,true'])
+    await Array.fromAsync((await kafka.reader({ assignments })).records())
+    assert.deepEqual(taken(), Array(6).fill('1,true'))
+    await Array.fromAsync((await kafka.reader({ assignments })).batches())
+    const ofLoop = taken()
+    await (await kafka.reader({ assignments })).forEachBatch(() => {})
+    assert.deepEqual([ofLoop, taken()], Array(2).fill(['3,true', '3,true']))
+    await kafka.close()
+  }
+  await settled(it.time, run(), 5_000)
 })

@@ -22,6 +22,15 @@ interface Span {
   end(): void
 }
 
+/** What the span of a handler call or a loop iteration describes. */
+interface Processing<Context> {
+  readonly topic: string
+  readonly group: string | null
+  readonly attributes: Attributes
+  readonly parent: Context
+  readonly links?: readonly object[]
+}
+
 interface Tracer<Context> {
   startActiveSpan<T>(
     name: string,
@@ -53,6 +62,8 @@ export class Tracing<Context = unknown> {
   readonly #tracer: Tracer<Context>
   /** The records and handlers that already have a span, so that the deprecated methods do not add a second one. */
   readonly #traced = new WeakSet<object>()
+  /** The span of each record that the body of a `for await` loop is processing, and the context in which it is active. */
+  readonly #inLoops = new WeakMap<object, { readonly span: Span; readonly context: Context }>()
 
   /** Takes the OpenTelemetry module: `import * as api from '@opentelemetry/api'`, then `new Tracing(api)`. */
   constructor(api: OpenTelemetryApi<Context>) {
@@ -77,7 +88,7 @@ export class Tracing<Context = unknown> {
 
   /**
    * Wraps a `forEach` handler so that it runs in a span that continues the record's trace. The option `tracing` of `Kafka` does this for
-   * every handler, so call it only for the body of a `for await` loop.
+   * every handler. In a `for await` loop, the record has a span already, and this method makes that span the active one.
    */
   process<R extends Processed = ConsumerRecord, Rest extends unknown[] = []>(
     group: string,
@@ -93,31 +104,64 @@ export class Tracing<Context = unknown> {
   ): (record: R, ...rest: Rest) => unknown {
     if (this.#traced.has(handler)) return handler
     const traced = async (record: R, ...rest: Rest): Promise<unknown> => {
-      const attributes = { ...keyAttribute(record.key), ...partitionAttributes(record) }
-      const parent = this.#contextIn(record.headers)
-      return await this.#process({ topic: record.topic, group, attributes, parent }, () => handler(record, ...rest))
+      const act = (): unknown => handler(record, ...rest)
+      const inLoop = this.#inLoops.get(record)
+      if (inLoop === undefined) return await this.#process(this.#ofRecord(group, record), act)
+      const context = this.#api.context as unknown as { with(context: Context, act: () => unknown): unknown }
+      try {
+        return await context.with(inLoop.context, act)
+      } catch (error) {
+        this.#fail(inLoop.span, error)
+        throw error
+      }
     }
     this.#traced.add(traced)
     return traced
   }
 
-  /** Wraps a `forEachBatch` handler. A span has one parent, so the batch's span links to the traces of its records. @internal */
+  /** Wraps a `forEachBatch` handler. @internal */
   batchHandler<Rest extends unknown[]>(
     group: string | null,
     handler: (batch: FetchedBatch, ...rest: Rest) => unknown,
   ): (batch: FetchedBatch, ...rest: Rest) => unknown {
-    const { trace, context } = this.#api
-    const { getSpanContext } = trace as { getSpanContext?: (context: Context) => object | undefined }
-    return async (batch, ...rest) => {
-      const records = batch.records()
-      const traced = records.filter(({ headers }) => this.#hasContext(headers)).slice(0, LINKS_MAX)
-      const links = traced.flatMap(({ headers }) => getSpanContext?.(this.#contextIn(headers)) ?? [])
-      const attributes = {
-        'messaging.destination.partition.id': String(batch.partition),
-        'messaging.batch.message_count': records.length,
+    return (batch, ...rest) => this.#process(this.#ofBatch(group, batch), () => handler(batch, ...rest))
+  }
+
+  /**
+   * Gives each record or batch of a `for await` loop a span, which ends when the loop continues or exits. The span is not active in the
+   * loop's body, because OpenTelemetry activates a context only for a callback. @internal
+   */
+  async *loop<Item extends Processed | FetchedBatch>(
+    group: string | null,
+    items: AsyncGenerator<Item, void, void>,
+  ): AsyncGenerator<Item, void, void> {
+    for await (const item of items) {
+      const of = 'records' in item ? this.#ofBatch(group, item) : this.#ofRecord(group, item)
+      const started = this.#startProcess(of, (span) => ({ span, context: this.#api.context.active() }))
+      this.#inLoops.set(item, started)
+      try {
+        yield item
+      } finally {
+        this.#inLoops.delete(item)
+        started.span.end()
       }
-      const span = { topic: batch.topic, group, attributes, parent: context.active(), links }
-      return await this.#process(span, () => handler(batch, ...rest))
+    }
+  }
+
+  /**
+   * Runs a stream's operators for one record, and records a span if the record belongs to a trace. The span is not active, because the
+   * end of one asynchronous call starts the calls of other records, which would inherit its context. @internal
+   */
+  step<T>(group: string, record: Processed, act: () => T): T {
+    if (!this.#hasContext(record.headers)) return act()
+    const span = this.#startProcess(this.#ofRecord(group, record), (started) => started)
+    try {
+      return act()
+    } catch (error) {
+      this.#fail(span, error)
+      throw error
+    } finally {
+      span.end()
     }
   }
 
@@ -178,10 +222,30 @@ export class Tracing<Context = unknown> {
     )
   }
 
-  async #process(
-    of: { topic: string; group: string | null; attributes: Attributes; parent: Context; links?: readonly object[] },
-    act: () => unknown,
-  ): Promise<unknown> {
+  #ofRecord(group: string | null, record: Processed): Processing<Context> {
+    const attributes = { ...keyAttribute(record.key), ...partitionAttributes(record) }
+    return { topic: record.topic, group, attributes, parent: this.#contextIn(record.headers) }
+  }
+
+  /** A span has one parent, so the span of a batch links to the traces of its records. */
+  #ofBatch(group: string | null, batch: FetchedBatch): Processing<Context> {
+    const { trace, context } = this.#api
+    const { getSpanContext } = trace as { getSpanContext?: (context: Context) => object | undefined }
+    const records = batch.records()
+    const traced = records.filter(({ headers }) => this.#hasContext(headers)).slice(0, LINKS_MAX)
+    const links = traced.flatMap(({ headers }) => getSpanContext?.(this.#contextIn(headers)) ?? [])
+    const attributes = {
+      'messaging.destination.partition.id': String(batch.partition),
+      'messaging.batch.message_count': records.length,
+    }
+    return { topic: batch.topic, group, attributes, parent: context.active(), links }
+  }
+
+  async #process(of: Processing<Context>, act: () => unknown): Promise<unknown> {
+    return await this.#startProcess(of, (span) => this.#within(span, async () => await act()))
+  }
+
+  #startProcess<T>(of: Processing<Context>, act: (span: Span) => T): T {
     const { topic, group, parent, links = [] } = of
     const attributes = {
       ...operation('process', topic),
@@ -189,9 +253,7 @@ export class Tracing<Context = unknown> {
       ...(group !== null && { 'messaging.consumer.group.name': group }),
     }
     const options = { kind: this.#api.SpanKind.CONSUMER, attributes, links: links.map((context) => ({ context })) }
-    return await this.#tracer.startActiveSpan(`process ${topic}`, options, parent, (span) =>
-      this.#within(span, async () => await act()),
-    )
+    return this.#tracer.startActiveSpan(`process ${topic}`, options, parent, act)
   }
 
   #hasContext(headers: Headers): boolean {

@@ -165,6 +165,8 @@ export interface TaskContext {
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
   wake(): void
   report(event: TaskEvent): void
+  /** Wraps the processing of each input record in a span. Null or absent without tracing. */
+  readonly trace?: ((record: ConsumerRecord, step: () => number) => number) | null
 }
 
 /** The offset and metadata to commit for an input partition. */

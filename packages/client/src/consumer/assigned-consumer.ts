@@ -95,7 +95,7 @@ export class AssignedConsumer {
   /** Like `forEach`, with whole batches. A batch whose handler throws is redelivered as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
     const traced = this.#client.tracing?.batchHandler(null, handler) ?? handler
-    for await (const batch of this.batches(options)) {
+    for await (const batch of this.#keptBatches(options)) {
       try {
         await traced(batch)
       } catch (error) {
@@ -111,11 +111,9 @@ export class AssignedConsumer {
    * because it needs no promise per record. If the loop body throws, the batch is treated as read, whereas `forEachBatch` would redeliver
    * it.
    */
-  async *batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
-    for await (const batch of this.#batches(options)) {
-      this.#fetcher.memory.keep(batch)
-      yield batch
-    }
+  batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
+    const batches = this.#keptBatches(options)
+    return this.#client.tracing?.loop(null, batches) ?? batches
   }
 
   /**
@@ -123,7 +121,20 @@ export class AssignedConsumer {
    * the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
+    const records = this.untracedRecords(options)
+    return this.#client.tracing?.loop(null, records) ?? records
+  }
+
+  /** Like `records`, for the library's own topics, which get no spans. @internal */
+  untracedRecords(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
     return new RecordIterator(this.#reads(options), () => this.#fetcher.share.next())
+  }
+
+  async *#keptBatches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {
+    for await (const batch of this.#batches(options)) {
+      this.#fetcher.memory.keep(batch)
+      yield batch
+    }
   }
 
   async *#batches(options: { signal?: AbortSignal }): AsyncGenerator<FetchedBatch, void, void> {

@@ -362,8 +362,11 @@ export class GroupConsumer {
   }
 
   /** Wraps the loop to track each iteration's async context. This is expensive, so it is done only if `onRevoked` may run a transaction. */
-  #loop<Item>(loop: AsyncGenerator<Item, void, void>): AsyncGenerator<Item, void, void> {
-    const { onRevoked, autoCommit } = this.#joining.options
+  #loop<Item extends ConsumerRecord | FetchedBatch>(
+    items: AsyncGenerator<Item, void, void>,
+  ): AsyncGenerator<Item, void, void> {
+    const { group, onRevoked, autoCommit } = this.#joining.options
+    const loop = this.#client.tracing?.loop(group, items) ?? items
     return onRevoked !== undefined && autoCommit === false ? trackLoopBody(loop, () => this.#member.deliveries) : loop
   }
 

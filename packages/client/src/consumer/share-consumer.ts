@@ -189,11 +189,16 @@ export class ShareConsumer {
    * Yields records one at a time. The application must accept, release or reject each record before its lock expires. Terminates in the
    * same way as `forEach`.
    */
-  async *records({
+  records({
     signal = new AbortController().signal,
   }: {
     signal?: AbortSignal
   } = {}): AsyncGenerator<ShareRecord, void, void> {
+    const records = this.#records(signal)
+    return this.#client.tracing?.loop(this.#options.group, records) ?? records
+  }
+
+  async *#records(signal: AbortSignal): AsyncGenerator<ShareRecord, void, void> {
     const wasLeaving = this.#leaving !== null
     for (;;) {
       const next = await this.#ready.next(signal).catch((error: unknown) => this.#endReading(error, { wasLeaving }))

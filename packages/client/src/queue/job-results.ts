@@ -187,5 +187,5 @@ function compact(record: ConsumerRecord): ConsumerRecord {
 async function readAgain(client: Client, { topic, partition, offset }: Place): Promise<ConsumerRecord> {
   const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
   await using reader = await AssignedConsumer.open(client, { assignments })
-  return (await Array.fromAsync(reader.records()))[0]!
+  return (await Array.fromAsync(reader.untracedRecords()))[0]!
 }

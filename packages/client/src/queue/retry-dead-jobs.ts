@@ -98,7 +98,7 @@ class DeadJobMover {
     if (range.from === range.until) return
     await using reader = await AssignedConsumer.open(this.#client, { assignments: [range] }, abort)
     let [letters, bytes]: [ConsumerRecord[], number] = [[], 0]
-    for await (const letter of reader.records(abort)) {
+    for await (const letter of reader.untracedRecords(abort)) {
       letters.push(letter)
       bytes += sizeOf({ ...jobIn(letter), headers: letter.headers })
       if (letters.length < LETTERS_MAX && bytes < BYTES_MAX) continue

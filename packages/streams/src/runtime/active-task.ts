@@ -163,10 +163,12 @@ export class ActiveTask {
       this.stores.set(name, new CachedStore(copies[index]!, codec))
     }
     this.#inputs = Array.from(positions, ([topic, position]) => this.#openInput(topic, position))
+    const { tracing } = context.client
     this.#task = subtopology.createTask({
       ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
       ...{ timers: context.client.ports.timers, stopsAtMs, partitionsConfirmedMs, globalStores: globals.stores },
       report: (event) => context.report(event),
+      trace: tracing && ((record, step) => tracing.step(context.topology.applicationId, record, step)),
     })
     wake()
   }

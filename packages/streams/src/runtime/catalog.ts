@@ -61,7 +61,7 @@ export async function readCatalog(client: Client, { applicationId, signal }: Cal
   const reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' }, { signal })
   const catalog = new Map<string, CatalogEntry>()
   try {
-    for await (const { key, value } of reader.records({ signal })) {
+    for await (const { key, value } of reader.untracedRecords({ signal })) {
       if (value === null) catalog.delete(String(key))
       else catalog.set(String(key), parseEntry(value, topic))
     }

@@ -35,7 +35,7 @@ function fakeTracing(ended: string[]): Tracing<string> {
   })
 }
 
-test('an output record continues the trace of its input, also after a repartition, and nothing else gets a span', async () => {
+test('a traced input gets a span, its output continues the trace after a repartition, and nothing else gets a span', async () => {
   await RuntimeFixture.run(async (fixture) => {
     const { time, network } = fixture.broker
     const ended: string[] = []
@@ -53,6 +53,7 @@ test('an output record continues the trace of its input, also after a repartitio
     await using reader = await AssignedConsumer.open(fixture.client, { assignments })
     const output = await Array.fromAsync(reader.records(), ({ key, headers }) => `${key}: ${headers[0]?.value ?? ''}`)
     assert.deepEqual(output.sort(), ['a: route a > send counts', 'b: route b > send counts', 'c: '])
-    assert.deepEqual(ended.sort(), ['route a > send counts', 'route b > send counts'])
+    const spansOf = (word: string) => [`route ${word} > process words`, `route ${word} > send counts`]
+    assert.deepEqual(ended.sort(), ['a', 'b'].flatMap(spansOf))
   })
 })

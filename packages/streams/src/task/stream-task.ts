@@ -192,7 +192,7 @@ export class StreamTask implements Task {
     this.#scope.epoch.inputBytes += input.head!.value?.length ?? 0
     this.#lastInput = input
     this.#hasWorked = true
-    return input.step()
+    return this.#scope.context.trace?.(input.head!, () => input.step()) ?? input.step()
   }
 }
 
