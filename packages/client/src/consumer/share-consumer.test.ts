@@ -35,7 +35,11 @@ async function fixture() {
   }))
   let end = 0
   const baseResponse = { errorCode: 0, acquisitionLockTimeoutMs: LOCK_MS, nodeEndpoints: [] }
-  broker.on(ShareFetch, async ({ shareSessionEpoch, maxRecords, maxWaitMs }) => {
+  /** The last offset of each acknowledgement that has arrived with a fetch. */
+  const withFetches: number[] = []
+  broker.on(ShareFetch, async ({ shareSessionEpoch, maxRecords, maxWaitMs, topics }) => {
+    for (const { acknowledgementBatches } of topics.flatMap(({ partitions }) => partitions))
+      withFetches.push(...acknowledgementBatches.map(({ lastOffset }) => lastOffset))
     const isNew = shareSessionEpoch === 0 && maxRecords > 0
     if (!isNew) await time.sleep(maxWaitMs)
     const [first, count] = [end, isNew ? (end === 0 ? 3 : 1) : 0]
@@ -77,7 +81,7 @@ async function fixture() {
     for (const one of held) one.resolve(null)
     await settled(time, consumer.leave(), 6_000)
   }
-  return { time, broker, client, consumer, requestLog, next, respond, [Symbol.asyncDispose]: leave }
+  return { time, broker, client, consumer, requestLog, withFetches, next, respond, [Symbol.asyncDispose]: leave }
 }
 
 test('commit rejects if any acknowledgement since the last commit failed, including an in-flight one', async () => {
@@ -172,6 +176,21 @@ test('a member fetches from all assigned partitions, and requests one record per
   it.consumer.forEach(() => {}, { concurrency: 3 }).catch(() => undefined)
   await it.time.run(1_000)
   assert.deepEqual([requested[0], it.consumer.assignment.length], [[3, 1, [0, 1]], 1])
+})
+
+test('a waiting fetch delays an acknowledgement by at most half the time of its handler', async () => {
+  for (const handlerMs of [30, 200, 600]) {
+    await using it = await fixture()
+    const started = deferred<void>()
+    const handler = (): Promise<void> => {
+      started.resolve()
+      return it.time.sleep(handlerMs)
+    }
+    it.consumer.forEach(handler, { concurrency: 10 }).catch(() => undefined)
+    await it.time.until(started.promise)
+    await it.time.run(1.5 * handlerMs)
+    assert.deepEqual(it.withFetches, [2], `after ${handlerMs} ms`)
+  }
 })
 
 test("a lost lock aborts the record's handler, and the record is no longer acknowledged or renewed", async () => {

@@ -44,6 +44,11 @@ export class HeldRecords {
     this.#options = options
   }
 
+  /** Whether the application has yet to acknowledge a record. */
+  get hasUnsettled(): boolean {
+    return this.#held.values().some((byOffset) => byOffset.values().some(({ isSettled }) => !isSettled))
+  }
+
   add(held: HeldRecord): void {
     const earlier = this.#held.get(held.key)?.get(held.offset)
     if (earlier !== undefined) this.#lose([earlier], lockLost('the broker has redelivered the record'))

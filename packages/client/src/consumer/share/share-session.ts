@@ -61,6 +61,8 @@ export interface ShareSessionOptions extends Pick<HeldRecordsOptions, 'onFailed'
 const BYTES_MAX = 16 * 1024 * 1024
 /** How long an idle session sleeps before it checks for work again, in ms. It is woken earlier when work arrives. */
 const IDLE_MS = 1_000
+/** The shortest wait of a fetch that may hold back acknowledgements, in ms. */
+const BUSY_WAIT_MS_MIN = 10
 const FINAL_EPOCH = -1
 const EPOCH_MAX = 2_147_483_647
 /** The `shareAcquireMode` in which the broker never acquires more than `maxRecords` records. */
@@ -93,6 +95,8 @@ export class ShareSession {
   #known = new Map<string, AcknowledgedOffset>()
   /** When the last request was sent. */
   #sentMs = 0
+  /** When the last records arrived. */
+  #deliveredMs = 0
   /** The number of consecutive requests that have failed or returned only errors. */
   #failures = 0
   #isWoken = false
@@ -175,7 +179,7 @@ export class ShareSession {
     plan: FetchPlan,
     { recordsMax, signal }: { recordsMax: number; signal: AbortSignal },
   ): Promise<ResponseOf<typeof ShareFetch> | null> {
-    const { partitions, waitMs } = plan
+    const { partitions } = plan
     const isNew = this.#epoch === 0
     if (isNew) this.#known.clear()
     const now = new Map(partitions.map((one) => [keyOf(one), one]))
@@ -188,7 +192,7 @@ export class ShareSession {
     const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
-      maxWaitMs: waitMs,
+      maxWaitMs: this.#waitMsOf(plan),
       minBytes: 1,
       maxBytes: BYTES_MAX,
       maxRecords: recordsMax,
@@ -207,8 +211,20 @@ export class ShareSession {
     const deliveries = this.#deliveriesIn(response, now)
     const { nodeId, priorities, onRecords } = this.#options
     if (recordsMax > 0) priorities?.fetched(nodeId, { plan, records: deliveries.map(({ record }) => record) })
-    if (deliveries.length > 0) onRecords(deliveries)
+    if (deliveries.length === 0) return response
+    this.#deliveredMs = this.#options.client.ports.clock.monotonicMs()
+    onRecords(deliveries)
     return response
+  }
+
+  /**
+   * An acknowledgement cannot overtake a waiting fetch, and a crash in that time repeats its record. While handlers run, a fetch therefore
+   * waits at most half as long as the newest of them has run. A long handler costs about ten further fetches.
+   */
+  #waitMsOf({ waitMs, rank }: FetchPlan): number {
+    if (rank !== undefined || !this.records.hasUnsettled) return waitMs
+    const runningMs = this.#options.client.ports.clock.monotonicMs() - this.#deliveredMs
+    return Math.min(waitMs, Math.max(BUSY_WAIT_MS_MIN, Math.floor(runningMs / 2)))
   }
 
   async #acknowledge(epoch: number, signal: AbortSignal): Promise<void> {
