@@ -17,8 +17,8 @@ export interface Job<Value> {
   readonly attempt: number
   /**
    * Aborts after `timeoutMs`, when the job's lock is lost, or when `kafka.close` is called. The handler should then stop. If a
-   * handler has accessed this signal and ends after `kafka.close`, by returning or by throwing, the job goes to another worker, and the
-   * attempt is not counted.
+   * handler has accessed this signal and ends after it has aborted, by returning or by throwing, the job is not finished and has no result.
+   * After `kafka.close`, the attempt is not counted.
    */
   readonly signal: AbortSignal
 }
@@ -117,9 +117,13 @@ export class DeliveredJob<Value> implements ActiveJob<Value> {
     return this.#controller.signal
   }
 
-  /** Whether the handler has accessed its signal, and the signal has aborted for this reason. */
+  /** Whether the handler has accessed its signal, and the signal has aborted. */
+  get isInterrupted(): boolean {
+    return this.#hasReadSignal && this.#controller!.signal.aborted
+  }
+
   wasAbortedBy(reason: unknown): boolean {
-    return this.#hasReadSignal && this.#controller!.signal.aborted && this.#controller!.signal.reason === reason
+    return this.isInterrupted && this.#controller!.signal.reason === reason
   }
 
   abort(reason: unknown): void {

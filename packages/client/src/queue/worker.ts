@@ -195,7 +195,7 @@ export class Worker<Value> {
     this.#running.set(record, job)
     const result = await (timeoutMs === undefined ? this.#handler(job) : this.#callWithin(job, timeoutMs))
     // A handler may obey its signal by returning early, so a return does not show that the job is done.
-    if (job.wasAbortedBy(this.#closing.signal.reason)) return record.handBack()
+    if (job.isInterrupted) throw job.signal.reason
     // A handler that was abandoned at the deadline of `kafka.close` no longer speaks for its job.
     if (encodeResult === null || record.isSettled) return
     await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })
