@@ -253,4 +253,78 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     what: 'A worker fetches lower jobs from one broker while another broker has higher ones',
     edits: [{ file: 'client/src/consumer/share/topic-priorities.ts', from: 'this.#rankOf(one) <= lowest', to: 'true' }],
   },
+  {
+    name: 'running-worker-ignores-pause',
+    focus: 'queues',
+    what: 'A worker reads whether the queue is paused only when it starts',
+    edits: [{ file: 'client/src/queue/worker.ts', from: 'void pausing.follow(', to: 'void (' }],
+  },
+  {
+    name: 'finished-before-result',
+    focus: 'queues',
+    what: 'A job is finished while its result is still being stored',
+    edits: [
+      {
+        file: 'client/src/queue/worker.ts',
+        from: "await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })",
+        to: "void this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) }).catch(() => {})",
+      },
+    ],
+  },
+  {
+    name: 'dead-job-has-no-result',
+    focus: 'queues',
+    what: 'A caller who awaits a result is not told that the job is dead',
+    edits: [
+      {
+        file: 'client/src/queue/job-results.ts',
+        from: 'if (key !== null) failures.set(',
+        to: 'if (false) failures.set(',
+      },
+    ],
+  },
+  {
+    name: 'early-return-finishes-job',
+    focus: 'queues',
+    what: 'A job is finished although its handler has returned early because the worker is closing',
+    edits: [
+      {
+        file: 'client/src/queue/worker.ts',
+        from: 'if (job.isInterrupted)',
+        to: 'if (job.isInterrupted && record.signal.aborted)',
+      },
+    ],
+  },
+  {
+    name: 'early-return-stores-result',
+    focus: 'queues',
+    what: 'The result of a handler that has returned early because its lock is lost is stored',
+    edits: [
+      {
+        file: 'client/src/queue/worker.ts',
+        from: 'if (job.isInterrupted)',
+        to: 'if (job.isInterrupted && !record.signal.aborted)',
+      },
+    ],
+  },
+  {
+    name: 'expired-slots-made-up',
+    focus: 'queues',
+    what: 'A schedule adds the jobs of slots that are later than catchUpMs allows',
+    edits: [{ file: 'client/src/queue/slots.ts', from: 'Math.max(lastMs, nowMs - catchUpMs - 1)', to: 'lastMs' }],
+  },
+  {
+    name: 'newest-slot-dropped',
+    focus: 'queues',
+    what: 'A schedule skips the newest missed slot if it is later than catchUpMs',
+    edits: [{ file: 'client/src/queue/slots.ts', from: 'return [found]', to: 'return []' }],
+  },
+  {
+    name: 'close-drops-pending-add',
+    focus: 'queues',
+    what: 'Closing the client fails a call of add that is still connecting',
+    edits: [
+      { file: 'client/src/kafka.ts', from: 'if (!this.#unsent.isEmpty) await this.#awaitUnsent(deadline)', to: '' },
+    ],
+  },
 ]

@@ -23,7 +23,7 @@ const LATENCY_MS = 200
 const HOLD_MS = 3_000
 
 export function checkLibrary(checked: Checked): string[] {
-  const checks = [checkIds, checkSlots, checkRetries, checkOutcomes, checkPauses, checkRate, checkPriorities]
+  const checks = [checkIds, checkSlots, checkGaps, checkRetries, checkOutcomes, checkPauses, checkRate, checkPriorities]
   return checks.flatMap((check) => [...check(checked)])
 }
 
@@ -34,7 +34,7 @@ function* checkIds({ stored }: Checked): Generator<string> {
 
 function* checkSlots({ stored, plan, wall }: Checked): Generator<string> {
   if (!plan.hasSchedule) return
-  const slots = stored.jobs.flatMap(({ slotMs }) => slotMs ?? []).toSorted((a, b) => a - b)
+  const slots = slotsIn(stored, 'tick')
   for (const [index, slot] of slots.entries()) {
     const stepMs = slot - (slots[index - 1] ?? slot - SLOT_MS)
     if (stepMs === 0) yield `duplicate slot: ${seconds(slot - wall.offsetMs)} has two jobs`
@@ -42,6 +42,23 @@ function* checkSlots({ stored, plan, wall }: Checked): Generator<string> {
   }
   if (!((slots.at(-1) ?? 0) > wall.endMs - SLOT_MS))
     yield 'stalled schedule: the slots at the end of the load have no job'
+}
+
+function* checkGaps({ stored, plan, history, wall }: Checked): Generator<string> {
+  const slots = new Set(slotsIn(stored, 'sweep'))
+  for (const { stoppedMs, startMs, startedMs } of history.gaps) {
+    const first = (Math.floor((stoppedMs + wall.offsetMs) / SLOT_MS) + 1) * SLOT_MS
+    for (let slot = first; slot - wall.offsetMs < startMs; slot += SLOT_MS) {
+      const slotMs = slot - wall.offsetMs
+      const isOwedAt = (nowMs: number): boolean => nowMs - slotMs <= plan.catchUpMs! || nowMs - slotMs < SLOT_MS
+      if (slots.has(slot) && !isOwedAt(startMs - 1)) yield `expired slot: ${seconds(slotMs)} has a job`
+      if (!slots.has(slot) && isOwedAt(startedMs + 1)) yield `missed slot not made up: ${seconds(slotMs)} has no job`
+    }
+  }
+}
+
+function slotsIn({ jobs }: Stored, schedule: string): number[] {
+  return jobs.flatMap(({ name, slotMs }) => (name === schedule ? (slotMs ?? []) : [])).toSorted((a, b) => a - b)
 }
 
 function* checkRetries({ history, plan }: Checked): Generator<string> {

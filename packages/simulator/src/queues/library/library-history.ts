@@ -25,6 +25,9 @@ export function libraryPlan(trial: Trial) {
     hasRateLimit: trial.has('library:rate-limit', 3),
     hasRollouts: trial.has('library:rollouts'),
     hasKills: trial.has('library:kills', 3),
+    hasScripts: trial.has('library:scripts', 3),
+    /** Of a second schedule, which is stopped from time to time. Null if there is none. */
+    catchUpMs: trial.pick('library:catch-up', [null, null, 0, 1_500]),
   }
 }
 
@@ -52,6 +55,13 @@ export interface Run extends Task {
   outcome: 'running' | 'done' | 'failed' | 'interrupted'
 }
 
+/** A time in which no process ran the second schedule. It began again between `startMs` and `startedMs`. */
+export interface Gap {
+  readonly stoppedMs: number
+  readonly startMs: number
+  readonly startedMs: number
+}
+
 export class LibraryHistory {
   /** The outages and kills. */
   readonly faults = new JobHistory()
@@ -59,6 +69,7 @@ export class LibraryHistory {
   readonly runs: Run[] = []
   /** Each period lasts from when `pause` resolved until `resume` was called. */
   readonly pauses: Period[] = []
+  readonly gaps: Gap[] = []
 
   /** Whether a fault in this period may have lost a lock or an acknowledgement, or left a transaction open. */
   isDisturbed(fromMs: number, toMs: number): boolean {

@@ -149,7 +149,7 @@ export class LibraryProcess {
   async #handle(job: ActiveJob<Task>, timers: Timers): Promise<string> {
     const { history, trial, draining } = this.#context
     const { kind } = job.value
-    const name = job.slotMs === null ? job.value.name : `slot-${job.slotMs}`
+    const name = job.slotMs === null ? job.value.name : `${job.value.name}-${job.slotMs}`
     if (this.#hasExited) return await aborted(new AbortController().signal).then(() => name)
     const { topic, attempt } = job
     const began = { worker: this.name, workerSinceMs: this.#sinceMs, startMs: this.#nowMs, endMs: Infinity }
@@ -163,6 +163,8 @@ export class LibraryProcess {
       await timers.sleep(kind === 'long' && !draining.aborted ? LONG_MS : WORK_MS, signal === null ? {} : { signal })
     } catch (error) {
       this.#end(run, 'interrupted')
+      // A handler may obey its signal by returning, or by throwing.
+      if (Math.floor(run.startMs) % 2 === 0) return 'unfinished'
       throw error
     }
     const fails = kind === 'failing' || kind === 'hopeless' || (kind === 'flaky' && attempt === 1)

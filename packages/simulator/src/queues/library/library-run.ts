@@ -13,7 +13,7 @@ import type { Trial } from '../../search/trial.ts'
 import { runOutage } from '../outage.ts'
 import { brokerSettings } from '../queue-setup.ts'
 import { checkLibrary, type Stored } from './library-checks.ts'
-import { type Added, LibraryHistory, libraryPlan, QUEUE, type Task } from './library-history.ts'
+import { type Added, LibraryHistory, libraryPlan, QUEUE, SLOT_MS, type Task } from './library-history.ts'
 import { type LibraryContext, LibraryProcess, openQueue } from './library-process.ts'
 
 const STEP_MS = 250
@@ -33,7 +33,7 @@ export async function runLibrary(trial: Trial): Promise<string[]> {
   const history = new LibraryHistory()
   const context = { cluster, trial, plan: libraryPlan(trial), history, draining: draining.signal, anomalies: [] }
   const client = await cluster.client({ isSteady: true })
-  await new LibraryRun(context, openQueue(context, client)).run(draining)
+  await new LibraryRun(context, () => openQueue(context, client)).run(draining)
   await cluster.time.until(client[Symbol.asyncDispose]())
   await cluster[Symbol.asyncDispose]()
   return context.anomalies
@@ -41,13 +41,16 @@ export async function runLibrary(trial: Trial): Promise<string[]> {
 
 class LibraryRun {
   readonly #context: LibraryContext
+  readonly #open: () => { kafka: Kafka; queue: Queue<Task> }
   readonly #kafka: Kafka
   readonly #queue: Queue<Task>
   readonly #processes: LibraryProcess[]
   #pendingCount = 0
 
-  constructor(context: LibraryContext, { kafka, queue }: { kafka: Kafka; queue: Queue<Task> }) {
+  constructor(context: LibraryContext, open: () => { kafka: Kafka; queue: Queue<Task> }) {
+    const { kafka, queue } = open()
     this.#context = context
+    this.#open = open
     this.#kafka = kafka
     this.#queue = queue
     this.#processes = Array.from({ length: context.plan.workers }, () => new LibraryProcess(context))
@@ -58,6 +61,7 @@ class LibraryRun {
     const { time } = cluster
     const step = () => time.run(STEP_MS)
     for (const load of [this.#addJobs(), this.#replaceProcesses(), this.#pauseRegularly()]) this.#track(load)
+    for (const load of [this.#runScripts(), this.#interruptSchedule()]) this.#track(load)
     await time.run(WARM_UP_MS)
     if (trial.pick('faults', [false, true, true])) await runOutage({ cluster, trial, history: history.faults }, step)
     await time.run(CALM_MS)
@@ -77,7 +81,7 @@ class LibraryRun {
     const { history, plan } = this.#context
     const done = new Set(history.runs.filter(({ outcome }) => outcome === 'done').map(({ name }) => name))
     const isOver = ({ name, result }: Added): boolean => (done.has(name) || dead.has(name)) && result !== 'pending'
-    const hasSlots = !plan.hasSchedule || jobs.some(({ slotMs }) => slotMs !== null && slotMs > endMs)
+    const hasSlots = !plan.hasSchedule || jobs.some(({ name, slotMs }) => name === 'tick' && slotMs! > endMs)
     return this.#pendingCount === 0 && hasSlots && history.added.every(isOver)
   }
 
@@ -127,6 +131,35 @@ class LibraryRun {
       if (plan.hasKills && (!plan.hasRollouts || random.below(4) === 0)) oldest.kill()
       else await oldest.stop()
       this.#processes.push(new LibraryProcess(this.#context))
+    }
+  }
+
+  /** A script adds one job, and closes its client without waiting for `add`. */
+  async #runScripts(): Promise<void> {
+    const { cluster, plan, history, anomalies } = this.#context
+    for (let count = 0; plan.hasScripts && (await this.#wait(3_000)); count++) {
+      const { kafka, queue } = this.#open()
+      const [task, fromMs] = [{ name: `script-${count}`, kind: 'good' } as const, cluster.time.monotonicMs()]
+      const adding = queue.add(task, plan.hasIds ? { id: task.name } : {})
+      const [added] = await Promise.allSettled([adding, kafka.close()])
+      const atMs = cluster.time.monotonicMs()
+      if (added.status === 'fulfilled') history.added.push({ ...task, priority: 'normal', atMs })
+      else if (!history.isDisturbed(fromMs, atMs)) anomalies.push(`dropped at close: ${task.name}: ${added.reason}`)
+    }
+  }
+
+  async #interruptSchedule(): Promise<void> {
+    const { cluster, plan, history } = this.#context
+    const { catchUpMs } = plan
+    if (catchUpMs === null) return
+    const options = { name: 'sweeps', everyMs: SLOT_MS, catchUpMs }
+    for (let stoppedMs: number | null = null; await this.#wait(3_000); ) {
+      const startMs = cluster.time.monotonicMs()
+      const schedule = await this.#queue.schedule({ name: 'sweep', kind: 'good' }, options).catch(() => null)
+      if (schedule !== null && stoppedMs !== null)
+        history.gaps.push({ stoppedMs, startMs, startedMs: cluster.time.monotonicMs() })
+      await schedule?.stop()
+      stoppedMs = schedule === null ? null : cluster.time.monotonicMs()
     }
   }
 
