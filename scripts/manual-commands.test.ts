@@ -1,4 +1,4 @@
-/** Checks that the subcommands and options of every `ottla` command in the manual exist. Runs none of them. */
+/** Checks the manual's commands without running them: `ottla` has each subcommand and option, and none installs an unpublished name. */
 import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -82,6 +82,22 @@ test('the ottla commands in the manual use only valid subcommands and options', 
     wrong.map(({ page, words, problem }) => `${page}: ${problem} in: ottla ${words.join(' ')}`),
     [],
   )
+})
+
+/** Matches a command that downloads the name `ottla` from a registry. `npx ottla` runs the command that is already installed. */
+const REGISTRY_INSTALL =
+  /\b(?:(?:npm|pnpm|yarn|bun|deno) (?:global )?(?:install|i|add|dlx)(?: [^\s#&;|]+)* (?:npm:)?ottla(?:@\S+)?|(?:npx|bunx) ottla@\S+)(?!\S)/
+
+test('no page installs the name ottla from a registry, where it is unpublished and could belong to anyone', () => {
+  for (const line of ['npm install --global ottla', 'pnpm add zod ottla@1', 'deno add npm:ottla', 'npx ottla@latest'])
+    assert.match(line, REGISTRY_INSTALL)
+  const pages = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules', 'deploy'] })
+  const installs = pages.flatMap((page) =>
+    codeOf(readFileSync(join(ROOT, page), 'utf8'))
+      .filter((line) => REGISTRY_INSTALL.test(line))
+      .map((line) => `${page}: ${line}`),
+  )
+  assert.deepEqual(installs, [])
 })
 
 test('detects invalid commands in inline code, in pipelines and on continuation lines', () => {
