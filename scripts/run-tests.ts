@@ -8,17 +8,17 @@
  */
 import { setMaxListeners } from 'node:events'
 import { availableParallelism } from 'node:os'
-import { delimiter, dirname, join, relative, resolve } from 'node:path'
+import { delimiter, dirname, join, relative, resolve, sep } from 'node:path'
+import { CHECK_SCRIPTS, npmScript } from './check.ts'
 import { type Job, JobPool } from './test-jobs.ts'
 import { TestReport, type Tier } from './test-report.ts'
 import { entriesOf, processesOf, ROOT, TIER_NAMES, type TierName, testFiles } from './test-tiers.ts'
 
 /** The timeout of a job. It only guards against hangs. */
 const JOB_MS_MAX = 15 * 60_000
+const PARENT_CHECK_INTERVAL_MS = 500
 
-const CHECKS = ['check:types', 'check:tidy', 'check:lint'].map(
-  (name): Job => ({ name, command: ['npm', 'run', '--silent', name], cores: 1 }),
-)
+const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), cores: 1 }))
 
 /** `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the cache is written. */
 const BUILD: Job = {
@@ -83,7 +83,16 @@ function plan(args: readonly string[]): Tier[] {
 }
 
 function fromRoot(path: string): string {
-  return relative(ROOT, resolve(path))
+  return relative(ROOT, resolve(path)).replaceAll(sep, '/')
+}
+
+/** npm forwards a signal only to the shell that runs the script, and some shells exit without passing it on. */
+function abortWithoutParent(controller: AbortController): void {
+  const parent = process.ppid
+  const check = (): void => {
+    if (process.ppid !== parent) controller.abort(new Error('npm has exited'))
+  }
+  setInterval(check, PARENT_CHECK_INTERVAL_MS).unref()
 }
 
 const tiers = plan(process.argv.slice(2))
@@ -91,6 +100,7 @@ const report = new TestReport(tiers, console.log)
 const interruption = new AbortController()
 setMaxListeners(0, interruption.signal)
 for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.abort(new Error(name)))
+if (process.env['npm_lifecycle_event'] !== undefined) abortWithoutParent(interruption)
 await new JobPool({
   cores: availableParallelism(),
   cwd: ROOT,

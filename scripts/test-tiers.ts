@@ -8,7 +8,7 @@
  * depend on the number of cores. Within a tier, processes start in the order of the entries: list slow entries first.
  */
 import { globSync } from 'node:fs'
-import { dirname, matchesGlob } from 'node:path'
+import { dirname, matchesGlob, sep } from 'node:path'
 
 export const ROOT = dirname(import.meta.dirname)
 
@@ -209,8 +209,9 @@ export const TIER_NAMES = Object.keys(TIERS) as TierName[]
  * tests/e2e/example-programs.test.ts runs.
  */
 export function testFiles(): string[] {
-  const exclude = (path: string): boolean => /(^|\/)node_modules$|^examples\/programs$/.test(path)
-  return globSync('**/*.test.ts', { cwd: ROOT, exclude }).toSorted()
+  const withSlashes = (path: string): string => path.replaceAll(sep, '/')
+  const exclude = (path: string): boolean => /(^|\/)node_modules$|^examples\/programs$/.test(withSlashes(path))
+  return globSync('**/*.test.ts', { cwd: ROOT, exclude }).map(withSlashes).toSorted()
 }
 
 /** Returns the tier entries that match the file. test-tiers.test.ts checks that each file matches exactly one entry. */

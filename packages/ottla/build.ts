@@ -1,6 +1,6 @@
 /**
  * Builds the npm package `ottla` into `dist/`: JavaScript, a declaration file for each entry point, the command, and the licenses of
- * bundled packages. npm runs this script before packing (scripts/prepare).
+ * bundled packages. npm runs this script before packing (scripts/prepare.cjs).
  *
  * The output is CommonJS, because ES modules can import its named exports, while CommonJS code, Jest and bundlers cannot load ES modules
  * without configuration. A second build for ES modules would duplicate each error class in applications that use both.
@@ -249,6 +249,9 @@ function importedBy(ids: readonly string[], graph: Rolldown.ChunkingContext): Re
   return found
 }
 
+/** Matches the folder of the third-party package that contains a module. */
+const PACKAGE_FOLDER = /^.*[\\/]node_modules[\\/](?:@[^\\/]+[\\/])?[^\\/]+/
+
 /**
  * Minification halves the size of the files that contain only third-party packages. Class names are preserved, because some packages read
  * them.
@@ -258,7 +261,7 @@ const smallPackages: Rolldown.Plugin = {
   generateBundle(_options, bundle) {
     const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
     for (const file of Object.values(bundle)) {
-      if (file.type !== 'chunk' || !file.moduleIds.every((id) => id.includes('/node_modules/') || id.startsWith('\0')))
+      if (file.type !== 'chunk' || !file.moduleIds.every((id) => PACKAGE_FOLDER.test(id) || id.startsWith('\0')))
         continue
       const { code } = minifySync(file.fileName, file.code, { mangle: { keepNames: { class: true, function: false } } })
       file.code = code.replaceAll(/[\u0080-\uffff]/g, escaped)
@@ -270,7 +273,7 @@ const licenses: Rolldown.Plugin = {
   name: 'licenses',
   generateBundle(_options, bundle) {
     const modules = Object.values(bundle).flatMap((file) => (file.type === 'chunk' ? file.moduleIds : []))
-    const folders = new Set(modules.flatMap((id) => /^.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id)?.[0] ?? []))
+    const folders = new Set(modules.flatMap((id) => PACKAGE_FOLDER.exec(id)?.[0] ?? []))
     const byText = Map.groupBy([...folders].toSorted(), licenseOf)
     const texts = Array.from(byText, ([text, users]) => `${users.map(nameOf).join('\n')}\n\n${text}`)
     this.emitFile({ type: 'asset', fileName: 'LICENSES.txt', source: texts.join('\n\n') })
@@ -288,7 +291,7 @@ function licenseOf(folder: string): string {
   // The text of the Apache license is the same for every package, so this repository's copy can be used.
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')
-  if (license === '(Apache-2.0 AND BSD-3-Clause)' && folder.endsWith('@bufbuild/protobuf')) {
+  if (license === '(Apache-2.0 AND BSD-3-Clause)' && folder.endsWith(join('@bufbuild', 'protobuf'))) {
     // Only varint.js is BSD-licensed, so extract the license text from its header comment.
     const [notice] = /^(\/\/.*\n)+/.exec(readFileSync(join(folder, 'dist/esm/wire/varint.js'), 'utf8'))!
     return `${readFileSync(join(ROOT, 'LICENSE'), 'utf8')}\n${notice.replaceAll(/^\/\/ ?/gm, '')}`

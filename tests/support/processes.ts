@@ -1,9 +1,10 @@
 /** Runs external programs to completion, and captures their output. broker-process.ts handles long-running brokers. */
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { deferred } from '@ottla/base'
 
-export const REPOSITORY = new URL('../../', import.meta.url).pathname
+export const REPOSITORY = fileURLToPath(new URL('../../', import.meta.url))
 
 /** The command that runs the source files. */
 export const OTTLA_OF_SOURCES = `${REPOSITORY}packages/cli/bin/ottla`
