@@ -20,6 +20,9 @@ import {
 /** The file mode for owner-only read and write access. */
 const PRIVATE = 0o600
 
+/** Windows may keep a removed file's name until a virus scanner or an indexer has closed it, so its directory is briefly not empty. */
+const REMOVAL_RETRIES_MAX = 3
+
 /** Windows cannot fsync a directory. Its file system journals directory changes instead. */
 function journalsDirectoryChanges(): boolean {
   return process.platform === 'win32'
@@ -80,7 +83,7 @@ export class NodeDisk implements BlockingDisk {
 
   removeTree(path: string): Promise<void> {
     const { promise, resolve, reject } = deferred<void>()
-    fs.rm(path, { recursive: true, force: true }, (error) =>
+    fs.rm(path, { recursive: true, force: true, maxRetries: REMOVAL_RETRIES_MAX }, (error) =>
       error == null ? resolve() : reject(diskError('remove', path, error)),
     )
     return promise

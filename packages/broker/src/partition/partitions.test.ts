@@ -227,7 +227,7 @@ test('retries the failed rename of a deleted topic’s directory when the topic 
   one.publish([{ id: 'T2' }])
   await one.until(one.partitions.opened())
   assert.equal(one.find('T2').logEndOffset, 0)
-  assert.deepEqual(one.names(), ['t-0', 't-0.#-stray'])
+  assert.deepEqual(one.names(), ['t-0', 't-0.#-delete'])
 })
 
 test('at startup, renames directories with a different or unknown topic id, and preserves their files', async () => {

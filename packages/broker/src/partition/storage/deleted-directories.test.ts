@@ -1,12 +1,66 @@
 /** Tests that deleted partitions free their disk space, despite disk errors or manual changes to one of their directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { RETRY_MS_MIN } from './offline-logs.ts'
 
 const DELETE_DELAY_MS = 60_000
 const T = { id: 'T', partitions: 6 }
 const U = { id: 'U', name: 'u' }
+
+/** Adds a rule of Windows to the disk: a directory that contains an open file cannot be renamed. */
+function actLikeWindows({ disk }: PartitionsFixture): void {
+  const [open, rename] = [disk.open.bind(disk), disk.rename.bind(disk)]
+  const files = new Set<{ readonly path: string }>()
+  disk.open = (path, options) => {
+    const file = open(path, options)
+    const close = file.close.bind(file)
+    files.add(file)
+    file.close = () => {
+      files.delete(file)
+      close()
+    }
+    return file
+  }
+  disk.rename = (from, to) => {
+    if ([...files].some(({ path }) => path.startsWith(`${from}/`))) throw new DiskError('A file is open', 'EPERM')
+    rename(from, to)
+  }
+}
+
+test('on Windows, a topic that is deleted during an fsync and recreated leaves no files, and logs no error', async () => {
+  const one = new PartitionsFixture()
+  actLikeWindows(one)
+  await one.open([{ id: 'T' }])
+  await one.append(one.find('T'))
+  one.disk.holdSyncs('/data/t-0/00000000000000000000.log')
+  void one.append(one.find('T')).catch(() => {})
+  await one.time.settle()
+  one.publish([])
+  one.publish([{ id: 'V' }])
+  await one.time.settle()
+  one.disk.releaseSyncs()
+  await one.until(one.partitions.opened())
+  assert.equal(one.find('V').logEndOffset, 0)
+  await one.time.run(DELETE_DELAY_MS)
+  assert.deepEqual([one.names(), one.logger.lines.filter(({ level }) => level === 'error')], [['t-0'], []])
+})
+
+test('on Windows, a recreated topic goes online once another program has closed the old files', async () => {
+  const one = new PartitionsFixture()
+  actLikeWindows(one)
+  await one.open([{ id: 'T' }])
+  await one.append(one.find('T'))
+  const scanned = one.disk.open('/data/t-0/00000000000000000000.log', { readOnly: true })
+  one.publish([])
+  one.publish([{ id: 'V' }])
+  await one.until(one.partitions.opened())
+  assert.equal(one.partitions.isOffline(idOf('V'), 0), true)
+  scanned.close()
+  await one.time.run(RETRY_MS_MIN + 2 * DELETE_DELAY_MS)
+  assert.deepEqual([one.names(), one.find('V').logEndOffset], [['t-0'], 0])
+})
 
 test('a directory that cannot be renamed does not block the removal of other directories, and is removed later', async () => {
   const one = new PartitionsFixture({ paths: ['/bad', '/good'] })
@@ -40,7 +94,7 @@ test('a directory that was removed manually is not an error, and does not block 
   )
 })
 
-test('stops retrying the rename of a deleted partition’s directory once a recreated topic uses that directory', async () => {
+test('a recreated topic completes the failed rename of its predecessor’s directory, which is then removed', async () => {
   const one = new PartitionsFixture()
   await one.open([{ id: 'T' }])
   one.disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
@@ -49,7 +103,7 @@ test('stops retrying the rename of a deleted partition’s directory once a recr
   await one.until(one.partitions.opened())
   await one.append(one.find('V'))
   await one.time.run(2 * DELETE_DELAY_MS)
-  assert.deepEqual(one.names(), ['t-0', 't-0.#-stray'])
+  assert.deepEqual(one.names(), ['t-0'])
   await one.append(one.find('V'))
 })
 
@@ -67,7 +121,7 @@ test('does not retry a rename while a recreated topic’s directory is being cre
   one.disk.releaseSyncs()
   await one.until(one.partitions.opened())
   assert.equal(one.partitions.isOffline(idOf('V'), 0), false)
-  assert.deepEqual(one.names(), ['t-0', 't-0.#-stray', 'u-0'])
+  assert.deepEqual(one.names(), ['t-0', 't-0.#-delete', 'u-0'])
 })
 
 test('a topic whose log could not be opened frees its disk space when it is deleted or reassigned', async () => {

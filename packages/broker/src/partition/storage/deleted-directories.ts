@@ -1,11 +1,11 @@
 /**
  * Removes the directories of partitions that this broker no longer hosts. Each directory is renamed durably as soon as the checkpoints of
  * its log directory have been written without the partition. If it were renamed earlier, the checkpoints would list a partition whose files
- * are missing. The renamed directory is removed after `log.segment.delete.delay.ms`, unless it is a stray.
+ * are missing. Its log is closed first, because Windows cannot rename a directory that contains an open file. The renamed directory is
+ * removed after `log.segment.delete.delay.ms`, unless it is a stray.
  *
- * A failure in one directory does not affect the others. A failed rename is retried after each delay, as long as the broker is running
- * and no partition reuses the name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to
- * `-stray`.
+ * A failure in one directory does not affect the others. A failed rename is retried after each delay, and when a new partition needs the
+ * name. If it never succeeds, the next start finds that the directory belongs to no topic, and renames it to `-stray`.
  */
 
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -33,11 +33,20 @@ export interface DeletedDirectoriesOptions {
   readonly isUsed: (gone: DeletedDirectory) => boolean
 }
 
+interface RenameOptions {
+  readonly directory: LogDirectory
+  /** Receives the directories that could not be renamed. */
+  readonly left: Map<DeletedDirectory, DiskError>
+  readonly areLogsOpen: boolean
+}
+
 export class DeletedDirectories {
   readonly #options: DeletedDirectoriesOptions
   #closings: Promise<unknown> = Promise.resolve()
   /** For each path, a promise that resolves when the directory's log is closed and its rename has succeeded or failed. */
   readonly #leaving = new Map<string, Promise<unknown>>()
+  /** The directories whose rename has failed, by path. */
+  readonly #unrenamed = new Map<string, DeletedDirectory>()
   #isOver = false
 
   constructor(options: DeletedDirectoriesOptions) {
@@ -54,6 +63,20 @@ export class DeletedDirectories {
   /** Resolves when the directory with this name has no pending rename or write. */
   async left(directory: LogDirectory, name: string): Promise<void> {
     await this.#leaving.get(pathOf({ directory, name }))
+  }
+
+  /** Whether a deleted partition's directory still has this name, because its rename has failed. */
+  holds(directory: LogDirectory, name: string): boolean {
+    return this.#unrenamed.has(pathOf({ directory, name }))
+  }
+
+  /** Retries the failed rename of a directory whose name a new partition needs. Rejects with DiskError. */
+  async vacate(directory: LogDirectory, name: string, delayMs: number): Promise<void> {
+    const gone = this.#unrenamed.get(pathOf({ directory, name }))
+    if (gone === undefined) return
+    this.#renameOne(gone)
+    await directory.syncNames()
+    if (!gone.isStray) this.#options.removals.after(delayMs, () => [gone.renamedTo])
   }
 
   /** Stops the retries. Resolves when the logs of all removed partitions are closed. */
@@ -94,7 +117,7 @@ export class DeletedDirectories {
     const groups = Map.groupBy(gone, (one) => one.directory)
     await Promise.all(
       Array.from(groups, async ([directory, own]) => {
-        const leave = () => Promise.all([this.#rename(directory, own, left), areLogsOpen && this.#closeLogs(own)])
+        const leave = () => this.#rename(own, { directory, left, areLogsOpen })
         // A preserved log is first closed cleanly, because its newest records may be durable only in the journal.
         const flushes = own.filter(({ isStray }) => isStray).map(({ log }) => log?.[Symbol.asyncDispose]())
         const leaving = flushes.length === 0 ? leave() : Promise.allSettled(flushes).then(leave)
@@ -114,28 +137,25 @@ export class DeletedDirectories {
     return new Set(left.keys())
   }
 
-  async #rename(
-    { checkpoints }: LogDirectory,
-    own: readonly DeletedDirectory[],
-    left: Map<DeletedDirectory, DiskError>,
-  ): Promise<void> {
+  async #rename(own: readonly DeletedDirectory[], { directory, left, areLogsOpen }: RenameOptions): Promise<void> {
     // The flush may fail on a full disk, and the topic may have been deleted to free space. Ignoring the failure is safe, because the
     // checkpoints are written before the name is reused.
-    await unlessRejected(checkpoints.flush())
-    for (const one of own) await attempt([one], left, async () => rename(this.#options.disk, one))
+    await Promise.all([unlessRejected(directory.checkpoints.flush()), areLogsOpen && this.#closeLogs(own)])
+    for (const one of own) await attempt([one], left, async () => this.#renameOne(one))
+  }
+
+  /** Does nothing if the directory does not exist, because it was removed manually, or renamed by an earlier attempt. */
+  #renameOne(gone: DeletedDirectory): void {
+    const { disk } = this.#options
+    const path = pathOf(gone)
+    this.#unrenamed.set(path, gone)
+    if (nullOnStorageFailure(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)
+    this.#unrenamed.delete(path)
   }
 }
 
 function pathOf({ directory, name }: Pick<DeletedDirectory, 'directory' | 'name'>): string {
   return `${directory.path}/${name}`
-}
-
-/**
- * Renames the directory for deletion. Does nothing if it does not exist, because it was removed manually, or renamed by an earlier attempt.
- */
-function rename(disk: Disk, gone: DeletedDirectory): void {
-  const path = pathOf(gone)
-  if (nullOnStorageFailure(() => disk.exists(path)) !== false) disk.rename(path, gone.renamedTo)
 }
 
 async function attempt(

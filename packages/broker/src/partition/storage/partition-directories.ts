@@ -255,6 +255,8 @@ export class PartitionDirectories {
     this.#unclaimed.delete(name)
     this.#undoPlacement(name)
     await Promise.all(directories.map((one) => this.#deleted.left(one, name)))
+    const occupied = directories.filter((one) => this.#deleted.holds(one, name) && !this.#namesIn(one).has(name))
+    for (const one of occupied) await this.#deleted.vacate(one, name, this.#options.deleteDelayMs())
     const holders = directories.filter((one) => this.#holds(one, name))
     const owners = new Map(holders.map((one) => [one, this.#ownerOf(`${one.path}/${name}`)]))
     // A directory without a topic id is assumed to belong to this partition: a crash interrupted its creation, or its metadata file is
