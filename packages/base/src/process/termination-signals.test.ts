@@ -17,3 +17,15 @@ test('ignores an immediate duplicate of a termination signal, but exits on a lat
   assert.equal(process.emit('SIGTERM'), true, 'a different second signal does not force an exit')
   assert.deepEqual(ends, ['SIGINT'])
 })
+
+test('Ctrl+Break and closing the console window start a graceful shutdown on Windows only', () => {
+  for (const platform of ['win32', 'linux']) {
+    for (const signal of ['SIGBREAK', 'SIGHUP']) {
+      const process = Object.assign(new EventEmitter(), { platform })
+      const ends: string[] = []
+      onTerminationSignal((received) => ends.push(received), { process, timers: new FakeTime() })
+      process.emit(signal)
+      assert.deepEqual(ends, platform === 'win32' ? [signal] : [])
+    }
+  }
+})
