@@ -7,6 +7,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'
 
 const PROCESS_STARTERS = ['spawn', 'spawnSync', 'exec', 'execSync', 'execFile', 'execFileSync', 'fork'] as const
+/** The programs of macOS and Windows from which a broker reads the boot id. */
+const BOOT_ID_READERS = /^\/usr\/sbin\/sysctl$|\\System32\\reg\.exe$/
 const LOOPBACK = /^(localhost|127(\.\d+){3}|::1|0\.0\.0\.0|::)$/
 
 /** Makes each violation throw an error. The error is also passed to `onViolation`, because the code under test may catch it. */
@@ -16,8 +18,14 @@ export function forbidExternalAccess(onViolation: (error: Error) => void): void 
     onViolation(error)
     throw error
   }
-  for (const name of PROCESS_STARTERS)
-    Reflect.set(childProcess, name, (command: string) => forbid(`start "${command}"`))
+  for (const name of PROCESS_STARTERS) {
+    const start = childProcess[name]
+    Reflect.set(childProcess, name, (command: string, ...rest: unknown[]) =>
+      BOOT_ID_READERS.test(command)
+        ? Reflect.apply(start, childProcess, [command, ...rest])
+        : forbid(`start "${command}"`),
+    )
+  }
   syncBuiltinESMExports()
 
   const { connect } = Socket.prototype

@@ -15,6 +15,8 @@ import type { BrokerPorts, StartOptions, ThreadPorts } from './start-options.ts'
 
 export function portsFor(options: StartOptions): BrokerPorts {
   const inMemory = options.storage === 'memory'
+  // The boot id is read only once, because that takes a child process on macOS and Windows.
+  let boot: { readonly id: string | null } | undefined
   const ports: BrokerPorts = {
     clock: systemClock,
     timers: systemTimers,
@@ -36,7 +38,10 @@ export function portsFor(options: StartOptions): BrokerPorts {
     features: SUPPORTED_FEATURES,
     openFilesMax,
     memoryBytesMax,
-    bootId,
+    bootId: () => {
+      boot ??= { id: bootId() }
+      return boot.id
+    },
     openTail: (bytesMax) => new TailBudget(bytesMax),
     addressOf: listenAddress,
     residentBytes: () => process.memoryUsage.rss(),
