@@ -390,6 +390,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd', 'each client’s toolchain'],
   },
   {
+    name: 'platforms',
+    path: 'compat/platforms/run.ts',
+    usage: '[--package FILE] [--step NAME]… [native] [windows-rules] [wine] [arm64]',
+    summary:
+      'Runs a smoke program against the packed package: here, with Windows’s Node under Wine, and on arm64 under QEMU',
+    needs: ['Wine', 'MinGW’s linker', 'qemu-user', 'arm64’s C and C++ libraries'],
+  },
+  {
     name: 'upgrade',
     path: 'chaos/upgrade/run.ts',
     usage: 'REVISION',

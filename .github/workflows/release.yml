@@ -1,0 +1,57 @@
+# Publishes a tag, once all tests have passed. CONTRIBUTING.md lists what must be set up first.
+name: release
+
+on:
+  push:
+    tags: ['v*']
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
+  npm:
+    needs: test
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: read
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+      # npm authenticates as a trusted publisher, with the job's OIDC token.
+      - run: npm publish ./ottla-*.tgz --provenance --access public
+
+  image-and-chart:
+    needs: test
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - uses: azure/setup-helm@v4
+      - uses: docker/login-action@v3
+        with:
+          registry: ghcr.io
+          username: ${{ github.actor }}
+          password: ${{ github.token }}
+      - name: Publish the image
+        run: |
+          docker buildx build --file deploy/Dockerfile --platform linux/amd64,linux/arm64 --provenance mode=max --sbom true \
+            --tag "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/ottla:${GITHUB_REF_NAME#v}" --push .
+      - name: Publish the chart, with that image as its default
+        run: |
+          IMAGE="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/ottla" yq --inplace '.image.repository = strenv(IMAGE)' deploy/helm/ottla/values.yaml
+          helm package deploy/helm/ottla --version "${GITHUB_REF_NAME#v}"
+          helm push "ottla-${GITHUB_REF_NAME#v}.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"

@@ -1,0 +1,89 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  # Every check and test. The tests install Debian's packages, and some need root and network namespaces.
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: node:22-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+      - run: .ci/run
+
+  # The README's commands in a clone.
+  clone:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - run: npm install
+      - run: npx ottla --version
+      - run: npm pack
+      - run: npm run test:unit
+
+  pack:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
+      - run: npm ci
+      - run: npm run release -- ${TAG:+"$TAG"}
+        env:
+          TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
+      - run: mkdir packed && cp ottla-*.tgz tests/compat/platforms/smoke.mjs packed
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: packed
+
+  # The packed file, in an empty project.
+  package:
+    needs: pack
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm, windows-2025, macos-15]
+        node: ['22.16', '26']
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+      - run: echo '{}' > package.json && npm install ./ottla-*.tgz && node smoke.mjs
+        shell: bash
+
+  alpine:
+    needs: pack
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    container: node:26-alpine
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - run: echo '{}' > package.json && npm install ./ottla-*.tgz && node smoke.mjs

@@ -1,0 +1,52 @@
+/**
+ * `npm run release` builds the package of the current commit, and checks it from outside: installed into an empty project, it must pass the
+ * smoke program. It publishes nothing; .github/workflows/release.yml runs it for a tag, and publishes the file that it has checked.
+ *
+ *   release.ts [TAG]     the tag, if given, must match the version
+ */
+import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { VERSION } from '@ottla/base'
+import { ROOT } from './test-tiers.ts'
+
+const CHART = 'deploy/helm/ottla/Chart.yaml'
+
+/** Returns the reasons why the repository at `root` cannot be released. */
+export function releaseProblems(
+  root: string,
+  { tag, changes }: { tag?: string | undefined; changes: string },
+): string[] {
+  const read = (path: string): string => readFileSync(join(root, path), 'utf8')
+  const versions = new Map<string, string | undefined>([['package.json', JSON.parse(read('package.json')).version]])
+  if (existsSync(join(root, CHART))) versions.set(CHART, /^appVersion: *["']?([^"'\s]+)/m.exec(read(CHART))?.[1])
+  const problems = [...versions]
+    .filter(([, version]) => version !== VERSION)
+    .map(([path, version]) => `${path} has the version ${version}, but packages/base/src/version.ts has ${VERSION}`)
+  if (tag !== undefined && tag !== `v${VERSION}`) problems.push(`the tag is ${tag}, but must be v${VERSION}`)
+  if (changes !== '') problems.push(`these changes are not committed:\n${changes}`)
+  return problems
+}
+
+function release(tag: string | undefined): number {
+  const changes = execFileSync('git', ['status', '--porcelain'], { cwd: ROOT, encoding: 'utf8' }).trimEnd()
+  const problems = releaseProblems(ROOT, { tag, changes })
+  for (const problem of problems) console.error(`Cannot release: ${problem}`)
+  if (problems.length > 0) return 1
+  const tarball = `ottla-${VERSION}.tgz`
+  const options = { cwd: ROOT, stdio: 'inherit' } as const
+  try {
+    execFileSync('npm', ['pack', '--silent'], options)
+    execFileSync(process.execPath, ['tests/compat/platforms/run.ts', '--package', tarball, 'native'], options)
+  } catch (error) {
+    rmSync(join(ROOT, tarball), { force: true })
+    console.error(`Cannot release: ${(error as Error).message}`)
+    return 1
+  }
+  const hash = createHash('sha256').update(readFileSync(join(ROOT, tarball)))
+  console.log(`${hash.digest('hex')}  ${tarball}`)
+  return 0
+}
+
+if (import.meta.main) process.exitCode = release(process.argv[2])
