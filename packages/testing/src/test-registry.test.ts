@@ -9,6 +9,18 @@ const order = (...names: string[]): object => {
   return { type: 'record', name: 'Order', fields: names.map((name) => ({ name, type: 'string' })) }
 }
 
+async function importSchema(
+  { registryUrl }: TestCluster,
+  { subject, id, schema }: { subject: string; id: number; schema: object },
+): Promise<void> {
+  const headers = { 'content-type': 'application/json' }
+  const mode = { url: new URL(`${registryUrl}/mode/${subject}`), body: '{"mode":"IMPORT"}' }
+  await httpRequest({ ...mode, method: 'PUT', headers })
+  const body = JSON.stringify({ id, schema: JSON.stringify(schema) })
+  const response = await httpRequest({ url: new URL(`${registryUrl}/subjects/${subject}/versions`), headers, body })
+  assert.equal(response.status, 200, response.body)
+}
+
 test('kafka.registry() uses the registry of a test cluster, and fails over to a discovered broker', async () => {
   await using cluster = await TestCluster.start({ brokers: 3 })
   await using kafka = new Kafka({ brokers: cluster.bootstrap.split(',')[0]! })
@@ -76,6 +88,7 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   const subject = () => ':.eu:orders-value'
   const named = (field: string) => ({ ...order(field), name: 'Item' })
   await registry.avro(named('buyer')).encode({ buyer: 'Ann' }, part)
+  await importSchema(cluster, { subject: subject(), id: 1, schema: named('book') })
   const bytes = (await registry.avro(named('book'), { subject }).encode({ book: 'Emma' }, part)) as Buffer
   await assert.rejects(async () => await registry.avro().decode(bytes, part), {
     code: 'invalid',
@@ -91,7 +104,7 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   assert.deepEqual(await list.decode((await list.encode([{ book: 'Emma' }], part)) as Buffer, part), [{ book: 'Emma' }])
 })
 
-test('a running consumer does not decode with a cached schema whose id has become ambiguous', async (t) => {
+test('a running consumer decodes the records of a context in which its subject is registered later', async () => {
   await using cluster = await TestCluster.start()
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
   const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
@@ -102,9 +115,25 @@ test('a running consumer does not decode with a cached schema whose id has becom
 
   const inContext = await connect('/contexts/.eu')
   const second = (await inContext.avro(order('book')).encode({ book: 'Emma' }, part)) as Buffer
+  assert.deepEqual(await running.decode(second, part), { book: 'Emma' })
+  assert.deepEqual(await (await connect()).avro().decode(first, part), { buyer: 'Ann' })
+})
+
+test('a running consumer does not decode with a cached schema whose id an import has made ambiguous', async (t) => {
+  await using cluster = await TestCluster.start()
+  await using kafka = new Kafka({ brokers: cluster.bootstrap })
+  const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
+  const part = { topic: 'orders', part: 'value' as const, headers: [] }
+  const running = (await connect()).avro()
+  const first = (await (await connect()).avro(order('buyer')).encode({ buyer: 'Ann' }, part)) as Buffer
+  assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
+
+  await importSchema(cluster, { subject: ':.eu:orders-value', id: 1, schema: order('book') })
+  const inContext = await connect('/contexts/.eu')
+  const second = (await inContext.avro(order('book')).encode({ book: 'Emma' }, part)) as Buffer
   const restarted = (await connect()).avro()
   await assert.rejects(async () => await restarted.decode(second, part), { code: 'invalid' })
   assert.deepEqual(await inContext.avro().decode(second, part), { book: 'Emma' })
-  t.todo('A running consumer keeps a cached schema after its id has become ambiguous')
+  t.todo('A running consumer keeps a cached schema after an import has made its id ambiguous')
   await assert.rejects(async () => await running.decode(second, part), { code: 'invalid' })
 })

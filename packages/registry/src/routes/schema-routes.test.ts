@@ -111,7 +111,9 @@ test('marks an id as ambiguous if the subject does not determine its context', a
     [await lookUp('/schemas/ids/1?subject=both'), await lookUp('/schemas/ids/1?subject=none')],
     ['Book', 'Book'],
   )
-  for (const subject of [':.eu:orders', ':.eu:both']) await registry.register(subject, ORDER)
+  await registry.register(':.eu:orders', ORDER)
+  await registry.ok('PUT /mode/:.eu:both', { mode: 'IMPORT' })
+  await registry.ok('POST /subjects/:.eu:both/versions', { ...ORDER, id: 1 })
   await registry.ok('PUT /config/:.eu:nickname', { alias: 'orders' })
   const expected = {
     '/schemas/ids/1': 'Book',
@@ -125,6 +127,22 @@ test('marks an id as ambiguous if the subject does not determine its context', a
     '/contexts/.eu/schemas/ids/1?subject=both': 'Order',
   }
   for (const [path, name] of Object.entries(expected)) assert.equal(await lookUp(path), name, path)
+})
+
+test('a subject never gets an id that denotes another schema in its namesake of another context', async () => {
+  await using registry = await RegistryFixture.start()
+  const idOf = async (subject: string, schema: object) =>
+    (await registry.ok(`POST /subjects/${subject}/versions`, schema))['id']
+  await registry.ok('PUT /config', { compatibility: 'NONE' })
+  assert.deepEqual(
+    [await idOf('both', BOOK), await idOf(':.same:both', BOOK), await idOf(':.eu:orders', ORDER)],
+    [1, 1, 1],
+  )
+  await registry.ok('DELETE /subjects/:.same:both')
+  assert.deepEqual([await idOf(':.eu:both', ORDER), await idOf('both', avro('Book', 'c'))], [2, 3])
+  assert.deepEqual([await idOf(':.eu:both', ORDER), await idOf(':.eu:orders', ORDER)], [2, 1])
+  for (const id of [1, 2, 3])
+    assert.equal((await registry.ok(`GET /schemas/ids/${id}?subject=both`))['ambiguous'], undefined)
 })
 
 test('marks a GUID as ambiguous if its references lead to different schemas', async () => {

@@ -11,7 +11,7 @@ import { Candidate, type Checking, type CompatibilityResult } from './candidate.
 import { type Contract, contractOf, isSamePart, versionIn, withVersion } from './data-contract.ts'
 import { tombstoneOf } from './deletion.ts'
 import { reservedFieldErrors, strictFault } from './field-validation.ts'
-import { requireVersions, type Visibility, visibleVersions } from './lookups.ts'
+import { idsTakenByNamesakes, requireVersions, type Visibility, visibleVersions } from './lookups.ts'
 import { checkReferable, checkUnambiguous, pinReferences } from './references.ts'
 import {
   checkNotNamedAsAlias,
@@ -172,8 +172,10 @@ export class Submission {
       ({ context, schema }) => context === this.#context && hasContract(schema, content),
     )
     const deleted = visibleVersions(state, subject, 'deleted').filter(({ schema }) => hasContract(schema, content))
-    const known = await resolved.candidate.findAmong(state, [...twins, ...deleted])
-    const schema = known?.schema ?? { ...content, id: inRange(nextId(state, this.#context, idGap), 'id') }
+    const taken = idsTakenByNamesakes(state, subject, content)
+    const reusable = [...twins, ...deleted].filter(({ schema }) => !taken.has(schema.id))
+    const known = await resolved.candidate.findAmong(state, reusable)
+    const schema = known?.schema ?? { ...content, id: this.#newId(state, { idGap, taken }) }
     return { subject, version, schema, isDeleted: false }
   }
 
@@ -197,6 +199,12 @@ export class Submission {
       )
     }
     return { subject, version, schema: owner?.schema ?? { ...content, id }, isDeleted: false }
+  }
+
+  #newId(state: RegistryState, { idGap, taken }: { idGap: number; taken: ReadonlySet<number> }): number {
+    let id = nextId(state, this.#context, idGap)
+    while (taken.has(id) || state.isClaimed(id)) id++
+    return inRange(id, 'id')
   }
 
   #nextVersion(state: RegistryState): number {
