@@ -10,12 +10,13 @@ import { PrivateDirectory } from './files.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
+import type { Typing } from './text-times.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
   hiddenTopicNotices,
-  previewNotice,
   resolveTopic,
+  type Times,
   type TopicReference,
   type TopicState,
   TopicTables,
@@ -42,7 +43,18 @@ interface Execution {
   readonly references: readonly TopicReference[]
   readonly states: ReadonlyMap<string, TopicState>
   readonly narrows: boolean
+  readonly typing: Typing
   readonly signal: AbortSignal
+}
+
+/** The views of one attempt to run a statement. */
+interface Bound {
+  readonly views: readonly string[]
+  readonly notices: readonly Notice[]
+  readonly isPartial: boolean
+  readonly readsTimes: boolean
+  /** Whether a string is read as a time. */
+  readonly typesTimes: boolean
 }
 
 const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
@@ -106,7 +118,7 @@ export class SqlSession implements Disposable {
       const outcome =
         states.size === 0
           ? await this.#execute(statement, signal)
-          : await this.#executeOnTopics({ statement, topics, references, states, narrows, signal })
+          : await this.#executeOnTopics({ statement, topics, references, states, narrows, typing: 'differing', signal })
       if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
       return outcome ?? (await QueryResult.open(this.#database))
     } catch (error) {
@@ -134,7 +146,7 @@ export class SqlSession implements Disposable {
   async #executeOnTopics(execution: Execution): Promise<string | null> {
     const { statement, signal } = execution
     const database = this.#database
-    let bound: { views: string[]; notices: Notice[]; isPartial: boolean } | null = null
+    let bound: Bound | null = null
     await database.rows('begin')
     try {
       bound = await this.#createViews(execution)
@@ -149,32 +161,34 @@ export class SqlSession implements Disposable {
       return outcome
     } catch (error) {
       await database.rows('rollback')
-      // Retry with a full scan, because the statement may need a nested field or type that occurs only in the skipped records.
-      if (bound?.isPartial !== true || !/^(Binder|Conversion) Error/.test((error as Error).message)) throw error
+      const next = bound === null ? null : nextAttempt(execution, { bound, error: error as Error })
+      if (next === null) throw error
       bound = null
-      return await this.#executeOnTopics({ ...execution, narrows: false })
+      return await this.#executeOnTopics(next).catch((later) => {
+        // Reading times as text is the last resort, so the error to report is the one that DuckDB gives on a file.
+        throw next.typing === 'none' && !signal.aborted ? error : later
+      })
     } finally {
       for (const text of new Set(bound?.notices.map((notice) => notice.text))) this.#options.onNotice(text)
     }
   }
 
-  async #createViews(execution: Execution): Promise<{ views: string[]; notices: Notice[]; isPartial: boolean }> {
+  async #createViews(execution: Execution): Promise<Bound> {
     const { statement, topics, references } = execution
     const narrowing = execution.narrows ? await statement.narrowing() : null
     const projection = execution.narrows ? await statement.projection() : 'all'
     const reading = { ...execution, narrowing, projection } as const
     const topicByView = new Map<string, string>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
-    const compared = await statement.comparedNames()
-    const noticeOptions = {
-      database: this.#database,
-      columns: projection,
-      compared,
-      isStrict: this.#options.isStrict,
-    } as const
+    const question = { ...reading, database: this.#database, comparisons: await statement.comparisons() }
+    const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
     const bindings = await this.#tables.bind(references, reading)
-    for (const { references: group, snapshot, isPartial } of bindings) {
-      if (isPartial && !this.#options.infersFromPart) notices.push(previewNotice(group[0]!))
+    const allTimes: Times[] = []
+    for (const binding of bindings) {
+      const { references: group, snapshot } = binding
+      const times = await this.#tables.timesOf(binding, question)
+      allTimes.push(times)
+      notices.push(...times.notices)
       for (const { topic, view, schema, name } of group) {
         const qualified = `memory.${identifier(schema)}.${identifier(name)}`.toLowerCase()
         const other = topicByView.get(qualified)
@@ -182,12 +196,18 @@ export class SqlSession implements Disposable {
         if (other !== undefined)
           throw new Error(`One statement cannot read both "${other}" and "${topic}": SQL ignores case`)
         topicByView.set(qualified, topic)
-        const creation = `create view ${qualified} as ${snapshot.sql(view)}`
+        const creation = `create view ${qualified} as ${snapshot.sql(view, times.types)}`
         await this.#database.rows(`create schema if not exists memory.${identifier(schema)}; ${creation}`)
         notices.push(...(await snapshot.notices(view, noticeOptions)))
       }
     }
-    return { views: [...topicByView.keys()], notices, isPartial: bindings.some(({ isPartial }) => isPartial) }
+    return {
+      views: [...topicByView.keys()],
+      notices,
+      isPartial: bindings.some(({ isPartial }) => isPartial),
+      readsTimes: allTimes.some(({ areRead }) => areRead),
+      typesTimes: allTimes.some(({ types }) => types.size > 0),
+    }
   }
 
   /** Executes the statement. Resolves with null if its result was stored in RESULT_TABLE. */
@@ -212,6 +232,18 @@ export class SqlSession implements Disposable {
     this.#database[Symbol.dispose]()
     this.#directory[Symbol.dispose]()
   }
+}
+
+/** Returns how to run a statement again that failed because of the types of its columns, or null. */
+function nextAttempt(execution: Execution, { bound, error }: { bound: Bound; error: Error }): Execution | null {
+  const kind = /^(Binder|Conversion) Error/.exec(error.message)?.[1]
+  if (kind === undefined) return null
+  // The statement may call a date function on a string.
+  if (execution.typing === 'differing' && kind === 'Binder' && bound.readsTimes) return { ...execution, typing: 'all' }
+  // It may also use the string as text, as LIKE does.
+  if (bound.typesTimes) return { ...execution, typing: 'none' }
+  // It may need a nested field or type that occurs only in the skipped records.
+  return bound.isPartial ? { ...execution, narrows: false, typing: 'differing' } : null
 }
 
 function listingOf(topics: readonly string[]): string {

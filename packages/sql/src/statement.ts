@@ -1,6 +1,6 @@
 /** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
 import type { Database } from './database.ts'
-import { comparedNamesOf } from './query/compared-names.ts'
+import { type Comparison, comparisonsOf } from './query/comparisons.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
 import { type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
@@ -71,9 +71,9 @@ export class Statement {
     return query === null ? 'all' : projectionOf(query)
   }
 
-  async comparedNames(): Promise<ReadonlySet<string>> {
+  async comparisons(): Promise<Comparison[]> {
     const query = await this.#query()
-    return query === null ? new Set() : comparedNamesOf(query)
+    return query === null ? [] : comparisonsOf(query)
   }
 
   /** Must be called in the same transaction as the statement, so that `now()` returns the same value in both. */

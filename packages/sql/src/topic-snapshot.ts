@@ -5,9 +5,11 @@ import { covers, type Projection } from './query/projection.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { EMPTY_VALUE } from './rows/json-copier.ts'
 import { MEMBER, type Rejection, RowWriter, type RowWriterOptions } from './rows/row-writer.ts'
+import type { Shape } from './rows/shape.ts'
 import { Spool } from './rows/spool.ts'
-import { type Caveat, type Column, RECORD_COLUMNS } from './rows/sql-type.ts'
+import { type Caveat, type Column, RECORD_COLUMNS, sqlTypeOf, timeTextsIn } from './rows/sql-type.ts'
 import { type OffsetRange, Scan, type ScanOptions, type Source } from './scan.ts'
+import type { TimeField, TimeTypes } from './text-times.ts'
 
 /** The views through which a topic is exposed. Each view has its own database schema, and `topics` is in the search path. */
 export const VIEWS = ['topics', 'latest', 'raw', 'rejected'] as const
@@ -25,8 +27,6 @@ interface NoticeOptions {
   readonly database: Database
   /** The columns that the statement reads. */
   readonly columns: Projection
-  /** The names of the fields that the statement compares or sorts, in lower case. */
-  readonly compared: ReadonlySet<string>
   /** Makes a loss of the records that have no value or key to show. */
   readonly isStrict: boolean
 }
@@ -115,8 +115,25 @@ export class TopicSnapshot implements Disposable {
     return covers(this.#projection, projection) && (!this.hasRejections || covers(projection, this.#projection))
   }
 
+  /** The fields in these columns whose first string looks like a date or time. */
+  timeFields(columns: Projection): (TimeField & { readonly shape: Shape })[] {
+    const read = this.#columns.filter(({ name }) => covers(columns, new Set([name.toLowerCase()])))
+    return read.flatMap(({ name, field }) =>
+      timeTextsIn(field.shape).map(({ steps, shape }) => ({
+        name: (steps.findLast((step) => step !== null) ?? name).toLowerCase(),
+        column: name.toLowerCase(),
+        path: [name, ...steps].map((step) => (step === null ? '[]' : identifier(step))).join('.'),
+        values: steps.reduce<string>(
+          (from, step) => `select ${step === null ? 'unnest(v)' : `v[${literal(step)}]`} as v from (${from})`,
+          `select "${field.index}" as v from ${this.#file()}`,
+        ),
+        shape,
+      })),
+    )
+  }
+
   /** The query that defines a view. */
-  sql(view: View): string {
+  sql(view: View, times: TimeTypes): string {
     const { error, isTombstone, raw } = MEMBER
     if (view === 'raw') return this.#select([this.#ifRead(['_value', raw])])
     if (view === 'rejected') {
@@ -125,8 +142,13 @@ export class TopicSnapshot implements Disposable {
         ['_value', raw],
       ])} where ${error} is not null`
     }
+    const typed = this.timeFields('all').filter(({ path }) => times.has(path))
+    const types = new Map(typed.map(({ shape, path }) => [shape, times.get(path)!]))
     const rows = this.#select(
-      this.#columns.map(({ name, type, field }) => [name, field.isRead ? `"${field.index}"::${type}` : SKIPPED]),
+      this.#columns.map(({ name, field }) => [
+        name,
+        field.isRead ? `"${field.index}"::${sqlTypeOf(field.shape, types).type}` : SKIPPED,
+      ]),
     )
     if (view === 'latest') return `${rows} where ${error} is null and ${isTombstone} is null and ${this.#isLatest()}`
     return this.hasRejections ? `${rows} where ${error} is null` : rows
@@ -158,7 +180,7 @@ export class TopicSnapshot implements Disposable {
     return `(${partition}, ${offset}) in (${lasts} group by ${partition}, ${key}, ${keyBytes})`
   }
 
-  async notices(view: View, { database, columns, compared, isStrict }: NoticeOptions): Promise<Notice[]> {
+  async notices(view: View, { database, columns, isStrict }: NoticeOptions): Promise<Notice[]> {
     const name = identifier(this.#topic)
     const { emptyCount, keylessCount, undecodedKeys } = this.#writer
     const losses = this.#deleted.map(
@@ -175,11 +197,6 @@ export class TopicSnapshot implements Disposable {
         : [`The field "${column.field.name}" of ${name} is mapped to the column "${column.name}"`]),
       ...column.caveats.map((caveat) => `The column "${column.name}" of ${name} ${CAVEAT_TEXTS[caveat](column)}`),
     ])
-    for (const field of isDecoded ? this.#writer.timeTextFields() : []) {
-      if (!compared.has(field.toLowerCase())) continue
-      const advice = 'Cast it with ::timestamptz, ::date or ::time'
-      remarks.push(`The field "${field}" of ${name} has dates or times, but the query compares them as text. ${advice}`)
-    }
     if (undecodedKeys !== null)
       remarks.push(`The _key column of ${name} could not be decoded in ${rejectionText(undecodedKeys)}`)
     const skipped = isStrict ? losses : remarks

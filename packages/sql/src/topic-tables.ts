@@ -11,6 +11,14 @@ import type { Path } from './query/syntax-tree.ts'
 import type { RegistrySource } from './rows/schema-decoders.ts'
 import { RECORD_COLUMNS } from './rows/sql-type.ts'
 import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
+import {
+  decideTimes,
+  involves,
+  type TimeDecision,
+  type TimeField,
+  type TimeQuestion,
+  type TimeTypes,
+} from './text-times.ts'
 import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference {
@@ -34,6 +42,16 @@ export interface Binding {
   readonly snapshot: TopicSnapshot
   /** Whether the columns were inferred from a part of the topic. */
   readonly isPartial: boolean
+  /** Whether the snapshot has all records of the topic. */
+  readonly isFull: boolean
+}
+
+/** How a statement reads the strings of a topic that look like times. */
+export interface Times {
+  readonly types: TimeTypes
+  /** Whether the statement reads any such string. */
+  readonly areRead: boolean
+  readonly notices: readonly Notice[]
 }
 
 export interface TopicTablesOptions {
@@ -58,8 +76,6 @@ export interface Reading {
   readonly signal: AbortSignal
 }
 
-/** A preview, which is a plain projection with a LIMIT, fetches at most this many further offsets for their types. */
-const PREVIEW_INSPECTED_MAX = 100_000
 /** A scan that fetches this many offsets only for their types tells the user how to avoid that. */
 const INSPECTED_QUIETLY_MAX = 2_000_000
 
@@ -88,11 +104,6 @@ export function hiddenTopicNotices({ path, topic }: TopicReference, topics: read
   if (hidden === undefined || hidden.toLowerCase() === topic.toLowerCase()) return []
   const text = `${written} reads the topic "${topic}". To read the topic "${hidden}", write its name in double quotes`
   return [{ text, isLoss: false }]
-}
-
-export function previewNotice({ topic }: TopicReference): Notice {
-  const text = `The columns of ${identifier(topic)} are inferred from its first records. --full-scan infers them from all records`
-  return { text, isLoss: false }
 }
 
 /** Returns a notice for each partition in which an open transaction holds back records that the statement may need. */
@@ -137,6 +148,46 @@ export class TopicTables {
     return bindings
   }
 
+  async timesOf(binding: Binding, question: TimeQuestion & Reading): Promise<Times> {
+    const { references, snapshot } = binding
+    const { comparisons, typing, projection } = question
+    const isDecoded = references.some(({ view }) => view === 'topics' || view === 'latest')
+    const read = isDecoded ? snapshot.timeFields(projection) : []
+    const compared = read.filter((field) => comparisons.some((comparison) => involves(comparison, field)))
+    const asked = { differing: compared, all: read, none: [] }[typing]
+    const { types, alike } = await this.#decide(asked, { ...question, binding })
+    const notices = compared
+      .filter(({ path }) => !alike.has(path) && !types.has(path))
+      .map(({ path }) => ({
+        text: `The field ${path} of ${identifier(references[0]!.topic)} has dates or times, but the query compares them as text. Cast it with ::timestamptz, ::date or ::time`,
+        isLoss: false,
+      }))
+    return { types, areRead: read.length > 0, notices }
+  }
+
+  /** Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the fields in question. */
+  async #decide(
+    fields: readonly TimeField[],
+    question: TimeQuestion & Reading & { binding: Binding },
+  ): Promise<TimeDecision> {
+    const { binding, states, signal } = question
+    if (fields.length === 0 || binding.isFull || binding.isPartial) return await decideTimes(fields, question)
+    const { topic } = binding.references[0]!
+    const projection = new Set(fields.map(({ column }) => column))
+    const plan = fullPlan(states.get(topic)!.extent.ranges)
+    const options = { ...this.#options, plan, path: this.#newPath(), projection, isRaw: false }
+    using whole = await TopicSnapshot.take({ client: this.#options.client, topic, signal }, options)
+    const paths = new Set(fields.map(({ path }) => path))
+    return await decideTimes(
+      whole.timeFields(projection).filter(({ path }) => paths.has(path)),
+      question,
+    )
+  }
+
+  #newPath(): string {
+    return join(this.#options.directory, `${this.#fileCount++}.jsonl`)
+  }
+
   async #snapshotFor(reference: TopicReference, reading: Reading): Promise<Omit<Binding, 'references'>> {
     const { narrowing, projection, signal } = reading
     const { topic, view } = reference
@@ -150,8 +201,9 @@ export class TopicTables {
     const isCurrent = cached?.content === contentOf(full) && full.ranges.length > 0
     // A narrowed statement does not need the rejected records of the whole topic.
     const isUsable = isCurrent && (narrowing === null || !cached.snapshot.hasRejections)
-    if (isUsable && cached.snapshot.serves(projection)) return { snapshot: cached.snapshot, isPartial: false }
-    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection, full })
+    if (isUsable && cached.snapshot.serves(projection))
+      return { snapshot: cached.snapshot, isPartial: false, isFull: true }
+    const needs = narrowing === null ? null : this.#needsOf(view, { narrowing, projection })
     const plan = needs === null ? full : await narrowedPlan(source, { extent: extent.ranges, ...needs })
     const isFull = contentOf(plan) === contentOf(full)
     // The second scan of an unchanged topic reads all columns, so that later statements need no third.
@@ -159,31 +211,27 @@ export class TopicTables {
     cached?.snapshot[Symbol.dispose]()
     this.#snapshots.delete(key)
     this.#warnIfSlow(topic, plan)
-    const path = join(this.#options.directory, `${this.#fileCount++}.jsonl`)
-    const options = { ...this.#options, plan, path, projection: scanned, isRaw: view === 'raw' }
+    const options = { ...this.#options, plan, path: this.#newPath(), projection: scanned, isRaw: view === 'raw' }
     const snapshot = await TopicSnapshot.take(source, options)
     this.#snapshots.set(key, { content: contentOf(plan), snapshot })
     if (!snapshot.serves(projection)) return await this.#snapshotFor(reference, reading)
     const isPartial = !isFull && needs?.inference === 'sample'
-    if (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name))) return { snapshot, isPartial }
+    if (!isPartial || narrowing!.columns.every((name) => snapshot.hasColumn(name)))
+      return { snapshot, isPartial, isFull }
     return await this.#snapshotFor(reference, { ...reading, narrowing: null })
   }
 
-  #needsOf(
-    view: View,
-    { narrowing, projection, full }: { narrowing: Narrowing; projection: Projection; full: ScanPlan },
-  ): Needs {
+  #needsOf(view: View, { narrowing, projection }: { narrowing: Narrowing; projection: Projection }): Needs {
     const { condition, rowsMax, columns } = narrowing
     // Only the `topics` and `latest` views have columns that depend on the records.
     const readsFields =
       (view === 'topics' || view === 'latest') &&
       (projection === 'all' || columns.some((name) => !RECORD_COLUMNS.includes(name)))
-    const isLargePreview = view === 'topics' && offsetCountOf(full.fetched) - rowsMax > PREVIEW_INSPECTED_MAX
     return {
       condition: view === 'latest' ? withoutUpperBounds(condition) : condition,
       // The scan does not count the rows of the `latest` and `rejected` views.
       rowsMax: view === 'topics' || view === 'raw' ? rowsMax : Infinity,
-      inference: !readsFields ? 'rows' : this.#options.infersFromPart || isLargePreview ? 'sample' : 'topic',
+      inference: !readsFields ? 'rows' : this.#options.infersFromPart ? 'sample' : 'topic',
     }
   }
 

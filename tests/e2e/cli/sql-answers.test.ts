@@ -164,6 +164,54 @@ test('a query on messy JSON gives the answer of DuckDB on the same lines, or fai
   assert.ok(counts.equal > 8 * counts.failed)
 })
 
+/** In each list, some strings sort, compare or cast differently from their times. */
+const TIME_TEXTS = [
+  ['2026-05-01T23:30:00+09:00', '2026-05-01T20:00:00Z', '2026-05-01T22:00:00+02:00', '2026-05-01T23:00:00-05:00'],
+  ['2026-05-01T12:00:00.5Z', '2026-05-01T12:00:00Z', '2026-05-02T00:00:00Z', '2026-05-01T08:00:00Z'],
+  ['2026-05-01T08:00:00', '2026-05-01T20:00:00', '2026-05-01T12:00:00', '2026-05-02T00:00:00'],
+  ['2026-05-01 20:00:00.0', '2026-05-01 20:00:00.25', '2026-05-01 20:00:00.00', '2026-05-02 00:00:00.0'],
+  ['2026-10-01', '2026-5-2', '2026-05-02', '2026-05-01'],
+  ['12:00:00', '9:30:00', '09:30:00.0', '23:00:00'],
+  ['2026-05-01T23:30:00+09:00', '2026-05-01T20:00:00Z', 'unknown', '2026-05-01T20:00:00.000Z'],
+]
+const TIME_QUERIES = [
+  ...[`> '2026-05-01 12:00:00'`, `<= '2026-05-02'`, `= '2026-05-01 20:00:00'`, `= date '2026-05-02'`, `< '10:00'`]
+    .concat(`between '2026-05-01' and '2026-05-02'`, `not in ('2026-05-02')`, `> now() - interval 900 year`)
+    .map((test) => `select id from TABLE where t ${test}`),
+  `select id from TABLE where '2026-05-01 12:00:00' < o.list[1]`,
+  'select id from TABLE where t = (select max(t) from TABLE)',
+  'select id from TABLE where t < o.other',
+  'select id from TABLE order by t, id',
+  'select id from (select id, coalesce(t, null) as u from TABLE) order by u desc, id',
+  'select id from (select o.other, id from TABLE order by 1, 2 limit 2)',
+  'select id from (select * from TABLE order by all limit 1)',
+  'select count(distinct t), arg_max(id, t) from TABLE',
+  'select count(*) from (select t from TABLE union select o.other from TABLE)',
+  'select count(*) from TABLE a join TABLE b using (t)',
+  'select rank() over (order by t) from TABLE order by id',
+  'select t::date from TABLE',
+  `select date_trunc('day', t), count(*) from TABLE group by 1 order by 1`,
+]
+
+for (const texts of TIME_TEXTS) {
+  test(`a query on the JSON times ${texts} gives the answer of DuckDB`, async () => {
+    await duckdb.run(`set TimeZone = 'UTC'`)
+    await session.run(`set TimeZone = 'UTC'`, { signal })
+    const lines = texts.map((t, id) => JSON.stringify({ t, id, o: { list: [t], other: texts.at(id - 1) } }))
+    const topic = await topicOf(lines)
+    writeFileSync(directory.of(`${topic}.jsonl`), lines.join('\n'))
+    await duckdb.run(`create or replace view reference as from read_ndjson('${directory.of(`${topic}.jsonl`)}')`)
+    let compared = 0
+    for (const query of TIME_QUERIES) {
+      const [own, reference] = await answersOf(query, topic)
+      if (reference instanceof Error) continue
+      assert.deepEqual(own, reference, query)
+      compared++
+    }
+    assert.ok(compared > TIME_QUERIES.length / 2, `${compared}`)
+  })
+}
+
 const ZONES = ['UTC', 'Asia/Tokyo', 'America/St_Johns', 'Pacific/Kiritimati']
 const TIME_TYPE = /^(TIMESTAMP(TZ)?|DATE)$/
 /** Each query has these expressions for each column `X` whose type matches. Only those for times depend on the time zone. */

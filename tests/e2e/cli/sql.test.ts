@@ -174,43 +174,43 @@ test('an integer beyond 64 bits is divided as an integer', async () => {
   assert.deepEqual(await csv('select h // 2 as half from hashes'), ['half', '9223372036854775807', '0'])
 })
 
-test('warns if a query compares or sorts times as text', async () => {
+test('a JSON time keeps its text, unless the answer needs its type', async () => {
   await fill('visits', [
-    '{"seen":"2026-05-01T10:00:00Z","page":"a","stays":[{"until":"9:30:00"}]}',
-    '{"seen":"2026-05-01T23:30:00+09:00","page":"b"}',
+    '{"seen":"2026-05-01T20:00:00Z","left":"2026-05-01T21:00:00Z","day":"02-05-2026"}',
+    '{"seen":"2026-05-01T23:30:00+09:00","left":"2026-05-01T15:00:00Z","day":"01-06-2026"}',
   ])
-  const isWarned = async (query: string) => (await csv(query))[0]!.includes('compares them as text')
-  for (const query of [
-    `select page from visits where seen > '2026-05-01 12:00:00'`,
-    `select page from visits v where v.Seen between '2026-05-01' and '2026-05-02'`,
-    'select max(seen) from visits',
-    'select min(stays[1].until) from visits',
-    'from visits order by seen',
-    'select lag(page) over (order by seen) from visits',
-  ]) {
-    assert.ok(await isWarned(query), query)
+  const answers = {
+    'select seen from visits limit 1': '2026-05-01T20:00:00Z',
+    'select max("left") from visits': '2026-05-01T21:00:00Z',
+    [`select "left" from visits where "left" > '2026-05-01' order by 1 limit 1`]: '2026-05-01T15:00:00Z',
+    [`select seen from visits where seen like '%+09:00'`]: '2026-05-01T23:30:00+09:00',
+    [`select min(seen[:10]) from visits where seen >= '2026-05'`]: '2026-05-01',
+    'select max(seen) from visits': '2026-05-01 20:00:00+00',
+    'select max(seen) from visits where _offset = 0': '2026-05-01 20:00:00+00',
+    'select max(hour("left")) from visits': '21',
   }
-  for (const query of ['select seen from visits order by page', 'select max(seen::timestamptz) from visits'])
-    assert.ok(!(await isWarned(query)), query)
+  for (const [query, answer] of Object.entries(answers)) assert.deepEqual((await csv(query)).slice(1), [answer], query)
+  for (const query of ['select max(day) from visits', `select max(seen) from visits where seen like '2%'`])
+    assert.match((await csv(query))[0]!, /compares them as text/, query)
+  assert.match(await ottla(['sql', 'select hour(seen), nothing from visits'], { code: 1 }), /"nothing" not found/)
 })
 
-test('a preview of a large topic fetches only its start, and says so', async () => {
+test('a LIMIT does not change the types of a large topic, unless the scan is partial', async () => {
   await createTopics(client, [{ name: 'large', partitions: 1 }])
   const records = Array.from({ length: 10_000 }, () => ({ value: `{"n":1,"pad":"${'x'.repeat(60)}"}` }))
   for (let i = 0; i < 11; i++) await producer.sendBatch('large', records)
   await producer.send('large', { value: '{"n":0.5}' })
   let fetched = 0
-  const notices: string[] = []
-  using session = await openSession({
+  using partial = await openSession({
+    infersFromPart: true,
     onProgress: ({ records }) => {
       fetched = records
     },
-    onNotice: (text) => notices.push(text),
   })
-  assert.deepEqual(await rowsOf(session, 'select n from large limit 1'), [['1']])
+  assert.deepEqual(await rowsOf(partial, 'select n from large limit 1'), [['1']])
   assert.ok(fetched < 50_000, `${fetched}`)
-  assert.match(notices.join(), /columns of "large" are inferred from its first records/)
-  assert.deepEqual(await rowsOf(session, 'select n from large where _offset = 0 limit 1'), [['1.0']])
+  using session = await openSession({})
+  assert.deepEqual(await rowsOf(session, 'select n from large limit 1'), [['1.0']])
 })
 
 test('NaN or a repeated name in a field that the query does not read has no effect', async () => {

@@ -35,6 +35,17 @@ export interface SyntaxNode {
   readonly function?: SyntaxNode
   readonly function_name?: string
   readonly arguments?: readonly { readonly expression: SyntaxNode }[]
+  readonly type_expr?: { readonly type_name?: string }
+  readonly group_expressions?: readonly SyntaxNode[]
+  readonly distinct_on_targets?: readonly SyntaxNode[]
+  /** Whether an aggregate has DISTINCT. */
+  readonly distinct?: boolean
+  readonly partitions?: readonly SyntaxNode[]
+  readonly setop_type?: string
+  readonly setop_all?: boolean
+  readonly case_checks?: readonly { readonly then_expr: SyntaxNode }[]
+  readonly else_expr?: SyntaxNode
+  readonly subquery?: { readonly node: SyntaxNode }
   readonly literal?: { readonly kind: string; readonly text?: string }
 }
 

@@ -108,10 +108,6 @@ export class RowWriter {
     return columnsOf(this.#row)
   }
 
-  timeTextFields(): string[] {
-    return this.#row.timeTextFields()
-  }
-
   /** Declares the columns of an empty topic from the subject TOPIC-value. */
   async declareLatestSchema(): Promise<void> {
     await this.#values.loadSubject()

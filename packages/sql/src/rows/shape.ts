@@ -188,14 +188,6 @@ export class Shape {
     return [...this.fields.values()].sort((a, b) => a.partition - b.partition || a.sequence - b.sequence)
   }
 
-  /** The names of the fields, at any depth, that have dates or times as text. */
-  timeTextFields(): string[] {
-    const own = [...this.fields.values()].flatMap(({ name, shape }) =>
-      shape.hasTimeText ? name : shape.timeTextFields(),
-    )
-    return [...own, ...(this.#items?.timeTextFields() ?? [])]
-  }
-
   /** The shape of the values of this object if it is read as a map. */
   mapValues(): Shape {
     const merged = new Shape(Shape.row().#table, this.#depth + 1)

@@ -1,6 +1,6 @@
 /**
  * Derives the names and SQL types of a table's columns from their shapes. For JSON, the types are those that DuckDB infers for a file,
- * except that strings are never read as dates, and that numbers become decimals if a double would round them.
+ * except that strings are read as dates only on request (text-times.ts), and that numbers become decimals if a double would round them.
  */
 import { identifier } from '../query/sql-text.ts'
 import { type Field, KIND, type Shape } from './shape.ts'
@@ -80,12 +80,29 @@ function baseName(field: string): string {
   return field.replaceAll('\0', '_') || '_'
 }
 
-function sqlTypeOf(shape: Shape): SqlType {
+/** A string that looks like a time, and the steps to it from its column. A step is the name of a field, or null for the items of a list. */
+export interface TimeText {
+  readonly steps: readonly (string | null)[]
+  readonly shape: Shape
+}
+
+export function timeTextsIn(shape: Shape, steps: TimeText['steps'] = []): TimeText[] {
+  if (shape.kinds === KIND.text) return shape.hasTimeText === true ? [{ steps, shape }] : []
+  const items = shape.kinds === KIND.list ? shape.items() : null
+  if (items !== null) return timeTextsIn(items, [...steps, null])
+  if (shape.kinds !== KIND.struct || !sqlTypeOf(shape).type.startsWith('STRUCT')) return []
+  return shape.orderedFields().flatMap((field) => timeTextsIn(field.shape, [...steps, field.name]))
+}
+
+/** `times` has the types of the strings that are read as times. */
+export function sqlTypeOf(shape: Shape, times?: ReadonlyMap<Shape, string>): SqlType {
+  const time = times?.get(shape)
+  if (time !== undefined) return { ...scalar(time), spooled: 'VARCHAR' }
   const { kinds } = shape
   const items = kinds === KIND.list ? shape.items() : null
-  if (items !== null) return around(sqlTypeOf(items), (item) => `${item}[]`)
+  if (items !== null) return around(sqlTypeOf(items, times), (item) => `${item}[]`)
   if (shape.kinds & KIND.json) return scalar('JSON')
-  if (kinds !== 0 && (kinds & ~OBJECTS) === 0) return objectType(shape)
+  if (kinds !== 0 && (kinds & ~OBJECTS) === 0) return objectType(shape, times)
   const type = SCALAR_TYPES.find(([covered]) => (kinds & ~covered) === 0)?.[1]
   if (type !== undefined) return scalar(type, shape.hasLostNanos ? ['truncated'] : [])
   if ((kinds & ~NUMBERS) === 0) return exactType(shape) ?? scalar('DOUBLE', ['rounded'])
@@ -100,7 +117,7 @@ function around({ type, spooled, caveats }: SqlType, wrap: (item: string) => str
   return { type: wrap(type), spooled: wrap(spooled), caveats }
 }
 
-function objectType(shape: Shape): SqlType {
+function objectType(shape: Shape, times?: ReadonlyMap<Shape, string>): SqlType {
   const fields = shape.orderedFields()
   if (shape.kinds === KIND.struct && fields.length === 0) return scalar('JSON')
   const names = new Set(fields.map(({ name }) => name.toLowerCase()))
@@ -110,7 +127,7 @@ function objectType(shape: Shape): SqlType {
     const map = around(sqlTypeOf(shape.mapValues()), (value) => `MAP(VARCHAR, ${value})`)
     if (!canBeStruct || !map.caveats.includes('mixed')) return map
   }
-  const members = fields.map(({ name, shape }) => ({ name, ...sqlTypeOf(shape) }))
+  const members = fields.map(({ name, shape }) => ({ name, ...sqlTypeOf(shape, times) }))
   const struct = (of: 'type' | 'spooled'): string =>
     `STRUCT(${members.map((member) => `${identifier(member.name)} ${member[of]}`).join(', ')})`
   const caveats = [...new Set(members.flatMap(({ caveats }) => caveats))]
