@@ -48,6 +48,7 @@ const CONNECT_TYPES = new Map<unknown, ConnectType>([
   ['io.debezium.time.IsoTimestamp', { stored: 'string', temporal: 'local' }],
 ])
 
+export const DECIMAL = 'org.apache.kafka.connect.data.Decimal'
 /** A record of a `scale` and an unscaled `value`, for a column such as PostgreSQL's `numeric` without a precision. */
 export const VARIABLE_DECIMAL = 'io.debezium.data.VariableScaleDecimal'
 /** The fields in which Debezium writes nanoseconds since the Unix epoch as a plain long, also after its transformation that flattens events. */

@@ -177,7 +177,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     const own = await this.#ownOf({ topic, part }, 'read')
     const { kind } = own
     // JSON can be decoded without the writer schema, so no registry request is needed.
-    if (kind.type === 'JSON') return kind.reader(NO_SCHEMA)
+    if (kind.type === 'JSON' && this.#parts.codec.connectTypes !== true) return kind.reader(NO_SCHEMA)
     const response = await this.#responseById(path, this.#lookupSubject({ topic, part }, own), 'read').catch(
       (error: unknown) => {
         if (!(error instanceof SchemaRegistryError) || error.code !== 'unknown') throw error

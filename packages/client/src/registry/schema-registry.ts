@@ -119,10 +119,13 @@ export class SchemaRegistry {
     return this.#format('AVRO', isPlain ? JSON.stringify(schema) : schema, options)
   }
 
-  /** Returns a JSON Schema format. Values are validated when they are sent and, if a schema is given, when they are read. */
+  /**
+   * Returns a JSON Schema format. Values are validated when they are sent and, if a schema is given, when they are read. `longs` and
+   * `bigints` apply only with `connectTypes`.
+   */
   json<T = unknown>(
     schema: SchemaSource = 'latest',
-    options: RegistryFormatOptions = {},
+    options: Omit<AvroOptions, 'decimalPrefix'> = {},
   ): AsyncFormat<T> & LateFormat<T> {
     return this.#format('JSON', schema, options)
   }

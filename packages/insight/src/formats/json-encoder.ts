@@ -20,7 +20,11 @@ export function jsonEncoder(
 ): JsonEncoder {
   const protobuf = () => registry.protobuf(id, { input: 'json', ...(message === undefined ? {} : { message }) })
   const format =
-    type === 'JSON' ? registry.json(id) : type === 'PROTOBUF' ? protobuf() : registry.avro(id, { input: 'json' })
+    type === 'JSON'
+      ? registry.json(id, { input: 'json' })
+      : type === 'PROTOBUF'
+        ? protobuf()
+        : registry.avro(id, { input: 'json' })
   const parse = type === 'JSON' ? parseVerbatim : parseExact
   return async (json, part) => {
     const value = parse(json)

@@ -255,7 +255,7 @@ export function unreadable(reasonCode: ReasonCode, reason: string): Unreadable {
 
 export async function decoderOf({ type, text, references }: RegisteredSchema): Promise<SchemaDecoder | Unreadable> {
   try {
-    if (type === 'JSON') return { as: 'json', read: jsonOf }
+    if (type === 'JSON') return { as: 'json', read: await jsonDecoder(text) }
     if (type === 'AVRO') return { as: 'avro', read: await avroDecoder(text, references) }
     if (type === 'PROTOBUF') return { as: 'protobuf', read: await protobufDecoder(text, references) }
     return unreadable('schema-unreadable', `Schemas of type ${type} are not supported`)
@@ -273,6 +273,21 @@ function jsonOf(bytes: Buffer): string {
   const text = bytes.toString()
   JSON.parse(text)
   return text
+}
+
+/** Shows the logical types of Confluent's JsonSchemaConverter. Other values, and bytes in base64, are shown as they are stored. */
+async function jsonDecoder(schema: string): Promise<SchemaDecoder['read']> {
+  const type = (await import('@ottla/schemas/connect-schema')).logicalTypeOf(schema)
+  if (type === null) return jsonOf
+  const values = new ConnectJson({ ...jsonMaker, bytes: (value) => `"${value.toString('base64')}"` })
+  return (bytes) => {
+    const text = jsonOf(bytes)
+    try {
+      return values.convert(type, text)
+    } catch {
+      return text
+    }
+  }
 }
 
 export async function avroDecoder(

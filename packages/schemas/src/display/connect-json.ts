@@ -5,13 +5,13 @@
 import { isUtf8 } from 'node:buffer'
 import { type AvroType, type PrimitiveType, parseAvro, type RecordType } from '../avro/avro-schema.ts'
 import { FormatError } from '../byte-reader.ts'
-import { VARIABLE_DECIMAL, variableDecimal } from '../connect-types.ts'
+import { DECIMAL, VARIABLE_DECIMAL, variableDecimal } from '../connect-types.ts'
 import { decimalFromText } from '../decimal-text.ts'
 import type { ValueMaker } from '../value-maker.ts'
 import { WrittenNumber } from '../written-number.ts'
 
 /** A schema of Connect, as JsonConverter writes it. */
-interface ConnectSchema {
+export interface ConnectSchema {
   readonly type: string
   readonly optional: boolean
   readonly name?: string
@@ -21,6 +21,8 @@ interface ConnectSchema {
   readonly items?: ConnectSchema
   readonly keys?: ConnectSchema
   readonly values?: ConnectSchema
+  /** Whether the schema is known to store a decimal as a number. */
+  readonly isNumeric?: boolean
 }
 
 export interface Envelope<T> {
@@ -35,7 +37,6 @@ const START = Buffer.from('{"schema":{"type":')
 const SCHEMA_AT = '{"schema":'.length
 const SEPARATOR = '},"payload":'
 const SCHEMAS_MAX = 100
-const DECIMAL = 'org.apache.kafka.connect.data.Decimal'
 const PRIMITIVES = new Map(
   Object.entries({ int8: 'int', int16: 'int', int32: 'int', int64: 'long', float: 'float', double: 'double' }),
 )
@@ -69,10 +70,15 @@ export class ConnectJson<T> {
   }
 
   #compile(schema: string): AvroType {
-    const type = parseAvro(JSON.stringify(avroSchemaOf(JSON.parse(schema), 'Value')))
+    const type = avroTypeOf(JSON.parse(schema))
     if (this.#types.size >= SCHEMAS_MAX) this.#types.clear()
     this.#types.set(schema, type)
     return type
+  }
+
+  /** Converts JSON text whose schema is known. Throws if the two do not match. */
+  convert(type: AvroType, json: string): T {
+    return this.#value(type, parseExact(json))
   }
 
   #value(type: AvroType, value: unknown): T {
@@ -101,8 +107,13 @@ export class ConnectJson<T> {
     check(present.length === Object.keys(value).length)
     return this.#make.map(
       present.map(({ name }) => name),
-      present.map(({ name, type }) => this.#value(type, value[name])),
+      present.map(({ name, type }) => this.#forField(name).#value(type, value[name])),
     )
+  }
+
+  #forField(name: string): ConnectJson<T> {
+    const make = this.#make.forField?.(name) ?? null
+    return make === null ? this : new ConnectJson(make)
   }
 
   #primitive({ kind, logical, temporal }: PrimitiveType, value: unknown): T {
@@ -123,6 +134,10 @@ export class ConnectJson<T> {
     check(typeof value === kind)
     return typeof value === 'string' ? make.string(value) : make.boolean(value === true)
   }
+}
+
+export function avroTypeOf(schema: ConnectSchema): AvroType {
+  return parseAvro(JSON.stringify(avroSchemaOf(schema, 'Value')))
 }
 
 /** `path` makes the name of each record unique. */

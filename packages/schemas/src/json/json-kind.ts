@@ -4,10 +4,20 @@
  */
 import { msOfDate } from '@ottla/base/time'
 import { type ByteReader, FormatError } from '../byte-reader.ts'
+import { avroTypeOf, ConnectJson } from '../display/connect-json.ts'
 import { hasProperties, isInstance, tagOf } from '../exact-values.ts'
+import { plainValuesOf } from '../plain-values.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
-import { type Decode, type KindOptions, NO_PLACE, type SchemaKind, type SchemaWriter } from '../schema-kind.ts'
+import {
+  compiled,
+  type Decode,
+  type KindOptions,
+  NO_PLACE,
+  type SchemaKind,
+  type SchemaWriter,
+} from '../schema-kind.ts'
 import { errorWithin, ValueError, wrongType } from '../value-error.ts'
+import { connectSchemaOf, storedValue } from './connect-schema.ts'
 import { JsonValidator } from './json-validator.ts'
 
 /** Matches number literals that may lose precision. A double holds any literal with up to 15 digits and an exponent of up to two digits. */
@@ -26,15 +36,19 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 export class JsonKind implements SchemaKind {
   readonly type = 'JSON'
   readonly #validator: JsonValidator | null
+  readonly #options: KindOptions
 
-  constructor({ wanted }: KindOptions) {
-    this.#validator = wanted === null ? null : new JsonValidator(wanted)
+  constructor(options: KindOptions) {
+    this.#options = options
+    this.#validator = options.wanted === null ? null : new JsonValidator(options.wanted)
   }
 
   writer(schema: RegisteredSchema): SchemaWriter {
     const validator = new JsonValidator(schema)
+    const { input = 'values', connectTypes = input === 'json' } = this.#options
+    const connect = connectTypes ? connectSchemaOf(schema.text) : null
     const encode = (value: unknown): Buffer => {
-      const text = stringifyExactly(value)
+      const text = stringifyExactly(connect === null ? value : storedValue(connect, value, input))
       // Validate the value as consumers will see it, where a Date is a string.
       validator.check(JSON.parse(text))
       return Buffer.from(text)
@@ -42,8 +56,17 @@ export class JsonKind implements SchemaKind {
     return { recordName: validator.title, place: NO_PLACE, encode }
   }
 
-  /** The writer schema is not needed to read JSON. */
-  reader(): Decode {
+  /** The writer schema is needed only for `connectTypes`. */
+  reader(written?: RegisteredSchema): Decode {
+    const connect = this.#options.connectTypes === true && written !== undefined ? connectSchemaOf(written.text) : null
+    if (connect !== null) {
+      const [type, values] = [compiled(() => avroTypeOf(connect)), new ConnectJson(plainValuesOf(this.#options))]
+      return (_head: ByteReader, body: ByteReader) => {
+        const text = UTF8.decode(body.take(body.left))
+        this.#validator?.check(JSON.parse(text))
+        return values.convert(type, text)
+      }
+    }
     return (_head: ByteReader, body: ByteReader) => {
       const value = parseExactly(UTF8.decode(body.take(body.left)))
       this.#validator?.check(value)

@@ -4,6 +4,7 @@ import { SchemaRegistryError } from '@ottla/client/errors'
 import { contextPrefixOf, fetchSchema, type RegistryConnection, schemaOf } from '@ottla/client/registry'
 import { type ByteReader, FormatError, type RegisteredSchema, type ValueMaker } from '@ottla/schemas'
 import { type AvroType, avroReader, parseAvro } from '@ottla/schemas/avro'
+import { logicalTypeOf } from '@ottla/schemas/connect-schema'
 import { ConnectJson } from '@ottla/schemas/display'
 import { evolved, namesOf, withRenamedFields } from './avro-evolution.ts'
 import { type Decoded, decodedValues } from './decoded-values.ts'
@@ -19,7 +20,7 @@ export interface RegistrySource extends Pick<RegistryConnection, 'requestObject'
 }
 
 /**
- * Decodes a value. Returns raw bytes for JSON Schema. For Avro and Protobuf, the columns are declared, and the result has them as its
+ * Decodes a value. Returns raw bytes for JSON Schema without logical types. Otherwise, the columns are declared, and the result has them as its
  * members.
  */
 export type Decoder = (head: ByteReader, body: ByteReader) => Decoded | Buffer
@@ -38,6 +39,7 @@ const VALUE_COLUMN = '_value'
 export const PAYLOAD_COLUMN = 'payload'
 /** Limits the schema lookups of a scan. Otherwise, each binary value that happens to start with a zero byte would cause a request. */
 const SCHEMAS_MAX = 2_000
+const UTF8 = new TextDecoder('utf-8', { fatal: true })
 
 export class SchemaDecoders {
   /** The reason why the default registry could not be used. */
@@ -125,12 +127,24 @@ export class SchemaDecoders {
     if (schema.type === 'AVRO') return await this.#avro(schema, contextIn(response), declaresNow)
     if (schema.type === 'PROTOBUF') return await this.#protobuf(schema, declaresNow)
     if (schema.type !== 'JSON') throw new FormatError(`its type ${schema.type} is not supported`)
+    const logical = logicalTypeOf(schema.text)
+    if (logical !== null) return this.#connectJson(logical, declaresNow)
     const declare = this.#oncePerPartition((row) => declareJson(row, schema))
     if (declaresNow) declare()
     return (_head, body) => {
       declare()
       return body.take(body.left)
     }
+  }
+
+  /** Decodes the values of Confluent's JsonSchemaConverter, if their schema has logical types. */
+  #connectJson(type: AvroType, declaresNow: boolean): Decoder {
+    const { keepsNanos } = this.#options
+    const record = type.kind === 'union' ? type.branches[1]! : type
+    const names = record.kind === 'record' && !record.isDecimal ? record.fields.map(({ name }) => name) : VALUE_COLUMN
+    const asRow = this.#rowMaker(names, (shape) => declareAvro(shape, record, { keepsNanos, outer: [] }))
+    if (declaresNow) asRow('null')
+    return (_head, body) => asRow(this.#envelopes.convert(record, UTF8.decode(body.take(body.left))))
   }
 
   async #avro(schema: RegisteredSchema, context: string | null, declaresNow: boolean): Promise<Decoder> {
