@@ -17,6 +17,7 @@ import {
   last,
   type Stream,
   StreamsApp,
+  type StreamsAppOptions,
   session,
   sum,
   topN,
@@ -50,9 +51,9 @@ async function inBatch(events: readonly Event[], queries: readonly string[]): Pr
   return results
 }
 
-/** The second application reads the final results of the first. Both have the default options. */
-function chained(): StreamsApp[] {
-  const [upstream, downstream] = [new StreamsApp({ id: 'upstream' }), new StreamsApp({ id: 'downstream' })]
+/** The second application reads the final results of the first. */
+function chained(options: Partial<StreamsAppOptions> = {}): StreamsApp[] {
+  const [upstream, downstream] = [new StreamsApp({ id: 'upstream', ...options }), new StreamsApp({ id: 'downstream' })]
   const totals = upstream
     .stream(EVENTS, { time: ({ ms }) => ms })
     .groupBy(({ name }) => name)
@@ -138,6 +139,48 @@ for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
     ])
     assert.ok(expected!.length > 5)
     assert.deepEqual(run.results.filter((row) => Number.parseInt(row, 10) < run.endMs).sort(), expected)
+  })
+}
+
+for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
+  test(`the last result of each window equals a batch computation if partitions upload in turns, and one is empty (seed ${seed})`, async () => {
+    const random = seededRandom(seed)
+    const events: Event[] = []
+    const results = new Map<string, string>()
+    let endMs = 0
+    await RuntimeFixture.run(async (fixture) => {
+      const { time } = fixture.broker
+      await createTopics(fixture.client, [{ name: EVENTS.name, partitions: 3 }, { name: TOTALS.name }])
+      const start = () => chained({ partitionWait: '2s' })[0]!.start(fixture.options(`${random.below(2)}`))
+      let running = await start()
+      await using producer = new Producer(fixture.client)
+      const nextMs = [time.wallMs(), time.wallMs()]
+      for (const partition of [0, 1, 0, 1]) {
+        await time.sleep(partition === 0 ? 5000 : 1)
+        const count = events.length
+        for (; nextMs[partition]! < time.wallMs(); nextMs[partition]! += 1 + random.below(900))
+          events.push({
+            id: events.length,
+            name: `user ${random.below(6)}`,
+            amount: 1 + random.below(99),
+            ms: nextMs[partition]!,
+          })
+        await Promise.all(events.slice(count).map((value) => EVENTS.send(producer, { partition, value })))
+        if (random.below(2) === 0) running = await running.close().then(start)
+        await time.sleep(9000)
+      }
+      await running.close()
+      endMs = nextMs[0]! - (nextMs[0]! % 2000) - 2000
+      const assignments = [{ topic: TOTALS.name, partition: 0, from: 'beginning', until: 'end' } as const]
+      await using reader = await AssignedConsumer.open(fixture.client, { assignments, isolation: 'read_committed' })
+      const all = (await Array.fromAsync(reader.records())).filter(({ timestampMs }) => timestampMs < endMs)
+      for (const { key, value, timestampMs } of all) results.set(`${key},${timestampMs}`, String(value))
+      assert.ok(all.length > results.size, 'some results are corrections')
+    })
+    const [expected] = await inBatch(events, [
+      `SELECT name, ms - ms % 2000 + 1999, sum(amount) FROM events WHERE ms < ${endMs} GROUP BY 1, 2`,
+    ])
+    assert.deepEqual(Array.from(results, String).sort(), expected)
   })
 }
 

@@ -8,7 +8,7 @@ import { type Flow, Graph } from './dsl/graph.ts'
 import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
-import { type Duration, positiveMs } from './duration.ts'
+import { type Duration, durationMs, positiveMs } from './duration.ts'
 import { idlenessOf } from './legacy/deprecated-options.ts'
 import type { TimeOptions } from './operators/operator.ts'
 import { Instance } from './runtime/instance.ts'
@@ -18,6 +18,7 @@ import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
 const PARTITION_WAIT_MS = 30_000
+const CORRECTION_PERIOD_MS = 24 * 3_600_000
 const FUTURE_TOLERANCE_MS = 3_600_000
 
 export interface StreamsAppOptions {
@@ -31,6 +32,11 @@ export interface StreamsAppOptions {
    * partitions. Event time never passes the newest record. Default: 30 s.
    */
   readonly partitionWait?: Duration | 'forever'
+  /**
+   * How far, in event time, a quiet partition may fall behind the others and still correct the windows and joins that closed without it.
+   * Their state is kept until it has caught up, or for this long. Default: 24 h.
+   */
+  readonly correctionPeriod?: Duration
   /**
    * Advances the event time of a partition with the wall clock once it has had no records for this long, so that windows close and timers
    * fire without input. Records that a producer delivers after a longer pause are then late, and are dropped. Replaces `partitionWait`.
@@ -58,6 +64,7 @@ export class StreamsApp {
     checkOptions('StreamsApp', options, [
       'id',
       'partitionWait',
+      'correctionPeriod',
       'advanceByClockAndDropLateAfter',
       'futureTolerance',
       'idle',
@@ -149,10 +156,21 @@ function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
     (one) => options[one] !== undefined,
   )
   if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
+  const idleness = idlenessIn(options)
+  // Advancing by the clock gives up on a quiet partition, so it leaves nothing to correct.
+  if (idleness.usesClock && options.correctionPeriod !== undefined)
+    throw new TypeError(`StreamsApp takes only one of the options ${names[0]} and correctionPeriod`)
+  const { correctionPeriod = idleness.usesClock ? 0 : CORRECTION_PERIOD_MS } = options
+  return { ...idleness, correctionMs: durationMs(correctionPeriod, 'correctionPeriod'), futureMsMax }
+}
+
+function idlenessIn(options: StreamsAppOptions): Pick<TimeOptions, 'idleMs' | 'usesClock'> {
   const { partitionWait = PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait, idle } = options
-  if (idle !== undefined) return { ...idlenessOf(idle), futureMsMax }
+  if (idle !== undefined) return idlenessOf(idle)
   if (clockWait !== undefined)
-    return { idleMs: positiveMs(clockWait, 'advanceByClockAndDropLateAfter'), usesClock: true, futureMsMax }
-  const idleMs = partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait')
-  return { idleMs, usesClock: false, futureMsMax }
+    return { idleMs: positiveMs(clockWait, 'advanceByClockAndDropLateAfter'), usesClock: true }
+  return {
+    idleMs: partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait'),
+    usesClock: false,
+  }
 }

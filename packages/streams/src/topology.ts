@@ -232,6 +232,8 @@ export interface ChannelUpdate {
   readonly topic: string
   readonly channel: number
   readonly watermarkMs: number
+  /** The watermark without passing any idle input. */
+  readonly settledMs: number
   readonly status: ChannelStatus
   /** Whether a record may have several events. */
   readonly packsEvents: boolean

@@ -113,7 +113,21 @@ function analyze(
       return inputsOf(group).length === 1 && !operatorsOf(group).some(({ needsSingleEvents }) => needsSingleEvents)
     },
     inputsBefore: (topic) => inputsOf(writersOf(topic)).map(({ reads }) => reads),
+    feedsState: (port) => feedsState(port, nodes),
   }
+}
+
+/** This also follows the topics that the application both writes and reads. */
+function feedsState({ node, index }: Port, nodes: readonly Node[]): boolean {
+  const reached = new Set<Node>(
+    operatorsOf(nodes).filter(({ parents }) => parents.some((port) => port.node === node && port.index === index)),
+  )
+  for (const from of reached) {
+    const follows = (one: Node): boolean =>
+      'reads' in one ? 'parents' in from && from.writes === one.reads : parentsOf(one).includes(from)
+    for (const one of nodes.filter(follows)) reached.add(one)
+  }
+  return operatorsOf([...reached]).some(({ store }) => store !== undefined)
 }
 
 interface TaskPlan {
@@ -160,7 +174,7 @@ function createTask(nodes: readonly Node[], { context, facts, time }: TaskPlan &
     else inputs.unshift(node.createInput(scope, outputs, facts))
   }
   // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
-  for (const receiver of absent) receiver.advance(Infinity, null)
+  for (const receiver of absent) receiver.advance(Infinity, null, Infinity)
   return new StreamTask(scope, inputs, { roots, count: nodes.length })
 }
 

@@ -16,6 +16,8 @@ export interface InputTime {
   watermarkMs: number
   /** The wall-clock time up to which the input is confirmed to be idle, or null if it is active. */
   idleAsOfMs: number | null
+  /** The watermark without passing any idle input. It is never above `watermarkMs`. */
+  settledMs: number
 }
 
 export class CombinedTime {
@@ -28,7 +30,9 @@ export class CombinedTime {
    */
   of(inputs: readonly InputTime[], readMs: number): InputTime {
     let [activeMs, idleMs, confirmedMs, newestMs] = [Infinity, Infinity, Infinity, -Infinity]
-    for (const { watermarkMs, idleAsOfMs } of inputs) {
+    let settledMs = Infinity
+    for (const { watermarkMs, idleAsOfMs, settledMs: ownMs } of inputs) {
+      settledMs = Math.min(settledMs, ownMs)
       if (watermarkMs !== Infinity) newestMs = Math.max(newestMs, watermarkMs)
       if (idleAsOfMs === null) activeMs = Math.min(activeMs, watermarkMs)
       else {
@@ -37,9 +41,9 @@ export class CombinedTime {
       }
     }
     this.#record(newestMs, readMs)
-    if (confirmedMs === Infinity) return { watermarkMs: activeMs, idleAsOfMs: null }
+    if (confirmedMs === Infinity) return { watermarkMs: activeMs, idleAsOfMs: null, settledMs }
     const watermarkMs = Math.min(activeMs, Math.max(idleMs, this.reachedBy(confirmedMs)))
-    return { watermarkMs, idleAsOfMs: activeMs === Infinity ? confirmedMs : null }
+    return { watermarkMs, idleAsOfMs: activeMs === Infinity ? confirmedMs : null, settledMs }
   }
 
   /** The highest event time that any input is known to have reached by a wall-clock time. */

@@ -59,7 +59,7 @@ class ExpiringRows extends TimedOperator implements Receiver {
   #forwardedMs = 0
 
   constructor(scope: Scope, options: ExpiryOptions) {
-    super(scope, options.name, 0)
+    super(scope, { name: options.name, graceMs: 0, corrects: false })
     this.#options = options
   }
 
@@ -107,7 +107,7 @@ class ExpiringRows extends TimedOperator implements Receiver {
 
   protected forward(_timeMs: number, idleAsOfMs: number | null): void {
     this.#forwardedMs = Math.max(this.#forwardedMs, this.watermarkMs)
-    this.#options.writer.advance(this.inputWatermarkMs, idleAsOfMs)
+    this.forwardInputTime(this.#options.writer, idleAsOfMs)
   }
 
   /** A quiet table must not hold back the operators after it until its last row has expired. */

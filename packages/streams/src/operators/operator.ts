@@ -20,7 +20,7 @@ export function changed(item: Item, key: unknown, value: unknown): Item {
 
 /** An operator that acts on each record and forwards event time. */
 export function relay(next: Receiver, push: (item: Item) => void): Receiver {
-  return { push, advance: (watermarkMs, idleAsOfMs) => next.advance(watermarkMs, idleAsOfMs) }
+  return { push, advance: (watermarkMs, idleAsOfMs, settledMs) => next.advance(watermarkMs, idleAsOfMs, settledMs) }
 }
 
 export function fanOut(receivers: readonly Receiver[]): Receiver {
@@ -29,8 +29,8 @@ export function fanOut(receivers: readonly Receiver[]): Receiver {
     push(item) {
       for (const receiver of receivers) receiver.push(item)
     },
-    advance(watermarkMs, idleAsOfMs) {
-      for (const receiver of receivers) receiver.advance(watermarkMs, idleAsOfMs)
+    advance(watermarkMs, idleAsOfMs, settledMs) {
+      for (const receiver of receivers) receiver.advance(watermarkMs, idleAsOfMs, settledMs)
     },
   }
 }
@@ -40,15 +40,16 @@ export function mergeInputs(
   pushes: readonly ((item: Item) => void)[],
   { scope, next }: { scope: Scope; next: Pick<Receiver, 'advance'> },
 ): Receiver[] {
-  const times = pushes.map((): InputTime => ({ watermarkMs: -Infinity, idleAsOfMs: null }))
+  const times = pushes.map((): InputTime => ({ watermarkMs: -Infinity, idleAsOfMs: null, settledMs: -Infinity }))
   const combinedTime = new CombinedTime()
   return times.map((time, index) => ({
     push: pushes[index]!,
-    advance(watermarkMs, idleAsOfMs) {
+    advance(watermarkMs, idleAsOfMs, settledMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
+      time.settledMs = settledMs
       const combined = combinedTime.of(times, scope.mergeReadMs)
-      next.advance(combined.watermarkMs, combined.idleAsOfMs)
+      next.advance(combined.watermarkMs, combined.idleAsOfMs, combined.settledMs)
     },
   }))
 }
@@ -63,6 +64,8 @@ export interface TimeOptions {
   readonly idleMs: number
   /** Whether the wall clock advances the event time of an idle input. */
   readonly usesClock: boolean
+  /** How far the watermark may pass an idle input before the state that its records could change is deleted. */
+  readonly correctionMs: number
   /** An event time is far in the future if it is more than this ahead of both the wall clock and its partition's watermark. */
   readonly futureMsMax: number
 }

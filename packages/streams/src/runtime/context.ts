@@ -77,7 +77,8 @@ function describe(type: CountedType, source: string): string {
   if (type === 'failed') return `A handler of "${source}" has failed, and its record was sent to failed()`
   if (type === 'late') {
     const causes =
-      "it was out of order by more than grace, its partition was idle, or a run with until: 'end' has closed its window"
+      "it was out of order by more than grace, a run with until: 'end' has closed its window, or its partition was quiet for longer than " +
+      'partitionWait and the result cannot be corrected, or no longer after correctionPeriod'
     return `A record was late at "${source}": ${causes}`
   }
   if (type !== 'future') return `A record was ${type} at "${source}"`

@@ -197,8 +197,8 @@ export class SourceInput extends Input {
 
   #advance(timeMs: number): void {
     this.scope.sourceMs = Math.max(this.scope.sourceMs, this.watermarkMs)
-    this.next.advance(timeMs, this.#idleAsOfMs)
-    this.#options.undecodable.advance(timeMs, this.#idleAsOfMs)
+    this.next.advance(timeMs, this.#idleAsOfMs, timeMs)
+    this.#options.undecodable.advance(timeMs, this.#idleAsOfMs, timeMs)
   }
 
   #decode(record: ConsumerRecord): Decoded {
