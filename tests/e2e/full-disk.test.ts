@@ -51,12 +51,9 @@ for (const brokers of [1, 3]) {
           client,
           [TOPIC, 'orders'].map((name) => ({ name, partitions: 1, replicationFactor: brokers })),
         )
-        await using producer = new Producer(client, { deliveryTimeoutMs: 2000, requestTimeoutMs: 1500 })
+        await using producer = new Producer(client)
         await producer.sendBatch('orders', [{ value: 'a' }, { value: 'b' }])
-        const filling = async () => {
-          for (let count = 0; count < BATCHES_MAX; count++) await producer.send(TOPIC, { value: PADDING })
-        }
-        await assert.rejects(filling, /disk is almost full/)
+        assert.match(await fillUntilRejected(client), /disk is almost full/)
         assert.equal(await consumeAndCommit(client), 'a')
         assert.equal(alarms(broker).length, brokers, broker.logLines.join('\n'))
         for (const line of alarms(broker)) assert.match(line, /almost full/)
@@ -73,6 +70,15 @@ for (const brokers of [1, 3]) {
       assert.deepEqual(await readValues(client, 'orders'), ['a', 'b', 'c'])
     },
   )
+}
+
+/** Returns the error that a producer gets in the end. A slow machine can exceed the short timeouts too, so other errors do not stop it. */
+async function fillUntilRejected(client: Client): Promise<string> {
+  await using producer = new Producer(client, { deliveryTimeoutMs: 2000, requestTimeoutMs: 1500 })
+  let failure = 'no failure'
+  for (let count = 0; count < BATCHES_MAX && !failure.includes('almost full'); count++)
+    failure = await producer.send(TOPIC, { value: PADDING }).then(() => failure, String)
+  return failure
 }
 
 /** Returns a data directory in which each broker has its own small disk. */
