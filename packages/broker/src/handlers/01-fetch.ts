@@ -61,6 +61,7 @@ export function fetch(
       follower,
       mayReadFollowers: context.apiVersion >= FOLLOWER_READS_FROM,
       rack: request.rackId,
+      principal: context.principal,
     })
     if (request.extendsLast && follower !== null) return operation.extendLast(requested.partitions)
     context.releaseAfterSend(operation.release)
@@ -102,6 +103,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
     }
   }
   return {
+    connection: context,
     sessionId: request.sessionId,
     sessionEpoch: request.sessionEpoch,
     usesTopicIds: context.apiVersion >= TOPIC_IDS_FROM,

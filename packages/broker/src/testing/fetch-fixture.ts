@@ -70,7 +70,7 @@ export interface FetchParams {
   readonly highWatermark?: bigint
   readonly sessionId?: number
   readonly sessionEpoch?: number
-  /** How many times the request lists the partition, to simulate that many partitions. */
+  /** How many partitions the request lists. All of them are served by the one real partition. */
   readonly partitions?: number
   /** If true, sends an incremental fetch that lists no partitions, so that the partitions of the fetch session are used. */
   readonly namesNone?: boolean
@@ -311,7 +311,7 @@ function requestOf(params: FetchParams): RequestOf<typeof Fetch> {
   const named = {
     topic: version < 13 ? 't' : '',
     topicId: version < 13 ? ZERO_UUID : TOPIC_ID,
-    partitions: Array(params.partitions ?? 1).fill(partition),
+    partitions: Array.from({ length: params.partitions ?? 1 }, (_, index) => ({ ...partition, partition: index })),
   }
   return {
     clusterId: null,

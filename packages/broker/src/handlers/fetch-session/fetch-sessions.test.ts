@@ -17,8 +17,10 @@ function partition(index: number, fields: Partial<FetchPartition> = {}): FetchPa
 function fixture(slotsMax = 2) {
   const time = new FakeTime()
   const sessions = new FetchSessions({ clock: time, random: seededRandom(1), slotsMax, clusterPartitions: () => 0 })
+  let connectionId = 0
   const start = (sessionId: number, sessionEpoch: number, request: Partial<FetchSessionRequest> = {}): SessionStart =>
     sessions.start({
+      connection: { connectionId: ++connectionId, closed: new AbortController().signal },
       sessionId,
       sessionEpoch,
       usesTopicIds: false,

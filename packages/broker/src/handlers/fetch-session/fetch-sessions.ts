@@ -8,6 +8,7 @@ import { assert, type Random } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import { SessionCapacity } from '../../quotas/session-capacity.ts'
+import { type FetchConnection, ImplicitSessions } from './implicit-sessions.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff
@@ -17,6 +18,7 @@ const INITIAL_EPOCH = 0
 const FINAL_EPOCH = -1
 
 export interface FetchSessionRequest {
+  readonly connection: FetchConnection
   readonly sessionId: number
   readonly sessionEpoch: number
   readonly usesTopicIds: boolean
@@ -73,10 +75,12 @@ export class FetchSessions {
   /** The sessions, ordered from least to most recently used. */
   readonly #sessions = new Map<number, Session>()
   readonly #capacity: SessionCapacity
+  readonly #implicit: ImplicitSessions
 
   constructor(options: FetchSessionsOptions) {
     this.#options = options
     this.#capacity = new SessionCapacity(options.clusterPartitions)
+    this.#implicit = new ImplicitSessions(options.clusterPartitions)
   }
 
   get count(): number {
@@ -85,17 +89,23 @@ export class FetchSessions {
 
   start(request: FetchSessionRequest): SessionStart {
     const { sessionId, sessionEpoch } = request
+    if (sessionId !== 0 && sessionEpoch !== INITIAL_EPOCH) this.#implicit.usedSession(request.connection)
     if (sessionEpoch === INITIAL_EPOCH || sessionEpoch === FINAL_EPOCH) {
       this.#end(this.#sessions.get(sessionId))
-      return sessionEpoch === INITIAL_EPOCH ? this.#begin(request) : sessionless(request)
+      return sessionEpoch === INITIAL_EPOCH ? this.#begin(request) : this.#sessionless(request)
     }
     return this.#continue(request)
   }
 
   #begin(request: FetchSessionRequest): SessionStart {
-    const session = this.#create(request)
-    if (session === null) return sessionless(request)
-    return { ...started(session), incremental: false }
+    const isAdmitted = request.isFollower || this.#implicit.admitsSession(request.connection)
+    const session = isAdmitted ? this.#create(request) : null
+    return session === null ? this.#sessionless(request) : started(session, { incremental: false })
+  }
+
+  #sessionless({ connection, isFollower, partitions: requested }: FetchSessionRequest): SessionStart {
+    const partitions = isFollower ? SessionPartitions.ofOneFetch(requested) : this.#implicit.list(connection, requested)
+    return started({ id: 0, partitions }, { incremental: false })
   }
 
   #create(request: FetchSessionRequest): Session | null {
@@ -134,9 +144,9 @@ export class FetchSessions {
       this.#end(session)
       return { kind: 'refused', error: 'FETCH_SESSION_ID_NOT_FOUND' }
     }
-    if (session.partitions.count > 0) return { ...started(session), incremental: true }
+    if (session.partitions.count > 0) return started(session, { incremental: true })
     this.#end(session)
-    return sessionless(request)
+    return this.#sessionless(request)
   }
 
   #end(session: Session | undefined): void {
@@ -192,6 +202,7 @@ export class FetchSessions {
   /** See `SessionPartitions.verify`. */
   verify(): void {
     for (const { partitions } of this.#sessions.values()) partitions.verify()
+    this.#implicit.verify()
   }
 
   #isPast(timeMs: number): boolean {
@@ -215,10 +226,9 @@ export function epochAfter(epoch: number): number {
   return epoch === INT32_MAX ? 1 : epoch + 1
 }
 
-function started({ id, partitions }: Session): Omit<Extract<SessionStart, { kind: 'started' }>, 'incremental'> {
-  return { kind: 'started', sessionId: id, partitions }
-}
-
-function sessionless({ partitions }: FetchSessionRequest): SessionStart {
-  return { kind: 'started', sessionId: 0, incremental: false, partitions: new SessionPartitions(partitions) }
+function started(
+  { id, partitions }: Pick<Session, 'id' | 'partitions'>,
+  { incremental }: { readonly incremental: boolean },
+): SessionStart {
+  return { kind: 'started', sessionId: id, incremental, partitions }
 }

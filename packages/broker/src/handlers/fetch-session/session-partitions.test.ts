@@ -7,7 +7,13 @@ import { FetchFixture } from '../../testing/fetch-fixture.ts'
 import { type FetchSessionRequest, FetchSessions } from './fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartitions } from './session-partitions.ts'
 
-const CONSUMER: FetchReader = { follower: null, mayReadFollowers: true, rack: '' }
+const CONSUMER: FetchReader = {
+  follower: null,
+  mayReadFollowers: true,
+  rack: '',
+  readCommitted: false,
+  principal: 'User:a',
+}
 
 function requested(index: number): FetchPartition {
   const offsets = { fetchOffset: 0, logStartOffset: -1, knownHighWatermark: -1, cleanOffset: -1 }
@@ -19,9 +25,11 @@ function requested(index: number): FetchPartition {
 async function fixture() {
   const { partition } = await FetchFixture.open()
   const time = new FakeTime()
+  const connection = new AbortController()
   const sessions = new FetchSessions({ clock: time, random: seededRandom(1), slotsMax: 1, clusterPartitions: () => 0 })
   const start = (sessionId: number, sessionEpoch: number, request: Partial<FetchSessionRequest> = {}) => {
     const all = {
+      connection: { connectionId: 1, closed: connection.signal },
       sessionId,
       sessionEpoch,
       usesTopicIds: false,
@@ -42,7 +50,7 @@ async function fixture() {
     partitions.begin(fetching, { reader, nowMs: time.monotonicMs() })
     for (const one of partitions.due()) {
       one.found(partition)
-      partitions.markIdle(one)
+      partitions.markIdle(one, { partitionIndex: 0, errorCode: 0, highWatermark: 0, records: [] })
     }
     sessions.verify()
   }
@@ -50,7 +58,7 @@ async function fixture() {
     beginFetch(partitions, reader)
     partitions.end(fetching, 0)
   }
-  return { partition, time, start, begin, fetching, beginFetch, fetch }
+  return { partition, connection, time, start, begin, fetching, beginFetch, fetch }
 }
 
 test('an idle partition is read again after a change or a new request, and wakes a waiting fetch', async () => {
@@ -73,7 +81,7 @@ test('a change without new records marks an idle partition for the next read, bu
   assert.deepEqual([partitions.due().length, fetching.wakes], [1, 0])
 })
 
-test('closed sessions and sessionless fetches leave no waiters on their partitions', async () => {
+test('closed sessions and closed connections leave no waiters on their partitions', async () => {
   const w = await fixture()
   const first = w.begin(0, 1)
   w.fetch(first.partitions)
@@ -89,7 +97,9 @@ test('closed sessions and sessionless fetches leave no waiters on their partitio
   assert.equal(w.partition.waiters.count, 0, 'gave way')
   w.fetch(third.partitions)
   w.fetch(w.start(third.sessionId, -1, { partitions: [requested(0)] }).partitions)
-  assert.equal(w.partition.waiters.count, 0, 'the session has ended, and the last request is sessionless')
+  assert.equal(w.partition.waiters.count, 1, 'only the implicit session is left')
+  w.connection.abort()
+  assert.equal(w.partition.waiters.count, 0, 'the connection has closed')
 })
 
 test('a waiting fetch is still woken after its session has been closed, and leaves no waiters registered', async () => {
@@ -140,12 +150,14 @@ test('every fetch in a session marks the follower as caught up on idle partition
   assert.equal(one!.caughtUpMs, movedMs)
 })
 
-test('all partitions of a session are read again if the client’s rack, replica id or broker epoch changes', async () => {
+test('all partitions of a session are read again if the client’s rack, isolation level, principal, replica id or broker epoch changes', async () => {
   const { begin, fetch, fetching } = await fixture()
   const { partitions } = begin(0, 1)
   fetch(partitions)
   for (const reader of [
     { ...CONSUMER, rack: 'a' },
+    { ...CONSUMER, readCommitted: true },
+    { ...CONSUMER, principal: 'User:b' },
     { ...CONSUMER, follower: { replicaId: 2, brokerEpoch: 5 } },
     { ...CONSUMER, follower: { replicaId: 2, brokerEpoch: 6 } },
   ]) {

@@ -1,5 +1,5 @@
 /**
- * Tracks the partitions of one fetch session, or of one sessionless request: the order in which they are served, and which of them the next
+ * Tracks the partitions of one fetch session, which may be implicit: the order in which they are served, and which of them the next
  * fetch has to read. This file does not read any records.
  *
  * A partition is idle while the fetcher is caught up and has received the partition's current offsets. Fetches skip an idle partition until
@@ -10,6 +10,8 @@
  * partitions.
  */
 import { assert } from '@ottla/base'
+import type { ResponseInputOf } from '@ottla/protocol'
+import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { ImpliedProgress } from '../../partition/leader/leader-epoch-state.ts'
 import type { PartitionListener } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -44,11 +46,15 @@ export interface FetchReader {
   readonly mayReadFollowers: boolean
   /** The consumer's rack; empty if it has none. */
   readonly rack: string
+  readonly readCommitted: boolean
+  readonly principal: string
 }
+
+type FetchedPartition = ResponseInputOf<typeof Fetch>['responses'][number]['partitions'][number]
 
 /** A waiting fetch. It is woken when one of its partitions changes. */
 interface Fetching {
-  wake(): void
+  wake(moved: SessionPartition): void
 }
 
 export class SessionPartition implements PartitionListener, ImpliedProgress {
@@ -62,6 +68,10 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   turn: number
   /** The number of bytes that a delayed fetch has accumulated in this partition so far. */
   foundBytes = 0
+  /** The position in the latest sessionless request. */
+  position = -1
+  /** The response with which the partition last became idle. A sessionless response repeats it. */
+  idleResponse: FetchedPartition | null = null
   readonly #session: SessionPartitions
   /** The partition read by the last fetch. Reset to null when that partition reports a change. */
   #partition: Partition | null = null
@@ -163,19 +173,18 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
 }
 
 export class SessionPartitions {
-  /** The partitions of a session, keyed by name. */
-  readonly #byName = new Map<string, SessionPartition>()
-  /** The partitions of a sessionless request in request order, which may contain duplicates. Null if there is a session. */
-  readonly #ofRequest: readonly SessionPartition[] | null
+  /** The partitions by topic and index. */
+  readonly #topics = new Map<string, Map<number, SessionPartition>>()
+  #count = 0
+  /** The partitions of the latest sessionless request, in request order. Empty in a real session. */
+  listed: readonly SessionPartition[] = []
   /** The partitions that are not idle, or null if no partition is idle. */
   #due: Set<SessionPartition> | null = null
-  /** The partitions of a sessionless request that have changed since the last call to `takeMoved`. */
-  readonly #moved = new Set<SessionPartition>()
   /** The fetches in flight. There is almost always at most one, because clients wait for the response. */
   readonly #fetching: Fetching[] = []
   #reader: FetchReader | null = null
   /** Whether no further fetch will arrive. */
-  #isOver: boolean
+  #isOver = false
   #lastTurn = 0
   lastFetchMs = Number.NEGATIVE_INFINITY
   /**
@@ -185,14 +194,20 @@ export class SessionPartitions {
   sentAfterMs = Number.NEGATIVE_INFINITY
   #endedMs = Number.NEGATIVE_INFINITY
 
-  /** Pass no argument for a session, or the partitions of a sessionless request. */
-  constructor(request: readonly FetchPartition[] | null = null) {
-    this.#ofRequest = request?.map((requested) => new SessionPartition(this, requested, 0)) ?? null
-    this.#isOver = request !== null
+  /** Returns partitions that last only until the end of one sessionless fetch. */
+  static ofOneFetch(request: readonly FetchPartition[]): SessionPartitions {
+    const partitions = new SessionPartitions()
+    partitions.list(request)
+    partitions.#isOver = true
+    return partitions
   }
 
   get count(): number {
-    return this.#ofRequest?.length ?? this.#byName.size
+    return this.#count
+  }
+
+  get isFetching(): boolean {
+    return this.#fetching.length > 0
   }
 
   get isFollower(): boolean {
@@ -201,30 +216,60 @@ export class SessionPartitions {
 
   /** Adds a partition that the client's request lists, or updates its values. */
   addOrUpdate(requested: FetchPartition): void {
-    const key = keyOf(requested)
-    const known = this.#byName.get(key)
-    if (known !== undefined) {
-      known.update(requested)
-      this.makeDue(known)
-      return
+    const known = this.get(requested)
+    if (known === undefined) this.#add(requested)
+    else this.#update(known, requested)
+  }
+
+  /**
+   * Replaces the partitions with those of a sessionless request. A partition stays idle if the request for it is unchanged. As in Kafka, a
+   * partition that is listed twice has its first position and its last values.
+   */
+  list(request: readonly FetchPartition[]): void {
+    assert(!this.isFetching, 'The partitions of a waiting sessionless fetch must not be replaced')
+    const listed: SessionPartition[] = []
+    for (const requested of request) {
+      const partition = this.get(requested) ?? this.#add(requested)
+      if (!isSameRequest(partition.requested, requested)) this.#update(partition, requested)
+      if (partition.position >= 0 && listed[partition.position] === partition) continue
+      partition.position = listed.push(partition) - 1
+      partition.turn = this.#lastTurn++
     }
+    if (listed.length < this.#count) {
+      for (const partition of this.listed)
+        if (listed[partition.position] !== partition) this.forget(partition.requested)
+    }
+    this.listed = listed
+  }
+
+  #add(requested: FetchPartition): SessionPartition {
     const partition = new SessionPartition(this, requested, this.#lastTurn++)
-    this.#byName.set(key, partition)
+    const topic = this.#topics.get(topicOf(requested)) ?? new Map<number, SessionPartition>()
+    this.#topics.set(topicOf(requested), topic.set(requested.partition, partition))
+    this.#count++
     this.#due?.add(partition)
+    return partition
+  }
+
+  #update(partition: SessionPartition, requested: FetchPartition): void {
+    partition.update(requested)
+    this.makeDue(partition)
   }
 
   forget(name: FetchPartitionName): void {
-    const key = keyOf(name)
-    const known = this.#byName.get(key)
-    if (known === undefined) return
+    const topic = this.#topics.get(topicOf(name))
+    const known = topic?.get(name.partition)
+    if (topic === undefined || known === undefined) return
     known.forget()
-    this.#byName.delete(key)
+    topic.delete(name.partition)
+    if (topic.size === 0) this.#topics.delete(topicOf(name))
+    this.#count--
     this.#due?.delete(known)
   }
 
   /** Returns undefined if the partition is not in the session. */
   get(name: FetchPartitionName): SessionPartition | undefined {
-    return this.#byName.get(keyOf(name))
+    return this.#topics.get(topicOf(name))?.get(name.partition)
   }
 
   /** Called when a fetch begins. Every call must be followed by `end`. */
@@ -233,8 +278,8 @@ export class SessionPartitions {
     if (this.#reader === null || !isSameReader(this.#reader, reader)) {
       // The reader's attributes have changed, so changes that were already reported may have to be sent again.
       this.#makeAllDue()
-      const { follower, mayReadFollowers, rack } = reader
-      this.#reader = { follower, mayReadFollowers, rack }
+      const { follower, mayReadFollowers, rack, readCommitted, principal } = reader
+      this.#reader = { follower, mayReadFollowers, rack, readCommitted, principal }
     }
     this.lastFetchMs = nowMs
     this.sentAfterMs = this.#endedMs
@@ -260,14 +305,13 @@ export class SessionPartitions {
     for (const partition of this.#all()) partition.leave()
   }
 
-  #all(): Iterable<SessionPartition> {
-    return this.#ofRequest ?? this.#byName.values()
+  *#all(): Iterable<SessionPartition> {
+    for (const topic of this.#topics.values()) yield* topic.values()
   }
 
   /** The partitions that a fetch has to read, in the order in which they are served. */
   due(): readonly SessionPartition[] {
-    if (this.#ofRequest !== null) return this.#ofRequest
-    const due = [...(this.#due ?? this.#byName.values())]
+    const due = [...(this.#due ?? this.#all())]
     return due.length > 1 ? due.sort((a, b) => a.turn - b.turn) : due
   }
 
@@ -277,8 +321,10 @@ export class SessionPartitions {
   }
 
   /** Marks the partition as idle, because the reader is caught up. Fetches skip it until it reports a change. */
-  markIdle(partition: SessionPartition): void {
+  markIdle(partition: SessionPartition, response: FetchedPartition): void {
     if (!partition.markIdle()) return
+    partition.foundBytes = 0
+    partition.idleResponse = response
     this.#due ??= new Set(this.#all())
     this.#due.delete(partition)
   }
@@ -286,19 +332,7 @@ export class SessionPartitions {
   /** Called when the partition has changed, so there may be more to read. */
   moved(partition: SessionPartition): void {
     this.makeDue(partition)
-    if (this.#ofRequest !== null) this.#moved.add(partition)
-    for (const fetch of this.#fetching) fetch.wake()
-  }
-
-  /**
-   * Returns the partitions that have changed since the last call. Returns null for a session, because `due` already omits its idle
-   * partitions.
-   */
-  takeMoved(): readonly SessionPartition[] | null {
-    if (this.#ofRequest === null) return null
-    const moved = [...this.#moved]
-    this.#moved.clear()
-    return moved
+    for (const fetch of this.#fetching) fetch.wake(partition)
   }
 
   /** Asserts that no change can be missed. Used only in tests, because it takes O(partitions) time. */
@@ -320,9 +354,24 @@ export class SessionPartitions {
 function isSameReader(a: FetchReader, b: FetchReader): boolean {
   const isSameFollower =
     a.follower?.replicaId === b.follower?.replicaId && a.follower?.brokerEpoch === b.follower?.brokerEpoch
-  return isSameFollower && a.mayReadFollowers === b.mayReadFollowers && a.rack === b.rack
+  const isSameClient = a.rack === b.rack && a.principal === b.principal
+  return (
+    isSameFollower && isSameClient && a.mayReadFollowers === b.mayReadFollowers && a.readCommitted === b.readCommitted
+  )
 }
 
-function keyOf({ topicId, topicName, partition }: FetchPartitionName): string {
-  return `${topicId} ${topicName} ${partition}`
+function isSameRequest(a: FetchPartition, b: FetchPartition): boolean {
+  return (
+    a.fetchOffset === b.fetchOffset &&
+    a.currentLeaderEpoch === b.currentLeaderEpoch &&
+    a.lastFetchedEpoch === b.lastFetchedEpoch &&
+    a.maxBytes === b.maxBytes &&
+    a.topicId === b.topicId &&
+    a.topicName === b.topicName
+  )
+}
+
+/** A request identifies a topic either by name or by id. */
+function topicOf({ topicId, topicName }: FetchPartitionName): string {
+  return topicName === '' ? topicId : topicName
 }

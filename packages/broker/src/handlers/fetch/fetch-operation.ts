@@ -89,6 +89,8 @@ export class FetchOperation implements PartitionFetch {
   whenFull: WhenFull
   /** Whether a partition has changed since this round of reads began. */
   #hasMoved = false
+  /** The partitions that have changed since they were last read. Null unless a sessionless consumer waits for more than one byte. */
+  readonly #moved: Set<SessionPartition> | null
   /** Ends the current wait. Null unless the operation is waiting. */
   #wakeUp: (() => void) | null = null
   #isWakeScheduled = false
@@ -100,6 +102,7 @@ export class FetchOperation implements PartitionFetch {
     this.throttle = follower && new SendingThrottle(follower.replicaId, parts)
     // Followers may exceed the budget, because they are few and producers wait for them.
     this.whenFull = follower === null ? 'skip' : 'exceed'
+    this.#moved = follower === null && request.session.sessionId === 0 && request.minBytes > 1 ? new Set() : null
   }
 
   get isFollower(): boolean {
@@ -137,7 +140,7 @@ export class FetchOperation implements PartitionFetch {
     while (!(await this.#readAll())) {
       if (remainingMs() <= 0) return
       do await this.#park(remainingMs())
-      while (remainingMs() > 0 && !(await this.#mayBeSatisfied()))
+      while (remainingMs() > 0 && this.#moved !== null && !(await this.#mayBeSatisfied(this.#moved)))
     }
   }
 
@@ -145,9 +148,9 @@ export class FetchOperation implements PartitionFetch {
    * Whether the changes since the last call may satisfy the fetch. This checks only the partitions that have changed, and retains no
    * records. Without this check, a fetch of a thousand partitions that waits for many bytes would read all of them after each append.
    */
-  async #mayBeSatisfied(): Promise<boolean> {
-    const moved = this.request.session.partitions.takeMoved()
-    if (moved === null || this.isFollower) return true
+  async #mayBeSatisfied(changed: Set<SessionPartition>): Promise<boolean> {
+    const moved = [...changed]
+    changed.clear()
     this.#hasMoved = false
     this.#limitBytes = this.#limit()
     for (const target of moved) {
@@ -170,7 +173,8 @@ export class FetchOperation implements PartitionFetch {
   }
 
   /** Called when a partition has changed. Several changes in one event loop turn wake the operation once. */
-  wake(): void {
+  wake(moved: SessionPartition): void {
+    this.#moved?.add(moved)
     this.#hasMoved = true
     if (this.#wakeUp === null || this.#isWakeScheduled) return
     this.#isWakeScheduled = true
@@ -258,8 +262,8 @@ export class FetchOperation implements PartitionFetch {
    * change.
    */
   async #readAll(): Promise<boolean> {
-    const { partitions, incremental } = this.request.session
-    partitions.takeMoved()
+    const { partitions } = this.request.session
+    this.#moved?.clear()
     this.#hasMoved = false
     this.#limitBytes = this.#limit()
     this.throttle?.begin()
@@ -285,9 +289,7 @@ export class FetchOperation implements PartitionFetch {
     if (firstFileRead !== null) await this.#readOversized(firstFileRead)
     if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
-    // Only an incremental response may omit partitions, so only an incremental fetch can mark partitions as idle.
-    const idle = incremental ? this.#results.filter((result) => isIdle(this, result)) : []
-    for (const { target } of idle) partitions.markIdle(target)
+    for (const result of this.#results) if (isIdle(this, result)) partitions.markIdle(result.target, result.response)
     this.#count(this.#lentBytes)
     if (this.#released) this.#dropResults()
     const isEnough = this.#isSatisfied()
@@ -440,7 +442,7 @@ export class FetchOperation implements PartitionFetch {
     const response: Draft<FetchResponse> = {
       errorCode: 0,
       sessionId: session.sessionId,
-      responses: groupByTopic(included),
+      responses: this.#responsesOf(included),
     }
     if (this.isFollower) response.isExtensible = true
     this.#hintLeaders(included, response)
@@ -455,6 +457,20 @@ export class FetchOperation implements PartitionFetch {
       this.throttle?.sent(from!, lease.bytes)
     }
     return response
+  }
+
+  /** A sessionless response has every requested partition, so it repeats the stored responses of those that were idle. */
+  #responsesOf(included: readonly PartitionResult[]): FetchResponse['responses'] {
+    const { sessionId, partitions } = this.request.session
+    if (sessionId !== 0 || this.#released) {
+      return groupByTopic(
+        included.map(({ target }) => target),
+        included.map(({ response }) => response),
+      )
+    }
+    const responses = partitions.listed.map(({ idleResponse }) => idleResponse!)
+    for (const { target, response } of included) responses[target.position] = response
+    return groupByTopic(partitions.listed, responses)
   }
 
   #hintLeaders(included: readonly PartitionResult[], response: Draft<FetchResponse>): void {

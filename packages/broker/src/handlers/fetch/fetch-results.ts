@@ -74,14 +74,17 @@ export function withoutRecords(result: PartitionResult): PartitionResult {
   return { ...result, response: { ...result.response, records: [] }, lease: SKIPPED_LEASE }
 }
 
-export function groupByTopic(results: readonly PartitionResult[]): FetchResponse['responses'] {
-  const topics = new Map<string, FetchResponse['responses'][number]>()
-  for (const { target, response } of results) {
-    const { topicName: topic, topicId } = target.requested
-    const key = `${topicId} ${topic}`
-    const group = topics.get(key)
-    if (group) (group.partitions as PartitionResponse[]).push(response)
-    else topics.set(key, { topic, topicId, partitions: [response] })
+/** Groups the responses for the given partitions, which are in the same order. */
+export function groupByTopic(
+  targets: readonly SessionPartition[],
+  responses: readonly PartitionResponse[],
+): FetchResponse['responses'] {
+  const topics = new Map<string, { topic: string; topicId: string; partitions: PartitionResponse[] }>()
+  for (let index = 0; index < targets.length; index++) {
+    const { topicName: topic, topicId } = targets[index]!.requested
+    const group = topics.get(topic || topicId)
+    if (group) group.partitions.push(responses[index]!)
+    else topics.set(topic || topicId, { topic, topicId, partitions: [responses[index]!] })
   }
   return [...topics.values()]
 }

@@ -49,7 +49,6 @@ export interface FetchRequest extends FetchReader {
   readonly maxWaitMs: number
   readonly minBytes: number
   readonly maxBytes: number
-  readonly readCommitted: boolean
 }
 
 /** The fetch state that is needed to read one partition. */
@@ -405,14 +404,26 @@ function resultOf(
 export function isIdle(fetch: PartitionFetch, result: PartitionResult): boolean {
   const { partition, target } = result
   if (partition === null || isUrgent(result) || isConfirmationDue(fetch, result)) return false
+  const { follower, session } = fetch.request
+  if (!session.incremental && !isRepeatable(fetch, result)) return false
   // Use the current values, because the partition may have changed since it was read.
   const { highWatermark, logStartOffset, logEndOffset } = partition
-  if (highWatermark !== target.highWatermark || logStartOffset !== target.logStartOffset) return false
-  const { follower } = fetch.request
+  const sent = session.incremental ? target : result.response
+  if (highWatermark !== sent.highWatermark || logStartOffset !== sent.logStartOffset) return false
   if (follower === null) return target.requested.fetchOffset >= highWatermark && !mayBeRedirected(fetch, partition)
   return (
     target.requested.fetchOffset === logEndOffset && partition.leaderRole?.isFollowerIdle(follower.replicaId) === true
   )
+}
+
+/**
+ * Whether a consumer's implicit session may repeat this response while the partition is idle. With no transaction open, the last stable
+ * offset cannot move before the high watermark does.
+ */
+function isRepeatable({ isFollower, request }: PartitionFetch, { target, response }: PartitionResult): boolean {
+  const { highWatermark, lastStableOffset } = response
+  const isAtEnd = target.requested.fetchOffset === highWatermark && lastStableOffset === highWatermark
+  return isAtEnd && !isFollower && request.session.sessionId === 0
 }
 
 /**
