@@ -11,29 +11,29 @@ function stallable() {
   return { time, stall, delay: new EventLoopDelay({ clock, timers: time }) }
 }
 
-test('samples 100 times per second, and records no delay if the event loop is not blocked', () => {
+test('samples 10 times per second, and records no delay if the event loop is not blocked', () => {
   const { time, delay } = stallable()
   time.advance(1000)
-  assert.equal(delay.delayMs.count, 100)
+  assert.equal(delay.delayMs.count, 10)
   assert.equal(delay.delayMs.max, 0)
 })
 
 test('records one sample for each tick missed during an event loop stall', () => {
   const { time, stall, delay } = stallable()
   time.advance(1000)
-  stall.ms = 100
-  time.advance(10)
-  assert.equal(delay.delayMs.max, 100)
-  assert.equal(delay.delayMs.count, 110)
-  assert.equal(delay.delayMs.sum, 550)
+  stall.ms = 1000
+  time.advance(100)
+  assert.equal(delay.delayMs.max, 1000)
+  assert.equal(delay.delayMs.count, 20)
+  assert.equal(delay.delayMs.sum, 5500)
   time.advance(1000)
-  assert.equal(delay.delayMs.count, 210)
+  assert.equal(delay.delayMs.count, 30)
 })
 
 test('records at most 1,000 samples for a very long stall', () => {
   const { time, stall, delay } = stallable()
   stall.ms = 3_600_000
-  time.advance(10)
+  time.advance(100)
   assert.equal(delay.delayMs.count, 1000)
 })
 

@@ -9,7 +9,8 @@ import { Histogram } from '../counters.ts'
 import type { Clock } from '../time/clock.ts'
 import type { Timer, Timers } from '../time/timers.ts'
 
-const INTERVAL_MS = 10
+/** Each sample wakes an idle process. A stall that falls between two samples still shows in `LongestTurn`. */
+const INTERVAL_MS = 100
 /** The maximum number of ticks recorded for one stall. Otherwise a laptop that wakes from sleep would record every missed tick. */
 const DELAYED_TICKS_MAX = 1000
 

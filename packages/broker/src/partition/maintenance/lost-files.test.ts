@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import type { FailedLog, FailedLogs } from '../../cluster/commands/partition-commands.ts'
 import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import { RETRY_MS_MAX } from '../storage/offline-logs.ts'
@@ -191,8 +192,9 @@ test('a broker stops within seconds after all its log directories were emptied',
   }
 })
 
-test('the check for missing files scans a limited number of partitions per second, and eventually covers all partitions', async () => {
+test('the check for missing files finds a growing log at its next visit, and takes turns among idle logs', async () => {
   const one = await open([{ id: 'T', partitions: 1200 }])
+  await one.time.run(SOON_MS)
   const stat = one.disk.stat.bind(one.disk)
   let checks = 0
   one.disk.stat = (path) => {
@@ -200,9 +202,14 @@ test('the check for missing files scans a limited number of partitions per secon
     return stat(path)
   }
   await one.time.run(10_000)
-  assert.ok(checks >= 3000 && checks <= 5000, `${checks} in ten seconds`)
-  await one.disk.removeTree('/data/t-1199')
+  assert.ok(checks >= 300 && checks <= 500, `${checks} in ten seconds`)
+  const buffer = testBatch()
+  one.partitions.find(idOf('T'), 1198)!.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+  await one.time.settle()
+  for (const index of [1198, 1199]) await one.disk.removeTree(`/data/t-${index}`)
   await one.time.run(SOON_MS)
+  assert.equal(one.partitions.isOffline(idOf('T'), 1198), true)
+  await one.time.run(10 * SOON_MS)
   assert.equal(one.partitions.isOffline(idOf('T'), 1199), true)
 })
 

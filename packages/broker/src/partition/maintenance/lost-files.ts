@@ -3,8 +3,8 @@
  * kernel lets a process keep using a deleted file that it has open. No write or fsync would therefore fail, and the acknowledged records
  * would be lost when the process exits.
  *
- * Up to 500 logs are checked each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. The
- * journal files are checked too.
+ * Up to 500 logs are visited each second, sequentially. Each check costs one `stat` of the newest segment, and no request waits for it. A log
+ * that has grown is checked at every visit, because it is acknowledging records. Idle logs take turns. The journal files are checked too.
  */
 import { type Disk, DiskError } from '@ottla/base/disk'
 import type { Timer, Timers } from '@ottla/base/time'
@@ -18,6 +18,8 @@ const INTERVAL_MS = 1000
 /** The maximum number of logs that are checked per interval, and per event loop iteration. */
 const LOGS_MAX = 500
 const LOGS_PER_TURN_MAX = 50
+/** About this many idle logs are checked per interval. */
+const IDLE_LOGS = 50
 
 export interface LostFilesOptions {
   readonly disk: Disk
@@ -33,6 +35,12 @@ export class LostFiles implements Disposable {
   #timer: Timer | null = null
   /** The logs that this round has not checked yet. */
   #round: Iterator<Held> | null = null
+  #roundCount = 0
+  #visitedCount = 0
+  /** An idle log is checked in one of this many rounds. */
+  #idleRounds = 1
+  /** The end offset of each log at its last visit. */
+  readonly #endOffsets = new WeakMap<Log, number>()
   #isOver = false
 
   constructor(options: LostFilesOptions) {
@@ -62,7 +70,7 @@ export class LostFiles implements Disposable {
     for (let count = 0; count < LOGS_PER_TURN_MAX; count++) {
       const next = this.#round.next()
       if (next.done) {
-        this.#round = null
+        this.#endRound()
         return
       }
       this.#checkLog(next.value.partition.log)
@@ -70,7 +78,17 @@ export class LostFiles implements Disposable {
     if (left > LOGS_PER_TURN_MAX) this.#options.timers.endOfTurn(() => this.#checkSome(left - LOGS_PER_TURN_MAX))
   }
 
+  #endRound(): void {
+    this.#idleRounds = Math.max(1, Math.floor(Math.min(this.#visitedCount, LOGS_MAX) / IDLE_LOGS))
+    this.#round = null
+    this.#roundCount++
+    this.#visitedCount = 0
+  }
+
   #checkLog(log: Log): void {
+    const hasTurn = (this.#roundCount + this.#visitedCount++) % this.#idleRounds === 0
+    if (!hasTurn && this.#endOffsets.get(log) === log.logEndOffset) return
+    this.#endOffsets.set(log, log.logEndOffset)
     const path = log.isUsable ? lostFileOf(log, this.#options.disk) : null
     if (path !== null) log.takeOffline(new DiskError(`"${path}" was removed while the broker was running`, 'ENOENT'))
   }
