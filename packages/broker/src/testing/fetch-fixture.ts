@@ -305,6 +305,8 @@ function requestOf(params: FetchParams): RequestOf<typeof Fetch> {
     currentLeaderEpoch: params.currentLeaderEpoch ?? -1,
     lastFetchedEpoch: params.lastFetchedEpoch ?? -1,
     replicaDirectoryId: ZERO_UUID,
+    cleanOffset: -1,
+    firstOpenOffset: -1,
     highWatermark: params.highWatermark ?? LONG_MAX,
   }
   const replicaState = { replicaId: follower, replicaEpoch: follower < 0 ? -1 : follower }

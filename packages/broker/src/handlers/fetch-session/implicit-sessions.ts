@@ -7,10 +7,12 @@
  * idle when it reports a change (`PartitionListener`), when the request for it changes, or when the reader does (`FetchReader`).
  */
 import { SessionCapacity } from '../../quotas/session-capacity.ts'
-import type { RequestContext } from '../request/context.ts'
 import { type FetchPartition, SessionPartitions } from './session-partitions.ts'
 
-export type FetchConnection = Pick<RequestContext, 'connectionId' | 'closed'>
+export interface FetchConnection {
+  readonly connectionId: number
+  readonly closed: AbortSignal
+}
 
 /**
  * A connection that has opened this many sessions in a row without using one gets an implicit session instead. Some clients request a new

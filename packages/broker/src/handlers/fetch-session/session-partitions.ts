@@ -15,6 +15,7 @@ import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import type { ImpliedProgress } from '../../partition/leader/leader-epoch-state.ts'
 import type { PartitionListener } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
+import { PartitionMap } from '../../partition/partition-map.ts'
 
 /** The client's most recent fetch parameters for a partition. */
 export interface FetchPartition {
@@ -173,9 +174,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
 }
 
 export class SessionPartitions {
-  /** The partitions by topic and index. */
-  readonly #topics = new Map<string, Map<number, SessionPartition>>()
-  #count = 0
+  readonly #all = new PartitionMap<SessionPartition>()
   /** The partitions of the latest sessionless request, in request order. Empty in a real session. */
   listed: readonly SessionPartition[] = []
   /** The partitions that are not idle, or null if no partition is idle. */
@@ -203,7 +202,7 @@ export class SessionPartitions {
   }
 
   get count(): number {
-    return this.#count
+    return this.#all.size
   }
 
   get isFetching(): boolean {
@@ -235,7 +234,7 @@ export class SessionPartitions {
       partition.position = listed.push(partition) - 1
       partition.turn = this.#lastTurn++
     }
-    if (listed.length < this.#count) {
+    if (listed.length < this.#all.size) {
       for (const partition of this.listed)
         if (listed[partition.position] !== partition) this.forget(partition.requested)
     }
@@ -244,9 +243,7 @@ export class SessionPartitions {
 
   #add(requested: FetchPartition): SessionPartition {
     const partition = new SessionPartition(this, requested, this.#lastTurn++)
-    const topic = this.#topics.get(topicOf(requested)) ?? new Map<number, SessionPartition>()
-    this.#topics.set(topicOf(requested), topic.set(requested.partition, partition))
-    this.#count++
+    this.#all.set(topicOf(requested), requested.partition, partition)
     this.#due?.add(partition)
     return partition
   }
@@ -257,19 +254,16 @@ export class SessionPartitions {
   }
 
   forget(name: FetchPartitionName): void {
-    const topic = this.#topics.get(topicOf(name))
-    const known = topic?.get(name.partition)
-    if (topic === undefined || known === undefined) return
+    const known = this.get(name)
+    if (known === undefined) return
     known.forget()
-    topic.delete(name.partition)
-    if (topic.size === 0) this.#topics.delete(topicOf(name))
-    this.#count--
+    this.#all.delete(topicOf(name), name.partition)
     this.#due?.delete(known)
   }
 
   /** Returns undefined if the partition is not in the session. */
   get(name: FetchPartitionName): SessionPartition | undefined {
-    return this.#topics.get(topicOf(name))?.get(name.partition)
+    return this.#all.get(topicOf(name), name.partition)
   }
 
   /** Called when a fetch begins. Every call must be followed by `end`. */
@@ -302,16 +296,12 @@ export class SessionPartitions {
 
   #releaseIfEnded(): void {
     if (!this.#isOver || this.#fetching.length > 0) return
-    for (const partition of this.#all()) partition.leave()
-  }
-
-  *#all(): Iterable<SessionPartition> {
-    for (const topic of this.#topics.values()) yield* topic.values()
+    for (const partition of this.#all.values()) partition.leave()
   }
 
   /** The partitions that a fetch has to read, in the order in which they are served. */
   due(): readonly SessionPartition[] {
-    const due = [...(this.#due ?? this.#all())]
+    const due = [...(this.#due ?? this.#all.values())]
     return due.length > 1 ? due.sort((a, b) => a.turn - b.turn) : due
   }
 
@@ -325,7 +315,7 @@ export class SessionPartitions {
     if (!partition.markIdle()) return
     partition.foundBytes = 0
     partition.idleResponse = response
-    this.#due ??= new Set(this.#all())
+    this.#due ??= new Set(this.#all.values())
     this.#due.delete(partition)
   }
 
@@ -337,7 +327,7 @@ export class SessionPartitions {
 
   /** Asserts that no change can be missed. Used only in tests, because it takes O(partitions) time. */
   verify(): void {
-    for (const partition of this.#all()) partition.verify({ isDue: this.#due?.has(partition) ?? true })
+    for (const partition of this.#all.values()) partition.verify({ isDue: this.#due?.has(partition) ?? true })
   }
 
   makeDue(partition: SessionPartition): void {
@@ -346,7 +336,7 @@ export class SessionPartitions {
   }
 
   #makeAllDue(): void {
-    for (const partition of this.#all()) partition.endIdle()
+    for (const partition of this.#all.values()) partition.endIdle()
     this.#due = null
   }
 }

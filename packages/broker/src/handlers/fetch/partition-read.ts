@@ -150,7 +150,8 @@ function confirmSynced(fetch: PartitionFetch, found: Partition, target: SessionP
   const { fetchOffset, logStartOffset } = target.requested
   if (fetchOffset === logStartOffset) found.removedTombstones.copyBegins(follower)
   const { sentAfterMs } = fetch.request.session.partitions
-  found.leaderRole?.observeFollower({ ...follower, fetchOffset, logStartOffset, sentAfterMs, claim: target })
+  const { replicaId, brokerEpoch } = follower
+  found.leaderRole?.observeFollower({ replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim: target })
 }
 
 /**

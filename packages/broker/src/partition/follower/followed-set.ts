@@ -3,10 +3,11 @@
  * each fetch, only the partitions that have changed since the previous fetch are updated, so idle partitions cost nothing.
  */
 import type { Clock } from '@ottla/base/time'
+import { PartitionMap } from '../partition-map.ts'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
 import { isFetchingThrottled } from '../throttle/throttled-replicas.ts'
 import type { FollowedPartition } from './followed-partition.ts'
-import { keyOf, ReplicaSession, type SessionEntry } from './replica-session.ts'
+import { ReplicaSession, type SessionEntry } from './replica-session.ts'
 
 export interface FollowedSetOptions {
   readonly localBrokerId: number
@@ -39,7 +40,7 @@ export interface Followed {
 export class FollowedSet {
   readonly session = new ReplicaSession()
   readonly #options: FollowedSetOptions
-  readonly #all = new Map<string, Followed>()
+  readonly #all = new PartitionMap<Followed>()
   /** Partitions to update before the next fetch. */
   #changed = new Set<Followed>()
   readonly #working = new Set<Followed>()
@@ -69,7 +70,7 @@ export class FollowedSet {
   }
 
   get(partition: { readonly topicId: string; readonly index: number }): Followed | undefined {
-    return this.#all.get(keyOf(partition))
+    return this.#all.get(partition.topicId, partition.index)
   }
 
   /** Adds the partition, replacing any earlier entry for it. */
@@ -79,14 +80,14 @@ export class FollowedSet {
     // and add it back to the session.
     if (this.session.lastSent(partition)?.currentLeaderEpoch === partition.leaderEpoch) this.session.rejoin(partition)
     const followed: Followed = { partition, state: 'ready' }
-    this.#all.set(keyOf(partition), followed)
+    this.#all.set(partition.topicId, partition.index, followed)
     this.#changed.add(followed)
   }
 
   remove(partition: FollowedPartition): void {
     const followed = this.get(partition)
     if (followed === undefined) return
-    this.#all.delete(keyOf(partition))
+    this.#all.delete(partition.topicId, partition.index)
     this.#changed.delete(followed)
     this.#working.delete(followed)
     this.#throttled.delete(followed)
@@ -179,5 +180,23 @@ export class FollowedSet {
 
 function entryOf(partition: FollowedPartition, bytesMax: number): SessionEntry {
   const { topicId, index, leaderEpoch, highWatermark, followerRole } = partition
-  return { topicId, index, currentLeaderEpoch: leaderEpoch, highWatermark, bytesMax, ...followerRole.fetchPosition }
+  const {
+    fetchOffset,
+    lastFetchedEpoch,
+    logStartOffset,
+    cleanOffset,
+    firstOpenOffset = -1,
+  } = followerRole.fetchPosition
+  return {
+    topicId,
+    index,
+    currentLeaderEpoch: leaderEpoch,
+    highWatermark,
+    bytesMax,
+    fetchOffset,
+    lastFetchedEpoch,
+    logStartOffset,
+    cleanOffset,
+    firstOpenOffset,
+  }
 }

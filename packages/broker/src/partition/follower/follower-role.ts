@@ -92,10 +92,14 @@ export class FollowerRole implements FollowingLog {
     return work.inFlight === null && (log.isCaching ? log.writtenOffset : log.syncedOffset) === log.logEndOffset
   }
 
-  async settled(): Promise<void> {
+  settled(): Promise<void> {
+    const { inFlight } = this.#host.work
+    return inFlight === null ? this.#whenDurable() : inFlight.then(() => this.#whenDurable())
+  }
+
+  #whenDurable(): Promise<void> {
     const { log } = this.#host
-    await this.#host.work.inFlight
-    await (log.isCaching ? log.whenWritten() : log.whenSynced())
+    return log.isCaching ? log.whenWritten() : log.whenSynced()
   }
 
   /** Requires `isSettled`, so that the log end offset is also the fsynced offset. */

@@ -214,7 +214,7 @@ export class ReplicaFetcher implements AsyncDisposable {
    */
   #prepareFetch(): boolean {
     for (const followed of this.#followed.prepareFetch())
-      void this.#finish(followed, followed.partition.followerRole.settled())
+      this.#finish(followed, followed.partition.followerRole.settled())
     return this.#followed.isAnyReady
   }
 
@@ -289,7 +289,11 @@ export class ReplicaFetcher implements AsyncDisposable {
 
   /** Appends the fetched records, and waits briefly for the fsyncs. A partition that takes longer is fetched later. */
   async #handleResponse(response: FetchResponse): Promise<void> {
-    const working: Promise<void>[] = []
+    const enough = deferred<void>()
+    let workingCount = 0
+    const finished = (): void => {
+      if (--workingCount === 0) enough.resolve()
+    }
     for (const { topicId, partitions } of response.responses) {
       for (const one of partitions) {
         const name = { topicId, index: one.partitionIndex }
@@ -301,10 +305,14 @@ export class ReplicaFetcher implements AsyncDisposable {
         const work = this.#handlePartition(followed, one)
         if (work === null) continue
         this.#followed.setState(followed, 'working')
-        working.push(this.#finish(followed, work))
+        workingCount++
+        this.#finish(followed, work, finished)
       }
     }
-    if (working.length > 0) await this.#waitBriefly(Promise.all(working))
+    if (workingCount === 0) return
+    const timer = this.#options.timers.after(SYNC_WAIT_MS, enough.resolve)
+    await enough.promise
+    timer.cancel()
   }
 
   /** Handles the fetch response for one partition. Returns null if it starts no asynchronous work. */
@@ -392,17 +400,18 @@ export class ReplicaFetcher implements AsyncDisposable {
     return found.offset
   }
 
-  async #finish(followed: Followed, work: Promise<void>): Promise<void> {
-    try {
-      await work
-    } catch (error) {
-      this.#followed.setState(followed, 'resting')
-      this.#logFailure(followed.partition, error)
-      await this.#sleep(this.#options.settings().backoffMs)
-    } finally {
+  /** Makes the partition ready when its work ends, or after a backoff if the work fails. */
+  #finish(followed: Followed, work: Promise<void>, finished?: () => void): void {
+    const ready = (): void => {
       this.#followed.setState(followed, 'ready')
       this.#noteReady()
+      finished?.()
     }
+    void work.then(ready, (error: unknown) => {
+      this.#followed.setState(followed, 'resting')
+      this.#logFailure(followed.partition, error)
+      return this.#sleep(this.#options.settings().backoffMs).then(ready)
+    })
   }
 
   /** Called when a partition may be ready. Partitions that become ready together are added to the waiting fetch in one request. */
@@ -438,13 +447,6 @@ export class ReplicaFetcher implements AsyncDisposable {
       'Failed to append fetched records to a follower replica; retrying. If this persists, check the disk and, if the topic is tiered, the object store',
       { event: 'replica.append-failed', ...taskFields('replication'), ...fields },
     )
-  }
-
-  async #waitBriefly(all: Promise<unknown>): Promise<void> {
-    const enough = deferred<void>()
-    const timer = this.#options.timers.after(SYNC_WAIT_MS, enough.resolve)
-    await Promise.race([all, enough.promise])
-    timer.cancel()
   }
 
   async #connected(): Promise<BrokerConnection> {

@@ -8,6 +8,7 @@ import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
 import type { RequestInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import { PartitionMap } from '../partition-map.ts'
 import type { FetchPosition } from './followed-partition.ts'
 
 type FetchRequest = RequestInputOf<typeof Fetch>
@@ -26,21 +27,27 @@ const FINAL_EPOCH = 0x7fff_ffff
 
 type NamedPartition = Pick<SessionEntry, 'topicId' | 'index'>
 
+/** A partition that is in the leader's session, or should be. */
+interface Slot extends NamedPartition {
+  /** The entry for the following requests; null if the partition is left out. */
+  desired: SessionEntry | null
+  /** The entry that was last sent to the leader; null if the partition is not in its session. */
+  sent: SessionEntry | null
+  /** Whether the next request removes the partition from the session, so that a later one adds it back. See `rejoin`. */
+  isRejoining: boolean
+}
+
 export class ReplicaSession {
   #id = 0
   #epoch = 0
-  /** The desired session entry of each partition, by partition key. */
-  readonly #desired = new Map<string, SessionEntry>()
-  /** The entry that was last sent to the leader, by partition key. */
-  #sent = new Map<string, SessionEntry>()
-  /** Keys of partitions for which `#desired` and `#sent` may differ. */
-  #changed = new Set<string>()
-  /** The keys of the partitions to remove from the session in the next request, and to add back later. See `rejoin`. */
-  readonly #rejoining = new Set<string>()
+  readonly #slots = new PartitionMap<Slot>()
+  #desiredCount = 0
+  /** The slots whose desired and sent entries may differ. */
+  readonly #changed = new Set<Slot>()
 
   /** The number of partitions that are fetched. */
   get count(): number {
-    return this.#desired.size
+    return this.#desiredCount
   }
 
   /** Whether the leader has created the session. */
@@ -50,14 +57,18 @@ export class ReplicaSession {
 
   /** Sets the partition's entry for the following requests. */
   set(entry: SessionEntry): void {
-    const key = keyOf(entry)
-    this.#desired.set(key, entry)
-    this.#changed.add(key)
+    const slot = this.#slotOf(entry)
+    if (slot.desired === null) this.#desiredCount++
+    slot.desired = entry
+    this.#changed.add(slot)
   }
 
-  leaveOut(partition: NamedPartition): void {
-    const key = keyOf(partition)
-    if (this.#desired.delete(key)) this.#changed.add(key)
+  leaveOut({ topicId, index }: NamedPartition): void {
+    const slot = this.#slots.get(topicId, index)
+    if (slot === undefined || slot.desired === null) return
+    this.#desiredCount--
+    slot.desired = null
+    this.#changed.add(slot)
   }
 
   /**
@@ -65,14 +76,22 @@ export class ReplicaSession {
    * The next request removes the partition from the session, and a later request adds it back.
    */
   rejoin(partition: NamedPartition): void {
-    const key = keyOf(partition)
-    this.#rejoining.add(key)
-    this.#changed.add(key)
+    const slot = this.#slotOf(partition)
+    slot.isRejoining = true
+    this.#changed.add(slot)
+  }
+
+  #slotOf({ topicId, index }: NamedPartition): Slot {
+    const known = this.#slots.get(topicId, index)
+    if (known !== undefined) return known
+    const slot: Slot = { topicId, index, desired: null, sent: null, isRejoining: false }
+    this.#slots.set(topicId, index, slot)
+    return slot
   }
 
   /** The partition's entry as of the last request; undefined if it was not in the session. */
-  lastSent(partition: NamedPartition): SessionEntry | undefined {
-    return this.#sent.get(keyOf(partition))
+  lastSent({ topicId, index }: NamedPartition): SessionEntry | undefined {
+    return this.#slots.get(topicId, index)?.sent ?? undefined
   }
 
   /** Returns the session fields of the next request. The caller sends it, and then calls `handleResponse` or `reset`. */
@@ -88,40 +107,33 @@ export class ReplicaSession {
    */
   extension(): SessionRequest | null {
     assert(this.isOpen, 'Only an open fetch session can be extended')
-    const added = [...this.#changed].filter((key) => this.#desired.has(key) && !this.#sent.has(key))
+    const added = [...this.#changed].filter(({ desired, sent }) => desired !== null && sent === null)
     return added.length === 0 ? null : this.#buildRequest(added)
   }
 
-  #buildRequest(keys: Iterable<string>): SessionRequest {
+  #buildRequest(slots: Iterable<Slot>): SessionRequest {
     const named: SessionEntry[] = []
     const forgotten: SessionEntry[] = []
-    for (const key of keys) {
-      const [sent, entry] = [this.#sent.get(key), this.#desired.get(key)]
-      const isRejoining = this.#rejoining.delete(key)
-      if (entry === undefined || isRejoining) {
-        this.#sent.delete(key)
-        if (sent !== undefined) forgotten.push(sent)
-      } else if (!isSame(sent, entry)) {
-        this.#sent.set(key, entry)
-        named.push(entry)
+    for (const slot of slots) {
+      const { sent, desired, isRejoining } = slot
+      slot.isRejoining = false
+      if (desired === null || isRejoining) {
+        slot.sent = null
+        if (sent !== null) forgotten.push(sent)
+      } else if (!isSame(sent, desired)) {
+        slot.sent = desired
+        named.push(desired)
       }
-      if (!isRejoining) this.#changed.delete(key)
+      if (desired === null) this.#slots.delete(slot.topicId, slot.index)
+      if (desired === null || !isRejoining) this.#changed.delete(slot)
     }
     const sessionEpoch = this.#epoch
     if (sessionEpoch > 0) this.#epoch = sessionEpoch === FINAL_EPOCH ? 1 : sessionEpoch + 1
     return {
       sessionId: this.#id,
       sessionEpoch,
-      topics: grouped(named, ({ index, bytesMax, topicId: _, highWatermark, ...position }) => ({
-        partition: index,
-        partitionMaxBytes: bytesMax,
-        highWatermark: BigInt(highWatermark),
-        ...position,
-      })).map(([topicId, partitions]) => ({ topicId, partitions })) as FetchTopics,
-      forgottenTopicsData: grouped(forgotten, ({ index }) => index).map(([topicId, partitions]) => ({
-        topicId,
-        partitions,
-      })),
+      topics: grouped(named, requestedPartition),
+      forgottenTopicsData: grouped(forgotten, ({ index }) => index),
     }
   }
 
@@ -141,36 +153,51 @@ export class ReplicaSession {
   }
 
   #clearSent(): void {
-    this.#sent = new Map()
-    this.#rejoining.clear()
-    this.#changed = new Set(this.#desired.keys())
+    for (const slot of this.#slots.values()) {
+      slot.sent = null
+      slot.isRejoining = false
+      this.#changed.add(slot)
+    }
   }
 }
 
-export function keyOf({ topicId, index }: { readonly topicId: Uuid; readonly index: number }): string {
-  return `${topicId} ${index}`
+function requestedPartition(entry: SessionEntry): FetchTopics[number]['partitions'][number] {
+  return {
+    partition: entry.index,
+    partitionMaxBytes: entry.bytesMax,
+    highWatermark: BigInt(entry.highWatermark),
+    currentLeaderEpoch: entry.currentLeaderEpoch,
+    fetchOffset: entry.fetchOffset,
+    lastFetchedEpoch: entry.lastFetchedEpoch,
+    logStartOffset: entry.logStartOffset,
+    cleanOffset: entry.cleanOffset,
+    firstOpenOffset: entry.firstOpenOffset ?? -1,
+  }
 }
 
-function isSame(sent: SessionEntry | undefined, entry: SessionEntry): boolean {
+/** A new high watermark alone is not sent, because it came from the leader, whose session remembers it. */
+function isSame(sent: SessionEntry | null, entry: SessionEntry): boolean {
   return (
-    sent !== undefined &&
+    sent !== null &&
     sent.fetchOffset === entry.fetchOffset &&
     sent.currentLeaderEpoch === entry.currentLeaderEpoch &&
     sent.lastFetchedEpoch === entry.lastFetchedEpoch &&
     sent.logStartOffset === entry.logStartOffset &&
     sent.cleanOffset === entry.cleanOffset &&
     sent.firstOpenOffset === entry.firstOpenOffset &&
-    sent.highWatermark === entry.highWatermark &&
     sent.bytesMax === entry.bytesMax
   )
 }
 
-function grouped<T>(entries: readonly SessionEntry[], of: (entry: SessionEntry) => T): [Uuid, T[]][] {
+function grouped<T>(
+  entries: readonly SessionEntry[],
+  of: (entry: SessionEntry) => T,
+): { topicId: Uuid; partitions: T[] }[] {
   const topics = new Map<Uuid, T[]>()
   for (const entry of entries) {
     const partitions = topics.get(entry.topicId)
     if (partitions === undefined) topics.set(entry.topicId, [of(entry)])
     else partitions.push(of(entry))
   }
-  return [...topics]
+  return Array.from(topics, ([topicId, partitions]) => ({ topicId, partitions }))
 }

@@ -35,9 +35,9 @@ export interface FollowerFetch {
   readonly leaderEndOffset: number
   readonly nowMs: number
   /** See `ImpliedProgress`. Missing if no response preceded the fetch. */
-  readonly sentAfterMs?: number
+  readonly sentAfterMs?: number | undefined
   /** See `ImpliedProgress`. Absent if every fetch lists the partition. */
-  readonly claim?: ImpliedProgress
+  readonly claim?: ImpliedProgress | undefined
 }
 
 /**

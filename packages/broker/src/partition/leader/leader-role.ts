@@ -309,9 +309,21 @@ export class LeaderRole {
    * the follower may join the ISR. Returns false if the sender is not a replica, or is an earlier incarnation of a replica.
    */
   observeFollower(progress: FollowerProgress): boolean {
-    const [term, { replicaId }] = [this.#term, progress]
-    const now = { leaderEndOffset: this.#log.logEndOffset, nowMs: this.#clock.monotonicMs() }
-    const observed = term.observeFetch({ ...progress, ...now })
+    const term = this.#term
+    // Copy the fields one by one, because a spread is slow and this runs for each partition of each replica fetch.
+    const { replicaId, brokerEpoch, fetchOffset, logStartOffset, sentAfterMs, claim } = progress
+    const leaderEndOffset = this.#log.logEndOffset
+    const nowMs = this.#clock.monotonicMs()
+    const observed = term.observeFetch({
+      replicaId,
+      brokerEpoch,
+      fetchOffset,
+      logStartOffset,
+      sentAfterMs,
+      claim,
+      leaderEndOffset,
+      nowMs,
+    })
     if (observed === 'refused') return false
     if (observed === 'moved') this.advance()
     this.#confirmations?.check()
