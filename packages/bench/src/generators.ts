@@ -50,8 +50,8 @@ const OPTIONAL_PROGRAMS: readonly Program[] = [
   { name: 'counted-produce', sources: ['channel'], libraries: OPENSSL },
   {
     name: 'production',
-    sources: ['channel', 'crc32c', 'kafka', 'times'],
-    libraries: [...OPENSSL, '-lrdkafka', '-lm', '-pthread'],
+    sources: ['channel', 'crc32c', 'kafka'],
+    libraries: [...OPENSSL, '-lrdkafka', '-pthread'],
   },
 ]
 const COMPILER_FLAGS = ['-O2', '-Wall', '-Wextra', '-Wpedantic']

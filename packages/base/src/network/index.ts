@@ -13,3 +13,4 @@ export {
   NetworkError,
 } from './network.ts'
 export { NodeNetwork } from './node-network.ts'
+export { reuseReadBuffers } from './socket-internals.ts'

@@ -5,7 +5,7 @@ import { UsageError } from '../arguments.ts'
 import { allGroups } from '../plan.ts'
 import { type Report, reportData } from '../report.ts'
 import type { RowResult } from '../row.ts'
-import { HIGHEST_RATE } from '../rows/production-row.ts'
+import { BURSTS, metricNames, RESIDENT } from '../rows/production-row.ts'
 import { reportOf, sampleOf } from '../testing/samples.ts'
 import { renderPage } from './page.ts'
 import { pageGroups } from './page-rows.ts'
@@ -41,14 +41,20 @@ test('results.md has a table in every section, and omits the results of the earl
   )
 })
 
-test('shows no rate and no ratio for a system that exceeds the latency limit at every rate', () => {
-  const samples = [
-    sampleOf('ottla', { [HIGHEST_RATE]: 20_000, 'p99 ms': 40 }),
-    sampleOf('kafka', { [HIGHEST_RATE]: 0, 'p99 ms': 90 }),
-  ]
+test('the production table has no factor where the brokers differ less than two measurements of one broker', () => {
+  const metricsWith = (costs: readonly number[]) => ({
+    [RESIDENT]: 900,
+    ...Object.fromEntries(
+      BURSTS.flatMap(({ requests }, index) => {
+        const { cpu, floor, ratio, noise } = metricNames(requests)
+        return Object.entries({ [cpu]: costs[index]!, [floor]: 100, [ratio]: costs[index]! / 100, [noise]: 1.1 })
+      }),
+    ),
+  })
+  const samples = [sampleOf('ottla', metricsWith([150, 400, 100])), sampleOf('kafka', metricsWith([450, 420, 100]))]
   const page = renderPage(reportWith({ production: { samples } }))
-  assert.match(page, /^\| highest records\/s \| 20,000 \| none \| {2}\|\n\| p99 ms \| 40 \| 90 \|/m)
-  assert.match(page, /lowest rate, 625 records\/s/)
+  assert.match(page, /^\| bursts of 1 \| 150 \| 450 \| 3\.00 \| 100 \| 1\.50 \| 1\.1, 1\.1 \|$/m)
+  assert.match(page, /^\| bursts of 60 \| 400 \| 420 \| ≈ \| 100 \| \*\*4\.00\*\*, target 3 \|/m)
 })
 
 test('results.md lists workloads that failed or did not run, without local file paths', () => {

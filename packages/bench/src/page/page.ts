@@ -2,12 +2,12 @@
  * Renders results.md from the samples of one run. The page contains the results and the context needed to interpret them. The README
  * describes the methods.
  */
-import { type MetricLine, metricLines } from '../comparison.ts'
+import { judge, type MetricLine, metricLines } from '../comparison.ts'
 import { isRace, renderRace } from '../race/race-report.ts'
-import { entryLine, machineLine, markdownTable, meets, numberText, type Report } from '../report.ts'
+import { entryLine, machineLine, markdownTable, meets, type Report } from '../report.ts'
 import type { RowResult } from '../row.ts'
 import { rowTitle } from '../row-title.ts'
-import { HIGHEST_RATE, SEARCH } from '../rows/production-row.ts'
+import { BURSTS, metricNames, RESIDENT } from '../rows/production-row.ts'
 import { kafkaTable, medianText, summaryText, verdictText } from './kafka-table.ts'
 
 interface Section {
@@ -24,11 +24,12 @@ their limits. [Performance and sizing](../../docs/operate/performance.md) explai
 `
 
 const LEGEND = `The brokers and the load generators share the machine's cores and its disk. A value is the median of the runs. The percentage is the
-distance between the lowest and the highest run, relative to the median. Two values do not differ if that spread exceeds their distance.
+distance between the lowest and the highest run, relative to the median.
 
 - **Synced**: a write with \`acks=all\` is acknowledged after fsync. This is Ottla's default, and Kafka with \`flush.messages=1\`.
 - **Cached**: it is acknowledged from the page cache. This is Kafka's default, and Ottla with \`write.caching=true\`.
-- **×** is the factor by which Ottla is better than Kafka. A bold value misses the project's target, which follows it.
+- **×** is the factor by which Ottla is better than Kafka. A bold value misses the project's target, which follows it. There is no factor
+  where the spread exceeds the difference (≈), or where a broker did not keep up with a fixed rate (saturated).
 `
 
 const SECTIONS: readonly Section[] = [
@@ -47,9 +48,8 @@ const SECTIONS: readonly Section[] = [
   {
     heading: 'A production workload',
     has: ({ row }) => row.name.startsWith('production'),
-    text: `The highest rate at which the p99 from producer to consumer stays below ${SEARCH.p99MsMax} ms ([method](README.md#the-production-workload)).
-Ottla waits for fsync, and Kafka does not. The next four metrics and the generator's CPU time are those at that rate. The p99 at each fixed
-rate follows, up to the rate that saturates the system.`,
+    text: `The CPU time of three brokers for a request of ten records, in µs ([method](README.md#the-production-workload)). Ottla and the floor wait
+for fsync, and Kafka does not. The noise is the ratio between two consecutive measurements of the same brokers.`,
     render: (results) => results.map(productionTable).join('\n'),
   },
   {
@@ -114,19 +114,25 @@ function gapsOf({ row, samples, failures, skipped }: RowResult): string[] {
 }
 
 function productionTable(result: RowResult): string {
-  const lines = metricLines(result)
-  const rate = lines.find(({ name }) => name === HIGHEST_RATE)!
-  const without = [...rate.summaries].filter(([, { median }]) => median === 0).map(([name]) => name)
-  const cells = lines.map((line) => [
-    line.name,
-    ...(['ottla', 'kafka'] as const).map((name) =>
-      line === rate && without.includes(name) ? 'none' : summaryText(line, name),
-    ),
-    line === rate && without.length === 0 ? verdictText(line) : '',
+  const lines = new Map(metricLines(result).map((line) => [line.name, line]))
+  const cells = BURSTS.map(({ requests }) => {
+    const names = metricNames(requests)
+    const [cpu, noise] = [lines.get(names.cpu)!, lines.get(names.noise)!]
+    const noiseRatio = Math.max(...Array.from(noise.summaries.values(), ({ median }) => median))
+    const isNoise = Math.abs(Math.log(judge(cpu, 'kafka')?.ratio ?? Number.POSITIVE_INFINITY)) < Math.log(noiseRatio)
+    return [
+      `bursts of ${requests}`,
+      ...[summaryText(cpu, 'ottla'), summaryText(cpu, 'kafka'), isNoise ? '≈' : verdictText(cpu)],
+      ...[summaryText(lines.get(names.floor)!, 'ottla'), ratioText(lines.get(names.ratio)!)],
+      `${medianText(noise, 'ottla')}, ${medianText(noise, 'kafka')}`,
+    ]
+  })
+  const resident = lines.get(RESIDENT)!
+  return markdownTable([
+    [result.row.name.replace('production: ', ''), 'Ottla', 'Kafka', '×', 'floor', 'Ottla ÷ floor', 'noise'],
+    ...cells,
+    [RESIDENT, summaryText(resident, 'ottla'), summaryText(resident, 'kafka'), '', '', '', ''],
   ])
-  const table = markdownTable([[result.row.name.replace('production: ', ''), 'Ottla', 'Kafka', '×'], ...cells])
-  if (without.length === 0) return table
-  return `${table}\n"None": the p99 was above the limit at every rate. That column shows the lowest rate, ${numberText(SEARCH.rates[0]!)} records/s.\n`
 }
 
 /** Renders the comparison with the minimal reference servers, with one column per metric. */
@@ -156,7 +162,8 @@ function floorTable(results: readonly RowResult[]): string {
 }
 
 function ratioText({ summaries, target }: MetricLine): string {
-  const { median } = summaries.get('ottla')!
+  const median = summaries.get('ottla')?.median
+  if (median === undefined) return '–'
   const isMissed = target !== undefined && 'atMost' in target && !meets(median, target)
   return isMissed ? `**${median.toFixed(2)}**, target ${target.atMost}` : median.toFixed(2)
 }

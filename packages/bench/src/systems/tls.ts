@@ -8,6 +8,8 @@ import type { LiveBroker } from './system-under-test.ts'
 export interface Tls {
   /** The PEM file with the brokers' key and certificate. */
   readonly keyStore: string
+  /** The PEM file with the certificate of their CA. */
+  readonly ca: string
   /** The TLS settings for both Ottla and Kafka brokers. The listener is named SSL. */
   readonly settings: Readonly<Record<string, string>>
   /** The TLS properties for librdkafka. */
@@ -33,7 +35,7 @@ export async function createTls({ ports, directory, topic }: RowRun, stack: Asyn
     'ssl.truststore.location': ca.cert,
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL',
   }
-  return { keyStore, settings, properties: { 'security.protocol': 'ssl', 'ssl.ca.location': ca.cert } }
+  return { keyStore, ca: ca.cert, settings, properties: { 'security.protocol': 'ssl', 'ssl.ca.location': ca.cert } }
 }
 
 /** Starts Ottla with a listener for the load generator. The listener uses TLS if `tls` is set. */
