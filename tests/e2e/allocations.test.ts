@@ -10,6 +10,10 @@ import { Session } from 'node:inspector/promises'
 import { test } from 'node:test'
 import { promiseHooks, setFlagsFromString } from 'node:v8'
 import { Broker } from '@ottla/broker'
+import { LocalCluster } from '@ottla/broker/local-cluster'
+import { openClient } from '@ottla/client'
+import { createTopics } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { decodeResponse, encodeRequest } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { RawConnection } from '../support/raw-connection.ts'
@@ -25,6 +29,8 @@ const BOUNDS = [
   { acks: 1, requestBytesMax: 12_800, batchBytesMax: 6_000 },
   { acks: -1, requestBytesMax: 21_800, batchBytesMax: 7_800 },
 ]
+/** The limits for each further batch of a request, summed over three replicas. */
+const REPLICATED = { bytesMax: 46_000, promisesMax: 14 }
 
 for (const flag of ['--no-maglev', '--no-turbofan', '--sampling-heap-profiler-suppress-randomness'])
   setFlagsFromString(flag)
@@ -48,6 +54,32 @@ for (const { acks, requestBytesMax, batchBytesMax } of BOUNDS) {
   })
 }
 
+test('a batch that is replicated to three brokers allocates a bounded number of bytes and promises', async () => {
+  await using cluster = await LocalCluster.start({
+    brokers: 3,
+    storage: 'memory',
+    port: 0,
+    settings: { 'log.journal': 'true' },
+  })
+  await using client = await openClient({ bootstrap: cluster.bootstrap })
+  const assignments = Array.from({ length: PARTITIONS }, () => [1, 2, 3])
+  await createTopics(client, [{ name: TOPIC, assignments }])
+  await using producer = new Producer(client)
+  await Promise.all(assignments.map((_, partition) => producer.send(TOPIC, { partition, value: 'first' })))
+  using connection = await RawConnection.open({ host: '127.0.0.1', port: cluster.brokers[0]!.port })
+
+  await costOf(connection, { acks: -1, batches: PARTITIONS })
+  const one = await costOf(connection, { acks: -1, batches: 1 })
+  const many = await costOf(connection, { acks: -1, batches: PARTITIONS })
+
+  const bytes = Math.round((many.bytes - one.bytes) / (PARTITIONS - 1))
+  const promises = (many.promises - one.promises) / (PARTITIONS - 1)
+  assert(
+    bytes <= REPLICATED.bytesMax && promises <= REPLICATED.promisesMax,
+    `Each further batch allocates ${bytes} bytes and ${promises} promises`,
+  )
+})
+
 /** Returns the promises and bytes allocated per request. Using the median and the cheapest round excludes the broker's periodic tasks. */
 async function costOf(connection: RawConnection, { acks, batches }: { acks: number; batches: number }) {
   const partitionData = Array.from({ length: batches }, (_, index) => ({ index, records: batchOf(['x'.repeat(100)]) }))
@@ -65,7 +97,7 @@ async function costOf(connection: RawConnection, { acks, batches }: { acks: numb
   for (let round = 0; round < ROUNDS; round++) bytes = Math.min(bytes, await bytesDuring(sendAll))
   const counts: number[] = []
   for (let i = 0; i < 11; i++) counts.push(await promisesDuring(send))
-  return { bytes: Math.round(bytes / REQUESTS), promises: counts.sort((a, b) => a - b)[5] }
+  return { bytes: Math.round(bytes / REQUESTS), promises: counts.sort((a, b) => a - b)[5]! }
 }
 
 async function promisesDuring(work: () => Promise<void>): Promise<number> {
