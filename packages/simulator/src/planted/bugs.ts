@@ -102,14 +102,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: FOLLOWER_ROLE,
-        from: '  async settled(): Promise<void> {\n    const { log } = this.#host\n    await this.#host.work.inFlight',
+        from: '  settled(): Promise<void> {\n',
         to: `  cut = false
   async settled(): Promise<void> {
     const { log } = this.#host
     await this.#host.work.inFlight
     await log.whenSynced()
-    if (!this.cut) await this.#runExclusive(() => this.#truncateTo(this.#host.highWatermark))
-    this.cut = true`,
+    if (!this.cut) await this.#runExclusive(() => this.#truncate({ offset: this.#host.highWatermark, recoveredEpoch: -1 }))
+    this.cut = true
+`,
       },
       {
         file: FOLLOWER_ROLE,
@@ -200,8 +201,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
       {
         file: FOLLOWER_ROLE,
-        from: 'await (log.isCaching ? log.whenWritten() : log.whenSynced())',
-        to: 'await log.whenWritten()',
+        from: 'return log.isCaching ? log.whenWritten() : log.whenSynced()',
+        to: 'return log.whenWritten()',
       },
     ],
   },
