@@ -1,6 +1,6 @@
 /** The retry policy: which errors are retriable, and how long to back off between attempts. */
 import type { Random } from '@ottla/base'
-import { type Clock, retry, type Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, retry, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import { BrokersUnreachableError, ConnectionClosedError, RequestTimeoutError } from './errors.ts'
 
@@ -16,14 +16,10 @@ export const DEFAULT_BACKOFF: Backoff = { firstMs: 100, maxMs: 1000 }
 
 /** Delays vary randomly by up to this fraction. */
 const JITTER = 0.2
-/** The maximum backoff exponent. It prevents overflow, and still allows delays far above any maxMs. */
-const DOUBLINGS_MAX = 30
 
 /** Returns the backoff after this many failed attempts (1 or more), in ms. */
 export function backoffMs(failures: number, options: { backoff?: Backoff; random: Random }): number {
-  const { firstMs, maxMs } = options.backoff ?? DEFAULT_BACKOFF
-  const plainMs = Math.min(maxMs, firstMs * 2 ** Math.min(failures - 1, DOUBLINGS_MAX))
-  return jittered(plainMs, options.random)
+  return jittered(exponentialBackoffMs(failures, options.backoff ?? DEFAULT_BACKOFF), options.random)
 }
 
 /** Adds up to 20 % of random jitter to a delay, so that clients do not all retry at the same moment. */

@@ -17,6 +17,17 @@ export interface RetryOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** The largest exponent of a backoff. It prevents an overflow, and still allows delays of years. */
+const DOUBLINGS_MAX = 40
+
+/** Returns `firstMs` after one failure, and twice as much after each further failure, up to `maxMs`. */
+export function exponentialBackoffMs(
+  failures: number,
+  { firstMs, maxMs }: { readonly firstMs: number; readonly maxMs: number },
+): number {
+  return Math.min(maxMs, firstMs * 2 ** Math.min(failures - 1, DOUBLINGS_MAX))
+}
+
 /** Returns the result of the first attempt that succeeds. Rejects with the last error if no further attempt is allowed. */
 export async function retry<Result>(
   attempt: () => Promise<Result>,

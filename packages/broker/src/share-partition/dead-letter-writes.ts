@@ -1,6 +1,6 @@
 /** Writes the dead letters of one share partition, one write at a time, and retries until they are stored. dead-letters.ts builds them. */
 import { type Logger, taskFields } from '@ottla/base/logging'
-import type { Timer, Timers } from '@ottla/base/time'
+import { exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 import type { DeadLetterSource, DeadLetters } from './dead-letters.ts'
 import type { DeadRange } from './delivery-types.ts'
 
@@ -80,7 +80,8 @@ export class DeadLetterWrites {
         },
       )
     }
-    this.#retry = timers.after(Math.min(RETRY_MS * 2 ** this.#failures++, RETRY_MS_MAX), () => {
+    const waitMs = exponentialBackoffMs(++this.#failures, { firstMs: RETRY_MS, maxMs: RETRY_MS_MAX })
+    this.#retry = timers.after(waitMs, () => {
       this.#retry = null
       this.check()
     })

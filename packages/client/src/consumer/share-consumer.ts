@@ -2,7 +2,7 @@
  * The share consumer's public API (KIP-932): queue semantics, in which each record goes to one member. The membership is in
  * share/share-membership.ts, and the requests to the brokers in share/share-session.ts.
  */
-import { pause, type Timer } from '@ottla/base/time'
+import { exponentialBackoffMs, pause, type Timer } from '@ottla/base/time'
 import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
@@ -152,8 +152,8 @@ export class ShareConsumer {
     const { signal } = ending
     const timer = timers.after(START_MS_MAX, () => ending.abort())
     void this.#joined.then(() => ending.abort())
-    for (let delayMs = 5; !signal.aborted && !(await this.#tryToStart(signal)); delayMs *= 2)
-      await pause(Math.min(delayMs, START_CHECK_MS_MAX), { timers, signal })
+    for (let failures = 1; !signal.aborted && !(await this.#tryToStart(signal)); failures++)
+      await pause(exponentialBackoffMs(failures, { firstMs: 5, maxMs: START_CHECK_MS_MAX }), { timers, signal })
     timer.cancel()
   }
 
@@ -446,5 +446,5 @@ export class ShareConsumer {
 }
 
 function doublingBackoffMs(deliveryCount: number): number {
-  return Math.min(BACKOFF_MS * 2 ** (deliveryCount - 1), BACKOFF_MS_MAX)
+  return exponentialBackoffMs(deliveryCount, { firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX })
 }

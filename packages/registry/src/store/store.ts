@@ -10,7 +10,7 @@
  */
 import { Semaphore } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
-import { retry } from '@ottla/base/time'
+import { exponentialBackoffMs, retry } from '@ottla/base/time'
 import { type Client, isRetriable } from '@ottla/client'
 import { DeliveryTimeoutError, ProducerFencedError } from '@ottla/client/errors'
 import { Producer, type Transaction } from '@ottla/client/producer'
@@ -147,8 +147,7 @@ export class RegistryStore implements AsyncDisposable {
       return isTransient(error)
     }
     // A large jitter keeps competing writers from retrying at the same time.
-    const backoffMs = (failures: number): number =>
-      (0.5 + random.float()) * Math.min(BACKOFF.maxMs, BACKOFF.firstMs * 2 ** (failures - 1))
+    const backoffMs = (failures: number): number => (0.5 + random.float()) * exponentialBackoffMs(failures, BACKOFF)
     return retry(attempt, { timers, canRetry, backoffMs, signal: options.signal })
   }
 

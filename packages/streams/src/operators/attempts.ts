@@ -1,5 +1,5 @@
 /** Applies the failure policy of a handler: a timeout for each attempt, retries, and a stream for the records that still fail. */
-import { retry } from '@ottla/base/time'
+import { exponentialBackoffMs, retry } from '@ottla/base/time'
 import type { Duration } from '../duration.ts'
 import { reasonOf } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
@@ -121,7 +121,9 @@ export class Attempts {
       signal,
       canRetry: (_error, failures) => failures <= retries && !this.#scope.isStopped,
       backoffMs: (failures) =>
-        skipsBackoff ? 0 : Math.min(backoffMs * 2 ** Math.min(failures - 1, 20), Math.max(backoffMs, BACKOFF_MS_MAX)),
+        skipsBackoff
+          ? 0
+          : exponentialBackoffMs(failures, { firstMs: backoffMs, maxMs: Math.max(backoffMs, BACKOFF_MS_MAX) }),
     }).catch((last: unknown) => this.#giveUp(item, last))
   }
 

@@ -9,7 +9,7 @@
  */
 import { deferred, getOrInsert, OffsetSet } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
-import { retry, type Timers } from '@ottla/base/time'
+import { exponentialBackoffMs, retry, type Timers } from '@ottla/base/time'
 import { NO_LEADER } from '@ottla/metadata'
 import { type AnyApi, errorName, ProtocolError, type RequestOf } from '@ottla/protocol'
 import { InitializeShareGroupState } from '@ottla/protocol/apis/83-initialize-share-group-state.ts'
@@ -135,7 +135,7 @@ export class ShareStates implements Disposable {
       signal: this.#stopped.signal,
       canRetry: (error, failures) =>
         error instanceof ProtocolError && RETRIABLE_ERRORS.has(error.error) && failures < ATTEMPTS_MAX,
-      backoffMs: (failures) => Math.min(PAUSE_MS * 2 ** (failures - 1), PAUSE_MS_MAX),
+      backoffMs: (failures) => exponentialBackoffMs(failures, { firstMs: PAUSE_MS, maxMs: PAUSE_MS_MAX }),
     })
   }
 

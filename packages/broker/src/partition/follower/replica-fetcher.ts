@@ -13,7 +13,7 @@
 import { allocateForReads, type Deferred, deferred, type Random } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Network, NetworkError } from '@ottla/base/network'
-import { pause, type Timer, type Timers } from '@ottla/base/time'
+import { exponentialBackoffMs, pause, type Timer, type Timers } from '@ottla/base/time'
 import { BrokerConnection } from '@ottla/client/connection'
 import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
@@ -69,8 +69,7 @@ const EXTENSION_PAUSE_MS = 2
  * would.
  */
 const CONNECT_MS_MAX = 5_000
-const RECONNECT_FIRST_MS = 50
-const RECONNECT_MAX_MS = 1000
+const RECONNECT_BACKOFF = { firstMs: 50, maxMs: 1000 }
 /**
  * The maximum interval between two fetches from a leader. The quota is also rechecked at this interval, because it may have been raised.
  */
@@ -487,7 +486,7 @@ export class ReplicaFetcher implements AsyncDisposable {
         leader,
         error,
       })
-    const waitMs = Math.min(RECONNECT_MAX_MS, RECONNECT_FIRST_MS * 2 ** Math.min(10, this.#failures - 1))
+    const waitMs = exponentialBackoffMs(this.#failures, RECONNECT_BACKOFF)
     // Half of the backoff is jitter, so that brokers that lost the same leader do not reconnect at the same time.
     await this.#sleep((waitMs * (1 + random.float())) / 2)
   }

@@ -5,7 +5,7 @@
  * One timer serves all logs. The backoff doubles with each failure of a log, and is reset once the log has stayed online long enough.
  * Retries on a full disk are therefore cheap, and logs still come back online soon after space is freed.
  */
-import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 
 export const RETRY_MS_MIN = 500
 export const RETRY_MS_MAX = 10_000
@@ -60,7 +60,7 @@ export class OfflineLogs {
     if (before?.isOffline !== true) this.#offlineCount++
     const isForgotten = before === undefined || (!before.isOffline && nowMs - before.atMs >= FORGOTTEN_AFTER_MS)
     const count = isForgotten ? 1 : before.count + 1
-    const waitMs = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** (count - 1))
+    const waitMs = exponentialBackoffMs(count, { firstMs: RETRY_MS_MIN, maxMs: RETRY_MS_MAX })
     this.#failures.set(key, { count, isOffline: true, atMs: nowMs + waitMs })
     this.#keepTime()
     this.#options.onFailed()
