@@ -1,3 +1,4 @@
+import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 
 const ENTRIES_MAX = 1_000
@@ -7,7 +8,7 @@ export class RecentResults<T> {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #ageMsMax: number
   /** The cached results in insertion order, oldest first. */
-  readonly #entries = new Map<string, { readonly result: Promise<T>; readonly startMs: number }>()
+  readonly #entries = new BoundedMap<string, { readonly result: Promise<T>; readonly startMs: number }>(ENTRIES_MAX)
 
   constructor(clock: Pick<Clock, 'monotonicMs'>, ageMsMax: number) {
     this.#clock = clock
@@ -18,8 +19,6 @@ export class RecentResults<T> {
     const nowMs = this.#clock.monotonicMs()
     const known = this.#entries.get(key)
     if (known !== undefined && nowMs - known.startMs < this.#ageMsMax) return known.result
-    this.#entries.delete(key)
-    if (this.#entries.size >= ENTRIES_MAX) this.#entries.delete(this.#entries.keys().next().value!)
     const entry = { result: lookUp(), startMs: nowMs }
     this.#entries.set(key, entry)
     entry.result.catch(() => this.#entries.get(key) === entry && this.#entries.delete(key))

@@ -1,5 +1,6 @@
 /** StreamsGroupHeartbeat (88): joins a streams group, renews a Kafka Streams member's session, or leaves the group (KIP-1071). */
 
+import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import { isInternalTopic, topicNameProblem } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -106,7 +107,7 @@ interface Failure {
 class InternalTopics {
   readonly #parts: TopicParts
   readonly #inFlight = new Set<string>()
-  readonly #failures = new Map<string, Failure>()
+  readonly #failures = new BoundedMap<string, Failure>(FAILURES_MAX)
 
   constructor(parts: TopicParts) {
     this.#parts = parts
@@ -145,7 +146,6 @@ class InternalTopics {
     this.#failures.delete(name)
     // An existing topic is not a failure, because another broker may have created the topic for another member.
     if (!(outcome instanceof ProtocolError) || outcome.error === 'TOPIC_ALREADY_EXISTS') return
-    if (this.#failures.size >= FAILURES_MAX) this.#failures.delete(this.#failures.keys().next().value!)
     this.#failures.set(name, { message: outcome.message, untilMs: this.#parts.clock.monotonicMs() + retryMs })
     this.#parts.logger.warn(
       `Failed to create internal topic "${name}" for a Kafka Streams application: ${outcome.error}: ${outcome.message}`,

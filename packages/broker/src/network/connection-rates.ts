@@ -3,7 +3,7 @@
  * `connection_creation_rate` quota). Rates are measured in the same way as for other quotas. This module reads no clock, so the caller
  * passes in the monotonic time.
  */
-import { LayeredMap } from '@ottla/base'
+import { BoundedMap, LayeredMap } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import type { EntityQuotas } from '../quotas/client-quotas.ts'
 import { SampledRate } from '../quotas/sampled-rate.ts'
@@ -23,7 +23,7 @@ export class ConnectionRates {
   readonly #all = new SampledRate()
   readonly #byListener = new Map<string, SampledRate>()
   /** The connection rate of each address, ordered by the time of its last connection. */
-  readonly #byAddress = new Map<string, SampledRate>()
+  readonly #byAddress = new BoundedMap<string, SampledRate>(ADDRESSES_MAX)
   readonly #addressOf: (host: string) => string | undefined
   #quotas: ReadonlyMap<string, EntityQuotas> = new Map()
   /** The rate limits, keyed by address key or by host name. */
@@ -81,9 +81,7 @@ export class ConnectionRates {
     const limit = this.#addressLimits.get(key) ?? this.#hostLimit(key) ?? this.#otherLimit
     if (limit === undefined) return 0
     const rate = this.#byAddress.get(key) ?? new SampledRate()
-    this.#byAddress.delete(key)
     this.#byAddress.set(key, rate)
-    if (this.#byAddress.size > ADDRESSES_MAX) this.#byAddress.delete(this.#byAddress.keys().next().value!)
     const { listener, config, nowMs } = arrival
     const recordAndGetThrottleMs = count(rate, limit, arrival)
     if (recordAndGetThrottleMs === 0) return 0

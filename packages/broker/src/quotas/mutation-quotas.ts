@@ -2,6 +2,7 @@
  * Limits the rate at which clients create and delete partitions (Kafka's `controller_mutation_rate`). Only the controller enforces this
  * quota, and a newly elected controller starts with full token buckets.
  */
+import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { ClientQuotas, QuotaClient } from './client-quotas.ts'
 import type { RateWindows } from './sampled-rate.ts'
@@ -30,7 +31,7 @@ export interface MutationQuotasOptions {
 export class MutationQuotas {
   readonly #options: MutationQuotasOptions
   /** The usage of each client, ordered from least to most recently used. */
-  readonly #uses = new Map<string, Use>()
+  readonly #uses = new BoundedMap<string, Use>(BUCKETS_MAX)
 
   constructor(options: MutationQuotasOptions) {
     this.#options = options
@@ -54,9 +55,7 @@ export class MutationQuotas {
     const left = bucket.left(perSecond, windows(), nowMs)
     if (client.isStrict && left < 0) return (-left / perSecond) * 1000
     bucket.take(partitions)
-    this.#uses.delete(sharedBy)
     this.#uses.set(sharedBy, { bucket, lastMs: nowMs })
-    if (this.#uses.size > BUCKETS_MAX) this.#uses.delete(this.#uses.keys().next().value!)
     return client.isStrict ? 0 : (Math.max(0, partitions - left) / perSecond) * 1000
   }
 }

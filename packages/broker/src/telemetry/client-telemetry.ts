@@ -4,6 +4,7 @@
  *
  * Brokers share no state: a client that moves to another broker requests its subscription there, and receives the same subscription.
  */
+import { BoundedMap } from '@ottla/base'
 import { type Clock, SlicedJobs, type Timers } from '@ottla/base/time'
 import { CLIENT_METRICS_RESOURCE_KEYS, type ClientPattern, clientPattern, items } from '@ottla/config'
 import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metadata'
@@ -71,7 +72,7 @@ export class ClientTelemetry {
   /** The number of pushes that are being decoded. */
   #readingCount = 0
   /** The client instances, ordered from least to most recently active. */
-  readonly #instances = new Map<string, Instance>()
+  readonly #instances = new BoundedMap<string, Instance>(CLIENTS_MAX)
   /** The most recently active client on each connection. */
   readonly #byConnection = new Map<number, string>()
   #configs: MetadataImage['configs'] | null = null
@@ -178,10 +179,8 @@ export class ClientTelemetry {
     const known = this.#instances.get(id)
     const instance = known?.version === this.#version ? known : this.#begin(client)
     instance.endMs = nowMs + Math.max(EXPIRY_MS_MIN, EXPIRY_INTERVALS * instance.effective.intervalMs)
-    this.#instances.delete(id)
     this.#instances.set(id, instance)
     this.#watch(client)
-    if (this.#instances.size > CLIENTS_MAX) this.#instances.delete(this.#instances.keys().next().value!)
     return instance
   }
 

@@ -2,6 +2,7 @@
  * The view state of `ottla top`: the page, the selected row and the filter. Takes key presses and cluster data, and returns the lines of
  * the screen. Does no I/O.
  */
+import { BoundedMap } from '@ottla/base'
 import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
 import { type Choice, type Layout, layoutOf, linesOf } from './layout.ts'
@@ -55,7 +56,7 @@ export class Screen {
   /** The navigation stack. The last entry is shown; Escape returns to the previous one. */
   #visits: readonly [Visit, ...Visit[]]
   /** The most recent data for each visited page, so that a revisited page renders immediately. */
-  readonly #readings = new Map<string, Reading>()
+  readonly #readings = new BoundedMap<string, Reading>(READINGS_MAX)
   /** The send time of the oldest outstanding request. */
   #requestedMs: number | null = null
   #errorText: string | null = null
@@ -95,10 +96,7 @@ export class Screen {
 
   take(reading: Reading): void {
     const key = pageKey(reading)
-    this.#readings.delete(key)
     this.#readings.set(key, reading)
-    const [oldest] = this.#readings.keys()
-    if (this.#readings.size > READINGS_MAX) this.#readings.delete(oldest!)
     this.#requestedMs = null
     this.#isUnreachable = false
     this.#errorText = null

@@ -2,7 +2,7 @@
  * Validates schema ids for the broker by querying the built-in registry. Valid ids are cached. Invalid ids are not cached, so that a
  * producer can use a schema as soon as it is registered.
  */
-import { getOrInsert } from '@ottla/base'
+import { BoundedMap, getOrInsert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import type { SchemaIds, SchemaRules, SchemaUse } from '@ottla/broker/options'
@@ -25,7 +25,7 @@ export interface RegisteredIdsOptions {
 export class RegisteredIds implements SchemaIds {
   readonly #options: RegisteredIdsOptions
   /** The last verification time of each cache entry. */
-  readonly #verifiedMs = new Map<string, number>()
+  readonly #verifiedMs = new BoundedMap<string, number>(CACHED_IDS_MAX)
   readonly #verifying = new Map<string, Promise<string | null>>()
   #warnedMs = Number.NEGATIVE_INFINITY
 
@@ -54,7 +54,6 @@ export class RegisteredIds implements SchemaIds {
       return `The schema ${use.id} of the ${use.part} is not registered under ${expected.description}`
     }
     this.#verifiedMs.set(key, this.#options.clock.monotonicMs())
-    if (this.#verifiedMs.size > CACHED_IDS_MAX) this.#verifiedMs.delete(this.#verifiedMs.keys().next().value!)
     return null
   }
 

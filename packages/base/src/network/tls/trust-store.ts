@@ -5,8 +5,10 @@
  * Invariant: a peer is admitted only if OpenSSL or `admits` has verified its whole path. `admits` does not rely on OpenSSL's error, which
  * names only one of the problems. It rejects what it cannot check, such as name constraints, and, unlike Java, any expired certificate.
  */
+
 import { X509Certificate } from 'node:crypto'
 import type { DetailedPeerCertificate, Server, TLSSocket } from 'node:tls'
+import { BoundedMap } from '../../bounded-map.ts'
 import { overrideVerification } from '../socket-internals.ts'
 import { certificateBlocks } from './ambiguous-issuers.ts'
 import { certificateRules, hasPurpose, isValidFor, type Role } from './certificate-rules.ts'
@@ -29,7 +31,7 @@ export class TrustStore {
   /** Parsed when OpenSSL first rejects a peer. */
   #trusted: readonly X509Certificate[] | null = null
   /** The intermediate CAs of admitted peers, by fingerprint. A resumed session has only the peer's own certificate. */
-  readonly #intermediates = new Map<string, X509Certificate>()
+  readonly #intermediates = new BoundedMap<string, X509Certificate>(INTERMEDIATES_MAX)
   readonly #watched = new WeakSet<TLSSocket>()
 
   constructor(pem: string) {
@@ -62,10 +64,7 @@ export class TrustStore {
       ? this.#pathFrom([own], { role, presented, checksLeft: SIGNATURE_CHECKS_MAX })
       : null
     for (const intermediate of path?.slice(1) ?? []) {
-      this.#intermediates.delete(intermediate.fingerprint256)
       this.#intermediates.set(intermediate.fingerprint256, intermediate)
-      if (this.#intermediates.size > INTERMEDIATES_MAX)
-        this.#intermediates.delete(this.#intermediates.keys().next().value!)
     }
     return path !== null
   }

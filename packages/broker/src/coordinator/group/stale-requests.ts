@@ -5,6 +5,7 @@
  * A client may also use several connections at once, so a request on an older connection is rejected only once. If the client still uses
  * that connection, it retries there and the retry is accepted.
  */
+import { BoundedMap } from '@ottla/base'
 import type { Caller } from './group.ts'
 
 /** The maximum number of tracked clients. A bound is safe because only recent requests can be overtaken by a retry. */
@@ -19,7 +20,7 @@ interface Client {
 
 export class StaleRequests {
   /** Ordered by the time of each client's last request. */
-  readonly #clients = new Map<string, Client>()
+  readonly #clients = new BoundedMap<string, Client>(CLIENTS_MAX)
 
   /**
    * Whether to reject the request. `client` identifies the sender and the subject of its request. `wouldUndo` is true if a stale duplicate
@@ -28,9 +29,7 @@ export class StaleRequests {
   isRejected(client: string, { connectionId }: Pick<Caller, 'connectionId'>, wouldUndo: boolean): boolean {
     const known = this.#clients.get(client)
     if (known !== undefined && connectionId < known.newest) return wouldUndo && rejectOnce(known.rejected, connectionId)
-    this.#clients.delete(client)
     this.#clients.set(client, { newest: connectionId, rejected: [] })
-    if (this.#clients.size > CLIENTS_MAX) this.#clients.delete(this.#clients.keys().next().value!)
     return false
   }
 }

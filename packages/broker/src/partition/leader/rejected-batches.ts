@@ -6,6 +6,7 @@
  * Only partitions that depend on the object store or the schema registry, or whose disk is below its reserve, record rejections. Other
  * partitions behave as in Kafka.
  */
+import { BoundedMap } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import { batchBaseSequence, batchProducerEpoch, batchProducerId } from '@ottla/protocol/records'
@@ -43,12 +44,10 @@ export class RejectedBatches {
   add(batch: BatchSequence, error: ErrorName): void {
     const { producerId, epoch, sequence } = batch
     if (producerId < 0 || sequence < 0 || !TRANSIENT.includes(error)) return
-    this.#first ??= new Map()
+    this.#first ??= new BoundedMap(PRODUCERS_MAX)
     const known = this.#firstOf(producerId)
     if (known !== undefined && (known.epoch > epoch || (known.epoch === epoch && known.sequence < sequence))) return
-    this.#first.delete(producerId)
     this.#first.set(producerId, { ...batch, rejectedMs: this.#clock.monotonicMs() })
-    if (this.#first.size > PRODUCERS_MAX) this.#first.delete(this.#first.keys().next().value!)
   }
 
   /** Whether appending this batch would overtake a rejected batch that has not been retried yet. */

@@ -4,6 +4,7 @@
  * transaction marker, which may arrive while the request is in flight, invalidates the guard. A delayed response therefore cannot reopen a
  * completed transaction, which would block read_committed consumers indefinitely.
  */
+import { BoundedMap } from '@ottla/base'
 import {
   batchAttributes,
   batchBaseSequence,
@@ -34,7 +35,7 @@ export class TransactionGuards {
    * The guards by producer id, oldest entry first. Each producer epoch has its own guard, highest epoch first, so that a delayed batch of a
    * fenced producer does not affect its successor's guard.
    */
-  readonly #guards = new Map<number, readonly TransactionGuard[]>()
+  readonly #guards = new BoundedMap<number, readonly TransactionGuard[]>(PRODUCERS_MAX)
 
   /** Called before the verification request. Concurrent batches of one epoch share a guard. */
   take(requested: TransactionGuard): TransactionGuard {
@@ -47,7 +48,6 @@ export class TransactionGuards {
     const guard = { ...requested }
     const all = [...guards.filter((one) => one !== known), guard].sort((left, right) => right.epoch - left.epoch)
     this.#guards.set(requested.producerId, all.slice(0, GUARDS_OF_PRODUCER_MAX))
-    if (this.#guards.size > PRODUCERS_MAX) this.#guards.delete(this.#guards.keys().next().value!)
     return guard
   }
 

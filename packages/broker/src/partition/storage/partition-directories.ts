@@ -18,7 +18,7 @@
  * log's offsets.
  */
 
-import { type Random, randomUuid } from '@ottla/base'
+import { BoundedMap, type Random, randomUuid } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -136,7 +136,7 @@ export class PartitionDirectories {
   /** The destinations of the moves that this process has committed, until the old directory has been deleted. */
   readonly #movedTo = new Map<string, LogDirectory>()
   /** The log directories that were requested for replicas that did not exist yet. */
-  readonly #preferred = new Map<string, LogDirectory>()
+  readonly #preferred = new BoundedMap<string, LogDirectory>(PREFERENCES_MAX)
   readonly #deleted: DeletedDirectories
 
   constructor(options: PartitionDirectoriesOptions) {
@@ -211,7 +211,6 @@ export class PartitionDirectories {
   /** Makes `place` choose this log directory if the replica is created later. */
   prefer(partition: PartitionName, directory: LogDirectory): void {
     this.#preferred.set(directoryName(partition), directory)
-    if (this.#preferred.size > PREFERENCES_MAX) this.#preferred.delete(this.#preferred.keys().next().value!)
   }
 
   /**

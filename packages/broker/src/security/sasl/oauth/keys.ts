@@ -3,7 +3,7 @@
  * a token refers to an unknown key.
  */
 
-import { getOrInsert } from '@ottla/base'
+import { BoundedMap, getOrInsert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { NetworkError } from '@ottla/base/network'
@@ -109,7 +109,7 @@ export class KeyEndpoint implements ProviderKeys {
   readonly #disposing = new AbortController()
   #keys: readonly VerifyingKey[] = []
   /** Unknown key IDs, each with the time at which it was first seen in a token. */
-  readonly #unknown = new Map<string, number>()
+  readonly #unknown = new BoundedMap<string, number>(UNKNOWN_KEYS_MAX)
   #beganMs = Number.NEGATIVE_INFINITY
   #isRefreshing = false
   #isFailing = false
@@ -135,9 +135,6 @@ export class KeyEndpoint implements ProviderKeys {
 
   #firstSeenMs(id: string, nowMs: number): number {
     if (id.length > KEY_NAME_LENGTH_MAX) return Number.NEGATIVE_INFINITY
-    if (this.#unknown.size >= UNKNOWN_KEYS_MAX && !this.#unknown.has(id)) {
-      this.#unknown.delete(this.#unknown.keys().next().value!)
-    }
     return getOrInsert(this.#unknown, id, () => nowMs)
   }
 
