@@ -13,9 +13,9 @@ const EMPTY_SLOTS_MAX = 1024
 const JOINED_BYTES_MAX = 1024 * 1024
 
 export class FetchBuffer {
-  readonly #queues = new Map<ReaderPosition, PartitionQueue>()
+  readonly #queues = new Map<ReaderPosition, BufferedPartition>()
   /** The queues from which the reader can take a batch, in the order in which they are served. */
-  #ready: PartitionQueue[] = []
+  #ready: BufferedPartition[] = []
   #bytes = 0
 
   /** The total size of the buffered batches, including those that are not currently available to the reader. */
@@ -36,7 +36,7 @@ export class FetchBuffer {
 
   push(position: PartitionPosition, batches: readonly FetchedBatch[]): void {
     if (batches.length === 0) return
-    const queue = getOrInsert(this.#queues, position, () => new PartitionQueue(position))
+    const queue = getOrInsert(this.#queues, position, () => new BufferedPartition(position))
     for (const batch of batches) {
       queue.push(batch)
       this.#bytes += batch.sizeBytes
@@ -140,32 +140,32 @@ export class FetchBuffer {
     this.#bytes = 0
   }
 
-  #queueOf({ position }: FetchedBatch): PartitionQueue | undefined {
+  #queueOf({ position }: FetchedBatch): BufferedPartition | undefined {
     return position === null ? undefined : this.#queues.get(position)
   }
 
-  #takeFrom(queue: PartitionQueue): FetchedBatch {
+  #takeFrom(queue: BufferedPartition): FetchedBatch {
     const batch = queue.shift()
     queue.turnLeft--
     this.#bytes -= batch.sizeBytes
     return batch
   }
 
-  #offer(queue: PartitionQueue): void {
+  #offer(queue: BufferedPartition): void {
     if (queue.isTaken || queue.isOffered || queue.position.isPaused || queue.length === 0) return
     queue.isOffered = true
     if (queue.turnLeft > 0) this.#ready.unshift(queue)
     else this.#ready.push(queue)
   }
 
-  #withdraw(queue: PartitionQueue): void {
+  #withdraw(queue: BufferedPartition): void {
     if (!queue.isOffered) return
     queue.isOffered = false
     this.#ready = this.#ready.filter((one) => one !== queue)
   }
 }
 
-class PartitionQueue {
+class BufferedPartition {
   readonly position: PartitionPosition
   /** Whether the reader is processing a batch of this partition. */
   isTaken = false

@@ -5,7 +5,7 @@ import { type ConsumerRecord, PartitionPosition } from '@ottla/client/consumer'
 import { errorName, ProtocolError, type ResponseOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { HttpError, orThrow } from '@ottla/service'
-import { type Chunk, RECORD_OVERHEAD } from './chunk-cache.ts'
+import { type Chunk, RECORD_OVERHEAD } from './record-cache.ts'
 
 export const REQUEST_TIMEOUT_MS = 5_000
 /** The fetch timeout, including any quota throttle time. */

@@ -11,10 +11,10 @@ import { PerClient } from '../per-client.ts'
 import { RecentResults } from '../recent-results.ts'
 import { type Call, invalid, JSON_LINES } from '../route.ts'
 import { CURSOR_HEADER } from '../routes.ts'
-import { ChunkCache } from './chunk-cache.ts'
 import { type Cursor, cursorText, parseCursor } from './cursor.ts'
 import { authorizeRead, currentTopic } from './fetches.ts'
 import { eventParts, gapResponse, linePage, lineParts } from './read-responses.ts'
+import { RecordCache } from './record-cache.ts'
 import { offsetsAt, resumeAfter, type Selection, startAfter, startFrom } from './start-position.ts'
 import { TopicFeed } from './topic-feed.ts'
 import { TopicReader } from './topic-reader.ts'
@@ -27,7 +27,7 @@ export const PARTITIONS_MAX = 1_000
 const SHARED_AUTHORIZATION_MS = 250
 
 export class ReadRoutes {
-  readonly #cache = new ChunkCache(systemClock)
+  readonly #cache = new RecordCache(systemClock)
   readonly #feeds = new Map<string, TopicFeed>()
   readonly #historyLanes = new PerClient<Lane>()
   readonly #authorizations = new PerClient<RecentResults<void>>()

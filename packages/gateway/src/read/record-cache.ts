@@ -19,10 +19,10 @@ export interface Chunk {
   readonly isDeleted?: boolean
 }
 
-/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only ChunkCache modifies the list. */
+/** The cached chunks of one partition. They are sorted by offset, and do not overlap. Only RecordCache modifies the list. */
 export type PartitionChunks = Chunk[]
 
-export class ChunkCache {
+export class RecordCache {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   /** The cached chunks in insertion order, oldest first. */
   readonly #entries = new Map<

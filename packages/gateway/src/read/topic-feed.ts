@@ -12,8 +12,8 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { errorName, ProtocolError } from '@ottla/protocol'
 import { HttpError } from '@ottla/service'
 import type { PerClient } from '../per-client.ts'
-import type { Chunk, ChunkCache, PartitionChunks } from './chunk-cache.ts'
 import { chunkOf, currentTopic, type FetchedPartition, fetchFrom, type Place, REQUEST_TIMEOUT_MS } from './fetches.ts'
+import type { Chunk, PartitionChunks, RecordCache } from './record-cache.ts'
 
 const FETCH_WAIT_MS = 1_000
 const BACKOFF_MS = 200
@@ -39,7 +39,7 @@ export interface Subscriber {
 }
 
 export interface FeedParts {
-  readonly cache: ChunkCache
+  readonly cache: RecordCache
   /** A caller's connections for the history loops. They outlive the feed, so that a short read opens no connection. */
   readonly historyLanes: PerClient<Lane>
   readonly onFetch: () => void

@@ -311,16 +311,16 @@ test('isFollowed is true while all in-sync followers are fetching, even if their
   assert.equal(alone.isFollowed(0), false)
 })
 
-test('wasLeaderAt is true only if every follower has acknowledged a response sent after the given time', () => {
+test('followersConfirmSince is true only if every follower has acknowledged a response sent after the given time', () => {
   const leader = term([1, 2, 3])
-  assert.equal(leader.wasLeaderAt(0), false, 'no follower has fetched in this epoch')
+  assert.equal(leader.followersConfirmSince(0), false, 'no follower has fetched in this epoch')
   const fetch = { brokerEpoch: 13, fetchOffset: 200, logStartOffset: 0, leaderEndOffset: 200, nowMs: 5_000 }
   const claim = { caughtUpMs: 5_000, sentAfterMs: 100 }
   leader.observeFetch({ ...fetch, replicaId: 2, sentAfterMs: 100, claim })
   leader.observeFetch({ ...fetch, replicaId: 3, sentAfterMs: 300 })
-  assert.deepEqual([leader.wasLeaderAt(100), leader.wasLeaderAt(101)], [true, false])
+  assert.deepEqual([leader.followersConfirmSince(100), leader.followersConfirmSince(101)], [true, false])
   claim.sentAfterMs = 400
-  assert.deepEqual([leader.wasLeaderAt(300), leader.wasLeaderAt(301)], [true, false])
+  assert.deepEqual([leader.followersConfirmSince(300), leader.followersConfirmSince(301)], [true, false])
 })
 
 test('an out-of-sync follower is considered to be catching up until it has made no progress for an hour', () => {

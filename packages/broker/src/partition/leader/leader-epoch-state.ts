@@ -227,7 +227,7 @@ export class LeaderEpochState {
    * replica has received a response sent since that time, and has then fetched from this leader again. The clock is used only to order two
    * events of this process, so clock drift does not matter.
    */
-  wasLeaderAt(ms: number): boolean {
+  followersConfirmSince(ms: number): boolean {
     return this.#possibleLeaders.every((id) => id === this.#localId || sentAfterMsOf(this.#followers.get(id)) >= ms)
   }
 

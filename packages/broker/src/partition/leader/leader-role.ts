@@ -156,7 +156,7 @@ export class LeaderRole {
   /** Whether it is already proven that no other broker had taken over by the given monotonic time (leadership-confirmations.ts). */
   wasLeaderAt(ms: number): boolean {
     if (this.#isOver || this.#isResigned) return false
-    return this.#term.wasLeaderAt(ms) || this.#cluster.imageFreshness.currentAtMs >= ms
+    return this.#term.followersConfirmSince(ms) || this.#cluster.imageFreshness.currentAtMs >= ms
   }
 
   /** Calls `done` with true as soon as `wasLeaderAt(ms)` is true, possibly synchronously, or with false on a timeout or a leader change. */
