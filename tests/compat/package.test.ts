@@ -358,8 +358,8 @@ test('third-party clients can use a broker started by npx', needsKcat, async () 
 })
 
 test('a TypeScript application compiles in strict mode and runs, and the documented transaction example compiles', async () => {
-  const manual = readFileSync(`${REPOSITORY}docs/develop/client.md`, 'utf8')
-  writeFileSync(user.of('transaction.ts'), /^## Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
+  const manual = readFileSync(`${REPOSITORY}docs/develop/transactions.md`, 'utf8')
+  writeFileSync(user.of('transaction.ts'), /^# Transactions$.*?^```ts\n(.*?)^```$/ms.exec(manual)![1]!)
   writeFileSync(user.of('program.ts'), PROGRAM)
   writeFileSync(user.of('common.cts'), LIBRARY)
   const files = ['program.ts', 'common.cts', 'transaction.ts']

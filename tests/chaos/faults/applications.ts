@@ -129,7 +129,7 @@ export class Workload {
     })
   }
 
-  /** Consumes records until the signal aborts. Resumes after an error, as docs/develop/client.md describes. */
+  /** Consumes records until the signal aborts. Resumes after an error, as docs/develop/consumers.md describes. */
   async #read({
     name,
     consumer,

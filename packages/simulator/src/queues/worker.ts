@@ -1,5 +1,5 @@
 /**
- * One worker process, written as docs/develop/client.md recommends: `forEach` with a handler, and abort, wait and close for a graceful
+ * One worker process, written as docs/develop/consumers.md recommends: `forEach` with a handler, and abort, wait and close for a graceful
  * shutdown.
  */
 import { deferred } from '@ottla/base'

@@ -1,6 +1,6 @@
 /**
  * A consume-transform-produce application: it consumes as a group member and produces a copy of each record, in transactions that also
- * commit the group's offsets. This is the loop from docs/develop/client.md. The application restarts the loop after any error, until it
+ * commit the group's offsets. This is the loop from docs/develop/transactions.md. The application restarts the loop after any error, until it
  * leaves the group or crashes, or until its producer is fenced.
  */
 import type { Random } from '@ottla/base'
