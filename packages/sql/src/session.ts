@@ -7,6 +7,7 @@ import type { Client } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
 import { Database } from './database.ts'
 import { PrivateDirectory } from './files.ts'
+import { comparisonsOf } from './query/comparisons.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
@@ -128,19 +129,20 @@ export class SqlSession implements Disposable {
 
   /** Includes the tables that the statement reads through views and macros. The user's own tables shadow topics. */
   async #resolve(statement: Statement, topics: readonly string[]): Promise<TopicReference[]> {
-    const all = await statement.tables()
-    const mentioned = new Set([statement])
-    for (const { tokens } of mentioned) {
-      for (const { text } of tokens) {
-        const definition = this.#definitions.get(text.toLowerCase())
-        if (definition === undefined || mentioned.has(definition)) continue
-        mentioned.add(definition)
-        all.push(...(await definition.tables()))
-      }
-    }
+    const all = (await Array.fromAsync(this.#withDefinitions(statement), (one) => one.tables())).flat()
     const own = await this.#database.rows(USER_TABLES)
     const hidden = new Set(own.flatMap(([name, schema]) => [`${schema}.${name}`, schema === 'main' ? name : null]))
     return all.flatMap((path) => (hidden.has(path.join('.').toLowerCase()) ? [] : (resolveTopic(path, topics) ?? [])))
+  }
+
+  /** Returns the statement and the definitions of the views and macros that it may use. */
+  #withDefinitions(statement: Statement): Set<Statement> {
+    const mentioned = new Set([statement])
+    // The loop also visits the statements that it adds.
+    for (const { tokens } of mentioned) {
+      for (const { text } of tokens) mentioned.add(this.#definitions.get(text.toLowerCase()) ?? statement)
+    }
+    return mentioned
   }
 
   async #executeOnTopics(execution: Execution): Promise<string | null> {
@@ -180,7 +182,9 @@ export class SqlSession implements Disposable {
     const reading = { ...execution, narrowing, projection } as const
     const topicByView = new Map<string, string>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
-    const question = { ...reading, database: this.#database, comparisons: await statement.comparisons() }
+    const queries = await Array.fromAsync(this.#withDefinitions(statement), (one) => one.firstQuery())
+    const comparisons = comparisonsOf(queries.filter((query) => query !== null))
+    const question = { ...reading, database: this.#database, comparisons }
     const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
     const bindings = await this.#tables.bind(references, reading)
     const allTimes: Times[] = []

@@ -1,6 +1,5 @@
 /** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
 import type { Database } from './database.ts'
-import { type Comparison, comparisonsOf } from './query/comparisons.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
 import { type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
@@ -71,9 +70,17 @@ export class Statement {
     return query === null ? 'all' : projectionOf(query)
   }
 
-  async comparisons(): Promise<Comparison[]> {
-    const query = await this.#query()
-    return query === null ? [] : comparisonsOf(query)
+  /** The syntax tree of a query, or of the first query in another statement, such as COPY, INSERT or CREATE VIEW. */
+  async firstQuery(): Promise<SyntaxNode | null> {
+    if (this.#tree !== null) return this.#tree
+    const words = this.outline.split(' ')
+    const first = words.findIndex((word) => /^(select|from|with)$/.test(word))
+    if (first < 0) return null
+    let [end, depth] = [first, 0]
+    for (; end < words.length && (depth > 0 || words[end] !== ')'); end++)
+      depth += Number(words[end] === '(') - Number(words[end] === ')')
+    const query = this.sql.slice(this.tokens[first]!.start, this.tokens[end]?.start)
+    return (await serialized(this.#database, query)).statements?.[0]?.node ?? null
   }
 
   /** Must be called in the same transaction as the statement, so that `now()` returns the same value in both. */

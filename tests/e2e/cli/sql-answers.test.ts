@@ -185,6 +185,8 @@ const TIME_QUERIES = [
   'select id from (select id, coalesce(t, null) as u from TABLE) order by u desc, id',
   'select id from (select o.other, id from TABLE order by 1, 2 limit 2)',
   'select id from (select * from TABLE order by all limit 1)',
+  'select i from (select id, t from TABLE) x(i, j) order by j, i',
+  'with x(i, j) as (select id, t from TABLE) select i from x order by j, i',
   'select count(distinct t), arg_max(id, t) from TABLE',
   'select count(*) from (select t from TABLE union select o.other from TABLE)',
   'select count(*) from TABLE a join TABLE b using (t)',

@@ -179,6 +179,7 @@ test('a JSON time keeps its text, unless the answer needs its type', async () =>
     '{"seen":"2026-05-01T20:00:00Z","left":"2026-05-01T21:00:00Z","day":"02-05-2026"}',
     '{"seen":"2026-05-01T23:30:00+09:00","left":"2026-05-01T15:00:00Z","day":"01-06-2026"}',
   ])
+  const copy = directory.of('visits.csv')
   const answers = {
     'select seen from visits limit 1': '2026-05-01T20:00:00Z',
     'select max("left") from visits': '2026-05-01T21:00:00Z',
@@ -188,6 +189,9 @@ test('a JSON time keeps its text, unless the answer needs its type', async () =>
     'select max(seen) from visits': '2026-05-01 20:00:00+00',
     'select max(seen) from visits where _offset = 0': '2026-05-01 20:00:00+00',
     'select max(hour("left")) from visits': '21',
+    'create view v as select _offset as o from visits order by seen limit 1; from v': '1',
+    'create table t(o int); insert into t select _offset from visits order by seen limit 1; from t': '1',
+    [`copy (select _offset from visits order by (seen) limit 1) to '${copy}'; from '${copy}'`]: '1',
   }
   for (const [query, answer] of Object.entries(answers)) assert.deepEqual((await csv(query)).slice(1), [answer], query)
   for (const query of ['select max(day) from visits', `select max(seen) from visits where seen like '2%'`])

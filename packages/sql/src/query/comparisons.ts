@@ -25,10 +25,14 @@ const KEYED_FUNCTION = /^(arg_?(min|max)(_null)?|(min|max)_by)$/i
 const PASSING_FUNCTION = /^(first|last|(any|first|last|nth)_value|lag|lead|ifnull|nullif|unnest|list|array_agg)$/i
 const TIME_TYPE = /^(date|time|timestamp|datetime)$/i
 
-export function comparisonsOf(query: SyntaxNode): Comparison[] {
-  const nodes = nodesIn(query)
+export function comparisonsOf(queries: readonly SyntaxNode[]): Comparison[] {
+  const nodes = nodesIn(queries)
   const aliased = nodes.filter((node) => node.class !== undefined && node.alias !== undefined)
-  const aliases = Map.groupBy(aliased, ({ alias }) => alias!.toLowerCase())
+  // A list of column names, as in `(select …) t(a, b)`, may rename any field.
+  const listed = nodes
+    .flatMap((node) => node.column_name_alias ?? node.aliases ?? [])
+    .map((alias): SyntaxNode => ({ class: 'STAR', alias }))
+  const aliases = Map.groupBy([...aliased, ...listed], ({ alias }) => alias!.toLowerCase())
   return nodes.flatMap(usesOf).map(({ operands, ...use }) => {
     const names = new Set(operands.flatMap(namesOf))
     // The loop also visits the names that it adds.

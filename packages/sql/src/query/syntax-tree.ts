@@ -28,6 +28,8 @@ export interface SyntaxNode {
   readonly children?: readonly SyntaxNode[]
   readonly column_names?: readonly string[]
   readonly column_name_alias?: readonly string[]
+  /** The column names of a CTE. */
+  readonly aliases?: readonly string[]
   readonly using_columns?: readonly string[]
   /** The kind of a join, such as `NATURAL`. */
   readonly ref_type?: string
