@@ -131,7 +131,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     },
     {
       name: 'scripts',
-      files: within('scripts', 'console-schemas', 'docs', 'interop', 'reference', 'run-tests', 'tidy'),
+      files: within('scripts', 'console-schemas', 'docs', 'interop', 'prepare', 'reference', 'run-tests', 'tidy'),
     },
     { files: ['tests/e2e/*', 'tests/{compat,chaos,support}/**/*'] },
   ],

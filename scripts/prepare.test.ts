@@ -1,0 +1,52 @@
+import assert from 'node:assert/strict'
+import { cpSync, mkdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { run } from '../tests/support/processes.ts'
+import { TempDirectory } from '../tests/support/temp-directory.ts'
+import { ROOT } from './test-tiers.ts'
+
+test('the scripts that install, build, check and test need no POSIX shell', () => {
+  const scripts: Record<string, string> = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).scripts
+  const portable = Object.entries(scripts).filter(([name]) =>
+    /^(prepare|prepack|build|check|test|reference)\b/.test(name),
+  )
+  for (const [name, script] of portable) {
+    for (const command of script.split(' && ')) assert.match(command, /^(node|npm|tsc|biome) [\w ./:-]+$/, name)
+  }
+})
+
+test('node26.cjs sets the environment, passes the arguments unchanged, and exits with the program’s exit code', async () => {
+  const program = 'console.log(process.env.NODE_COMPILE_CACHE_PORTABLE, process.argv[1]); process.exitCode = 3'
+  const args = [join(ROOT, 'scripts/node26.cjs'), '--eval', program, 'two "words"']
+  const { exitCode, output } = await run(process.execPath, args, { env: { NODE_COMPILE_CACHE_PORTABLE: '' } })
+  assert.deepEqual([exitCode, output.toString()], [3, '1 two "words"\n'])
+})
+
+test('in an installed package that was not built, preparing fails with the remedy', async () => {
+  using copy = new TempDirectory('prepare')
+  for (const file of ['scripts/prepare.cjs', 'scripts/node26.cjs'])
+    cpSync(join(ROOT, file), copy.of('node_modules/ottla', file))
+  const { exitCode, errors } = await run(process.execPath, [copy.of('node_modules/ottla/scripts/prepare.cjs')])
+  assert.equal(exitCode, 1)
+  assert.match(errors, /"npm pack" in a clone/)
+})
+
+test('the package is built once when npm or pnpm packs it, and not after an install', async () => {
+  using copy = new TempDirectory('prepare')
+  for (const file of ['scripts/prepare.cjs', 'scripts/node26.cjs']) cpSync(join(ROOT, file), copy.of(file))
+  mkdirSync(copy.of('packages/ottla'), { recursive: true })
+  copy.write('packages/ottla/build.ts', ["console.log('built')"])
+  const cases = [
+    { command: 'install', event: 'prepare', resolved: '', output: '' },
+    { command: 'install', event: 'prepare', resolved: 'git+file:///clone', output: 'built\n' },
+    { command: 'pack', event: 'prepack', resolved: '', output: '' },
+    { command: 'pack', event: 'prepare', resolved: '/clone', output: 'built\n' },
+    { command: 'run', event: 'prepack', resolved: '', output: 'built\n' },
+  ]
+  for (const { command, event, resolved, output } of cases) {
+    const env = { npm_command: command, npm_lifecycle_event: event, npm_package_resolved: resolved }
+    const finished = await run(process.execPath, [copy.of('scripts/prepare.cjs')], { env })
+    assert.deepEqual([finished.exitCode, finished.output.toString()], [0, output], `${command}, ${event}`)
+  }
+})
