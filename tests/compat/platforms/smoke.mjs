@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { get } from 'node:http'
 import { createRequire } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -69,6 +70,13 @@ async function command(args, input = '') {
   return text
 }
 
+/** Does not use `fetch`, which cannot connect to any server under Wine 8. */
+async function page(path) {
+  const [response] = await once(get(`http://${broker.bootstrap}${path}`, { agent: false }), 'response')
+  assert.equal(response.statusCode, 200)
+  return Buffer.concat(await response.toArray()).toString()
+}
+
 async function create(name, configs = {}) {
   const [{ error }] = await (await kafka.admin()).createTopics([{ name, partitions: 1, configs }])
   assert.equal(error, null)
@@ -115,8 +123,8 @@ const STEPS = {
     assert.equal(await command(['consume', 'greetings']), 'hello, Köln\n')
   },
   async console() {
-    assert.match(await (await fetch(`http://${broker.bootstrap}/`)).text(), /<html/i)
-    assert.equal((await fetch(`http://${broker.bootstrap}/assets/main.mjs`)).status, 200)
+    assert.match(await page('/'), /<html/i)
+    assert.notEqual(await page('/assets/main.mjs'), '')
   },
   async 'schema-and-queue'() {
     const value = (await kafka.registry()).avro({ type: 'record', name: 'Job', fields: [{ name: 'n', type: 'int' }] })
