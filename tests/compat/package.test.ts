@@ -372,11 +372,14 @@ test('a TypeScript application compiles in strict mode and runs, and the documen
   assert.equal(output.toString(), 'hello, Franz\n')
 })
 
-test('the README example runs unmodified', async () => {
-  const [, program] = /^```ts\n(.*?)^```$/ms.exec(readFileSync(`${REPOSITORY}README.md`, 'utf8'))!
-  writeFileSync(user.of('hello.mjs'), program!)
-  const { output } = await succeed(process.execPath, ['hello.mjs'], { cwd: user.path })
-  assert.equal(output.toString(), 'hello, Franz\n')
+test('the README examples run unmodified', async () => {
+  const [ofTest, ofHello] = readFileSync(`${REPOSITORY}README.md`, 'utf8').matchAll(/^```ts\n(.*?)^```$/gms)
+  const outputOf = async (program: string): Promise<string> => {
+    writeFileSync(user.of('hello.mjs'), program)
+    return (await succeed(process.execPath, ['hello.mjs'], { cwd: user.path })).output.toString()
+  }
+  assert.match(await outputOf(ofTest![1]!), /an order is stored once/)
+  assert.equal(await outputOf(ofHello![1]!), 'hello, Franz\n')
 })
 
 test('a CommonJS application runs, including in a Jest-like context', async () => {
