@@ -398,6 +398,20 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['Wine', 'MinGW’s linker', 'qemu-user', 'arm64’s C and C++ libraries'],
   },
   {
+    name: 'chart',
+    path: 'chaos/kubernetes/main.ts',
+    usage: 'CRD_DIRECTORY [NAME…]',
+    summary:
+      'Installs and upgrades the Helm chart on a real control plane, with its pods as processes, also under load',
+    needs: ['root', 'iproute2', 'iptables', 'etcd', LIBRDKAFKA, 'Helm', 'kubectl', 'Kubernetes’ server programs'],
+  },
+  {
+    name: 'chart-manifests',
+    path: 'chaos/kubernetes/manifests.ts',
+    summary: 'Generates the manifests in deploy/kubernetes from the Helm chart',
+    needs: ['Helm'],
+  },
+  {
     name: 'upgrade',
     path: 'chaos/upgrade/run.ts',
     usage: 'REVISION',

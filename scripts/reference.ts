@@ -169,6 +169,8 @@ async function allPages(
     ['docs/reference/commands.md', commandsPage()],
     ['docs/reference/http-api.md', httpPage()],
     [LIMITS, limitsPage(readFileSync(join(root, LIMITS), 'utf8'), units)],
+    // A chart cannot read files outside its directory, and a Windows clone has no symbolic links.
+    ['deploy/helm/ottla/files/alerts.yml', readFileSync(join(root, 'deploy/monitoring/alerts.yml'), 'utf8')],
   ])
 }
 

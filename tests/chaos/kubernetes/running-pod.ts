@@ -1,0 +1,145 @@
+/** Runs one pod as a kubelet would, but as plain processes in a network namespace: its containers, its probes and its status. */
+import { systemTimers } from '@ottla/base/time'
+import { REPOSITORY } from '../../support/processes.ts'
+import type { Host } from '../hosts/hosts.ts'
+import type { ControlPlane } from './control-plane.ts'
+import { LoggedProcess } from './logged-process.ts'
+import type { Container, Pod, Probe } from './objects.ts'
+import { PodFiles } from './pod-files.ts'
+
+const IMAGE_COMMAND = [`${REPOSITORY}deploy/run`]
+
+export interface PodPlace {
+  readonly plane: ControlPlane
+  readonly host: Host
+  /** Holds volumes and logs, and in bin/ the commands of the images. */
+  readonly directory: string
+}
+
+export class RunningPod {
+  readonly pod: Pod
+  readonly host: Host
+  isReady = false
+  /** Resolves when the container has ended. Rejects where a kubelet would restart it, because no test expects that. */
+  readonly ended: Promise<void>
+  readonly #place: PodPlace
+  readonly #files: PodFiles
+  #process: LoggedProcess | undefined
+  #isStopping = false
+
+  constructor(pod: Pod, place: PodPlace) {
+    this.pod = pod
+    this.host = place.host
+    this.#place = place
+    this.#files = new PodFiles(pod, place)
+    this.ended = this.#run()
+  }
+
+  get path(): string {
+    return `/api/v1/namespaces/${this.pod.metadata.namespace}/pods/${this.pod.metadata.name}`
+  }
+
+  /** The command line that runs a command with the network, user and environment of a container, as `kubectl exec` does. */
+  exec(command: readonly string[], container = this.pod.spec.containers[0]): string[] {
+    const { plane, directory } = this.#place
+    const env: Record<string, string> = {
+      PATH: `${directory}/bin:/usr/bin:/bin`,
+      KUBERNETES_SERVICE_HOST: plane.host,
+      KUBERNETES_SERVICE_PORT: String(plane.port),
+    }
+    const expand = (text: string) =>
+      this.#files.relocate(text).replaceAll(/\$\((\w+)\)/g, (all, name) => env[name] ?? all)
+    const fields: Record<string, unknown> = {
+      'metadata.name': this.pod.metadata.name,
+      'spec.nodeName': this.pod.spec.nodeName,
+    }
+    for (const { name, value = '', valueFrom } of container.env ?? [])
+      env[name] = valueFrom ? String(fields[valueFrom.fieldRef.fieldPath]) : expand(value)
+    const user = this.pod.spec.securityContext.runAsUser
+    const asUser = ['setpriv', `--reuid=${user}`, `--regid=${user}`, '--clear-groups', '--no-new-privs']
+    const variables = Object.entries(env).map((pair) => pair.join('='))
+    return [...this.host.wrapper, ...asUser, 'env', '-i', '-C', '/', ...variables, ...command.map(expand)]
+  }
+
+  /** Resolves with the container's exit code. */
+  async stop(graceMs = this.pod.spec.terminationGracePeriodSeconds * 1000): Promise<number | undefined> {
+    this.#isStopping = true
+    this.isReady = false
+    return await this.#process?.stop(graceMs)
+  }
+
+  async #run(): Promise<void> {
+    const { initContainers = [], containers, restartPolicy } = this.pod.spec
+    await this.#files.write()
+    for (const container of initContainers) {
+      if ((await this.#start(container).exited) !== 0 && !this.#isStopping)
+        throw this.#failure(`${container.name} failed`)
+    }
+    if (this.#isStopping) return
+    const { exited } = this.#start(containers[0])
+    await this.#report('Running')
+    const code = await Promise.race([exited, this.#probe(containers[0]).then(() => exited)])
+    if (restartPolicy === 'Never') await this.#report(code === 0 ? 'Succeeded' : 'Failed')
+    else if (!this.#isStopping) throw this.#failure(`its container exited with ${code}`)
+  }
+
+  #start(container: Container): LoggedProcess {
+    const command = this.exec(container.command ?? IMAGE_COMMAND, container)
+    this.#process = new LoggedProcess(command, { log: `${this.#files.root}.log` })
+    return this.#process
+  }
+
+  async #probe({ startupProbe, readinessProbe, livenessProbe }: Container): Promise<void> {
+    if (startupProbe !== undefined) {
+      for await (const failures of this.#results(startupProbe)) {
+        if (failures === 0) break
+        if (failures >= startupProbe.failureThreshold) throw this.#failure('the startup probe failed')
+      }
+    }
+    await Promise.all([
+      readinessProbe && this.#probeReadiness(readinessProbe),
+      livenessProbe && this.#probeLiveness(livenessProbe),
+    ])
+  }
+
+  async #probeReadiness(probe: Probe): Promise<void> {
+    for await (const failures of this.#results(probe)) {
+      const isReady = failures === 0 || (this.isReady && failures < probe.failureThreshold)
+      if (isReady === this.isReady) continue
+      this.isReady = isReady
+      await this.#report('Running')
+    }
+  }
+
+  async #probeLiveness(probe: Probe): Promise<void> {
+    for await (const failures of this.#results(probe)) {
+      if (failures >= probe.failureThreshold) throw this.#failure('the liveness probe failed')
+    }
+  }
+
+  /** Yields the number of consecutive failures after each probe, until the container stops. */
+  async *#results({ httpGet, periodSeconds, timeoutSeconds }: Probe): AsyncGenerator<number> {
+    const port = this.pod.spec.containers[0].ports!.find(({ name }) => name === httpGet.port)!.containerPort
+    const url = `http://${this.host.address}:${port}${httpGet.path}`
+    for (let failures = 0; ; await systemTimers.sleep(periodSeconds * 1000)) {
+      const response = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1000) }).catch(() => null)
+      await response?.body?.cancel()
+      if (this.#isStopping || !this.#process!.isRunning) return
+      failures = response?.ok ? 0 : failures + 1
+      yield failures
+    }
+  }
+
+  async #report(phase: string): Promise<void> {
+    const ready = {
+      type: 'Ready',
+      status: this.isReady ? 'True' : 'False',
+      lastTransitionTime: new Date().toISOString(),
+    }
+    await this.#place.plane.call(`PATCH ${this.path}/status`, { status: { phase, conditions: [ready] } })
+  }
+
+  #failure(reason: string): Error {
+    return new Error(`Pod ${this.pod.metadata.name} failed: ${reason}. See ${this.#files.root}.log`)
+  }
+}
