@@ -1,16 +1,18 @@
-# docker build -f deploy/Dockerfile -t ottla .
-FROM node:26-slim AS build
+# docker build -f deploy/Dockerfile -t localhost/ottla .
+ARG BASE=docker.io/library/node:26-slim
+FROM $BASE AS build
 WORKDIR /source
 COPY . .
 RUN npm install && mkdir /package && npm pack --pack-destination /package
 
-FROM node:26-slim
+FROM $BASE
 COPY --from=build /package /package
 COPY --chmod=755 deploy/run deploy/health /etc/kafka/docker/
-# The command is run once, so that its compile cache is part of the image.
+# The command is run once, so that its compile cache is part of the image. The container may run as any user, so all may write the data.
 RUN npm install --global /package/*.tgz && rm -r /package && ottla start --warm \
-  && mkdir -p /var/lib/kafka/data /mnt/shared/config && chown node:node /var/lib/kafka/data
-USER node
+  && mkdir -p /var/lib/kafka/data /mnt/shared/config && chown 1000:1000 /var/lib/kafka/data && chmod 1777 /var/lib/kafka/data
+# This is the user "node". Kubernetes can verify runAsNonRoot only for a number.
+USER 1000:1000
 VOLUME ["/var/lib/kafka/data"]
 EXPOSE 9092
 HEALTHCHECK --interval=5s --start-period=30s CMD ["/etc/kafka/docker/health"]

@@ -1,6 +1,6 @@
 /**
- * Tests the container's start script with the environment variables of the apache/kafka image. The image itself is tested manually
- * (deploy/README.md).
+ * Tests the container's start script with the environment variables of the apache/kafka image. The image itself needs a container
+ * engine, and is not tested here.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -13,6 +13,7 @@ import { needs } from '../support/debian.ts'
 import { freePorts } from '../support/etcd-process.ts'
 import { OTTLA, REPOSITORY, run } from '../support/processes.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
+import { waitUntil } from '../support/wait-until.ts'
 
 const SCRIPT = `${REPOSITORY}deploy/run`
 const HEALTH = `${REPOSITORY}deploy/health`
@@ -61,6 +62,21 @@ test("Testcontainers' apache/kafka module starts the container and detects readi
   await using client = await openClient({ bootstrap: broker.bootstrap })
   await using producer = new Producer(client)
   assert.equal((await producer.send('t', { value: 'a' })).offset, 0)
+})
+
+test('the command of the Testcontainers page for Node waits for its address, and then starts the broker', {
+  timeout: 60_000,
+}, async () => {
+  using directory = container()
+  const [port] = await freePorts(1)
+  const [, start] = /const start = '(.*)'/.exec(readFileSync(`${REPOSITORY}deploy/testcontainers.md`, 'utf8'))!
+  const command = start!.replaceAll('/tmp/address', directory.of('address')).replace('/etc/kafka/docker/run', SCRIPT)
+  await using broker = launch(directory, [`KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:${port}`], ['sh', '-c', command])
+  await waitUntil('the container to wait', () => broker.output.includes('waiting'))
+  writeFileSync(directory.of('address'), `KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:${port}`)
+  await broker.ready()
+  assert.equal(broker.bootstrap, `localhost:${port}`)
+  assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
 })
 
 /**
