@@ -129,20 +129,20 @@ test('marks an id as ambiguous if the subject does not determine its context', a
   for (const [path, name] of Object.entries(expected)) assert.equal(await lookUp(path), name, path)
 })
 
-test('a subject never gets an id that denotes another schema in its namesake of another context', async () => {
+test('the subject of a topic never gets an id that denotes another schema in its namesake of another context', async () => {
   await using registry = await RegistryFixture.start()
   const idOf = async (subject: string, schema: object) =>
     (await registry.ok(`POST /subjects/${subject}/versions`, schema))['id']
   await registry.ok('PUT /config', { compatibility: 'NONE' })
   assert.deepEqual(
-    [await idOf('both', BOOK), await idOf(':.same:both', BOOK), await idOf(':.eu:orders', ORDER)],
+    [await idOf('t-value', BOOK), await idOf(':.same:t-value', BOOK), await idOf(':.eu:orders', ORDER)],
     [1, 1, 1],
   )
-  await registry.ok('DELETE /subjects/:.same:both')
-  assert.deepEqual([await idOf(':.eu:both', ORDER), await idOf('both', avro('Book', 'c'))], [2, 3])
-  assert.deepEqual([await idOf(':.eu:both', ORDER), await idOf(':.eu:orders', ORDER)], [2, 1])
+  await registry.ok('DELETE /subjects/:.same:t-value')
+  assert.deepEqual([await idOf(':.eu:t-value', ORDER), await idOf('t-value', avro('Book', 'c'))], [2, 3])
+  assert.deepEqual([await idOf(':.eu:t-value', ORDER), await idOf(':.eu:orders', ORDER)], [2, 1])
   for (const id of [1, 2, 3])
-    assert.equal((await registry.ok(`GET /schemas/ids/${id}?subject=both`))['ambiguous'], undefined)
+    assert.equal((await registry.ok(`GET /schemas/ids/${id}?subject=t-value`))['ambiguous'], undefined)
 })
 
 test('marks a GUID as ambiguous if its references lead to different schemas', async () => {

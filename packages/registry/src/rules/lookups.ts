@@ -72,7 +72,8 @@ export function namesakesOf(state: RegistryState, name: string, visibility: Visi
 
 /**
  * Returns the ids that denote other schemas in the subjects with the same name in other contexts. The subject must not get one of them: a
- * record names no context, and a consumer that has cached the id would not notice that it has become ambiguous.
+ * record names no context, and a consumer that has cached the id would not notice that it has become ambiguous. This applies only to the
+ * subjects of topics, because only their names show that they share records. Other subjects are numbered as in Confluent's registry.
  */
 export function idsTakenByNamesakes(
   state: RegistryState,
@@ -80,6 +81,7 @@ export function idsTakenByNamesakes(
   added: Pick<Version['schema'], 'guid' | 'references'>,
 ): Set<number> {
   const { context: own, name } = splitSubject(subject)
+  if (!/-(key|value)$/.test(name)) return new Set()
   const namesakes = [...state.contexts()].flatMap((context) => (context === own ? [] : joinSubject({ context, name })))
   const versions = namesakes.flatMap((one) => [...state.versionsOf(one), ...state.versionsOf(resolveAlias(state, one))])
   // The same references may denote different schemas in each context.
