@@ -223,3 +223,9 @@ test('a mirror topic reports its lag in records and time, across all local parti
     'ottla_mirror_failed_partitions{link="old",topic="bills"} 0',
   ])
 })
+
+test('a failed mirror topic never reports a lag of 0 records', () => {
+  const text = mirrorMetrics([mirror('orders', { end: 4, source: 4, behindMs: 500, state: 'failed' })])
+  assert.doesNotMatch(text, /^ottla_mirror_lag_records/m)
+  assert.match(text, /^ottla_mirror_lag_seconds\S+ 0\.5$/m)
+})
