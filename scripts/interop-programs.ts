@@ -186,6 +186,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA, LIBRDKAFKA, VENV],
   },
   {
+    name: 'links-cutover',
+    path: 'compat/links/cutover.ts',
+    usage: '[MIGRATIONS]',
+    summary:
+      'Follows docs/operate/migration.md ten times from a secured Apache Kafka, with load, restarts and quiet times',
+    needs: [KAFKA, 'etcd', 'openssl'],
+  },
+  {
     name: 'links-guide',
     path: 'compat/links/guide.ts',
     summary:
@@ -336,6 +344,18 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     path: 'chaos/secured/migration.ts',
     summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
+  },
+  {
+    name: 'secured-pages',
+    path: 'chaos/secured/pages.ts',
+    summary: "Runs the commands of the operator's manual on three secured brokers, after a change of controller",
+    needs: ['etcd', 'openssl', 'curl'],
+  },
+  {
+    name: 'secured-parts',
+    path: 'chaos/secured/parts.ts',
+    summary: 'Tests each part that acts by itself on three secured brokers, from a broker that is not the controller',
+    needs: ['etcd', 'openssl', 'curl'],
   },
   {
     name: 'sql',

@@ -31,6 +31,8 @@ export interface ApacheKafkaOptions {
   readonly settings?: Readonly<Record<string, string>>
   /** The controller that this broker joins. Default: the broker is its own controller. */
   readonly controller?: { readonly id: number; readonly port: number } | undefined
+  /** The ports of an earlier process of this broker. Default: free ports. */
+  readonly ports?: Ports | undefined
   /** The port that the broker advertises, for example of a relay in front of it. Default: its own port. */
   readonly advertisedPort?: number
   /** The name of an additional listener. Its protocol is in the settings, and `morePort` is its port. */
@@ -132,7 +134,7 @@ export class ApacheKafka implements AsyncDisposable {
   static async start(options: ApacheKafkaOptions): Promise<ApacheKafka> {
     const { directory, settings = {}, jvm = SERVER_JVM, environment = {} } = options
     const jars = await kafkaJars()
-    const ports = await freePorts()
+    const ports = options.ports ?? (await freePorts())
     const { advertisedPort = ports.port } = options
     const more = options.moreListener === undefined ? '' : `,${options.moreListener}://127.0.0.1:${ports.morePort}`
     const advertised = { 'advertised.listeners': `PLAINTEXT://127.0.0.1:${advertisedPort}${more}` }

@@ -8,18 +8,17 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { realpath } from 'node:fs/promises'
+import { readFileSync } from 'node:fs'
 import { systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
 import { alterQuotas, createAcls, createTopics, listQuotas, setUserCredential } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { readTopic } from '@ottla/client/testing/whole-topic.ts'
 import { ADMIN, MECHANISM } from '../../chaos/secured/cluster-files.ts'
+import { OperatorShell } from '../../chaos/secured/operator-shell.ts'
 import { SecurityFixture } from '../../chaos/secured/security-fixture.ts'
 import { CertificateAuthority } from '../../support/certificates.ts'
-import { OTTLA, REPOSITORY, succeed } from '../../support/processes.ts'
-import { storeSettings } from '../../support/secured-broker.ts'
+import { REPOSITORY } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import { jvmProgram } from '../foreign/toolchains.ts'
@@ -36,8 +35,9 @@ const blocks = Array.from(page.matchAll(/```sh\n(.*?)```/gs), ([, block]) => blo
   // cutover.ts runs the commands for a source that allows everyone.
   .filter((block) => !block.includes('acl list'))
 const shop = await jvmProgram('Shop', [])
-using directory = new TempDirectory('guide')
 using ca = await CertificateAuthority.make()
+using shell = new OperatorShell(ca)
+const { directory } = shell
 await using kafka = await SecuredKafka.make(ca)
 const settings = ['offsets.topic.num.partitions=3', 'transaction.state.log.num.partitions=3']
 await kafka.start()
@@ -84,25 +84,15 @@ async function follow(expected: string, environments: readonly Record<string, st
   assert.ok(block.includes(expected), `The next code block of the page must contain "${expected}": ${block}`)
   const script = block.replaceAll('kafka1:9092', kafka.bootstrap).replaceAll('new:9092', ottla.bootstrap)
   for (const environment of environments) {
-    const env = { PATH: `${directory.of('bin')}:${process.env['PATH']}`, ...environment }
-    const { output, errors } = await succeed('bash', ['-ec', script], { cwd: directory.path, env, timeoutMs: WAIT_MS })
-    console.log(`$ ${block.trim()}\n${output}${errors}`)
+    console.log(`$ ${block.trim()}\n${await shell.succeed(script, environment)}`)
   }
 }
 
 /** Creates the prerequisites of the first step: users, their credential files, and the application's topics and ACLs. */
 async function prepare(): Promise<void> {
-  mkdirSync(directory.of('bin'))
-  symlinkSync(await realpath(OTTLA), directory.of('bin', 'ottla'))
   directory.write('shop.password', [USERS.shop])
   for (const [file, user] of Object.entries({ old: ADMIN.username, new: ADMIN.username, link: 'link', shop: 'shop' })) {
-    const module = 'org.apache.kafka.common.security.scram.ScramLoginModule'
-    directory.write(`${file}.properties`, [
-      'security.protocol=sasl_ssl',
-      `sasl.mechanism=${MECHANISM}`,
-      `sasl.jaas.config=${module} required username="${user}" password="${USERS[user]}";`,
-      ...storeSettings({ trustStore: ca.cert }),
-    ])
+    shell.writeLogin(file, { username: user, password: USERS[user]! })
   }
   await using client = await openClient({ bootstrap: kafka.plaintext })
   for (const [user, password] of Object.entries(USERS)) {

@@ -8,6 +8,8 @@ import { TempDirectory } from '../../support/temp-directory.ts'
 
 const JVM = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC']
 
+type Settings = Readonly<Record<string, string>>
+
 export class SecuredKafka implements AsyncDisposable {
   readonly #directory = new TempDirectory('secured-kafka')
   #keyStore = ''
@@ -35,10 +37,16 @@ export class SecuredKafka implements AsyncDisposable {
   }
 
   /** After a shutdown, the brokers restart on new ports, with their existing data. */
-  async start(): Promise<void> {
-    const first = await this.#start(1)
-    const controller = { id: 1, port: first.controllerPort }
-    this.#brokers = [first, ...(await Promise.all([2, 3].map((id) => this.#start(id, controller))))]
+  async start(more: Settings = {}): Promise<void> {
+    this.#brokers = []
+    this.#brokers.push(await this.#start(1, more))
+    this.#brokers.push(...(await Promise.all([2, 3].map((id) => this.#start(id, more)))))
+  }
+
+  /** Restarts one broker on its ports. */
+  async restart(id: number, more: Settings = {}): Promise<void> {
+    await this.#brokers[id - 1]!.stop()
+    this.#brokers[id - 1] = await this.#start(id, more)
   }
 
   async shutDown(): Promise<void> {
@@ -50,7 +58,9 @@ export class SecuredKafka implements AsyncDisposable {
     this.#directory[Symbol.dispose]()
   }
 
-  async #start(id: number, controller?: { id: number; port: number }): Promise<ApacheKafka> {
+  async #start(id: number, more: Settings): Promise<ApacheKafka> {
+    const controller = id === 1 ? undefined : { id: 1, port: this.#brokers[0]!.controllerPort }
+    const ports = this.#brokers[id - 1]
     const directory = this.#directory.of(String(id))
     mkdirSync(directory, { recursive: true })
     const scram = 'org.apache.kafka.common.security.scram.ScramLoginModule required;'
@@ -71,7 +81,8 @@ export class SecuredKafka implements AsyncDisposable {
       'transaction.state.log.num.partitions': '3',
       'transaction.state.log.replication.factor': '3',
       'broker.session.timeout.ms': '30000',
+      ...more,
     }
-    return await ApacheKafka.start({ directory, settings, controller, moreListener: 'SECURED', jvm: JVM })
+    return await ApacheKafka.start({ directory, settings, controller, ports, moreListener: 'SECURED', jvm: JVM })
   }
 }
