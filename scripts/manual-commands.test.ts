@@ -91,7 +91,7 @@ const REGISTRY_INSTALL =
 test('no page installs the name ottla from a registry, where it is unpublished and could belong to anyone', () => {
   for (const line of ['npm install --global ottla', 'pnpm add zod ottla@1', 'deno add npm:ottla', 'npx ottla@latest'])
     assert.match(line, REGISTRY_INSTALL)
-  const pages = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules', 'deploy'] })
+  const pages = globSync(PAGES, { cwd: ROOT, exclude: ['**/node_modules'] })
   const installs = pages.flatMap((page) =>
     codeOf(readFileSync(join(ROOT, page), 'utf8'))
       .filter((line) => REGISTRY_INSTALL.test(line))
