@@ -1,11 +1,11 @@
 /**
- * The intended differences from Apache Kafka. docs/reference/kafka-differences.md explains each difference under its `reason`. The test
+ * The intended differences from Apache Kafka. docs/internals/kafka-differences.md explains each difference under its `reason`. The test
  * fails if it finds a difference that is not listed here, or if a listed difference no longer occurs.
  */
 import type { Difference } from './compare.ts'
 
 export interface IntendedDifference {
-  /** The title of a section of docs/reference/kafka-differences.md. */
+  /** The title of a section of docs/internals/kafka-differences.md. */
   readonly reason: string
   /** Default: all APIs. */
   readonly api?: string
