@@ -32,10 +32,8 @@ test('a new replica fetches only the leader’s local log, and later serves the 
     assert.deepEqual(log.leaderEpochs.entries[0], { epoch: 0, startOffset: 0 })
   }
   await cluster.time.run(3000)
-  const reading = w.held(3).reads.read({ offset: 0, maxBytes: 10_000, minOneBatch: true })
-  const lease = await cluster.time.until(Promise.resolve(reading))
-  assert.ok(w.state().leader === 2 && lease.bytes > 600, 'consumers can read from a follower, too')
-  lease.release()
+  const batch = await cluster.time.until(w.held(3).reads.batchAt(0))
+  assert.ok(w.state().leader === 2 && batch!.length > 600, 'consumers can read from a follower, too')
   await w.put(5)
   await cluster.time.run(10_000)
   assert.deepEqual(await w.read(), numbers(25))

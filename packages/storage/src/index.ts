@@ -39,16 +39,7 @@ export {
   type SequenceCheck,
   storedProducers,
 } from './producers/producer-state.ts'
-export {
-  EMPTY_LEASE,
-  forClients,
-  LATE_LEASE,
-  type ReadLease,
-  type ReadRequest,
-  SKIPPED_LEASE,
-  THROTTLED_LEASE,
-  type WhenFull,
-} from './read-lease.ts'
+export { forClients, noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
 export {
   LOG_SUMMARIES_NAME,
   type RememberedLog,
@@ -89,6 +80,7 @@ export {
   OPEN_SEGMENTS_MAX,
   OpenSegments,
   SMALL_BLOCK_BYTES,
+  type WhenFull,
 } from './segment/open-segments.ts'
 export type { Segment } from './segment/segment.ts'
 export { BlockLease, readSegment } from './segment/segment-read.ts'

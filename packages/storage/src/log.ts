@@ -37,7 +37,7 @@ import { type LogObserver, LogState } from './log-state.ts'
 import { LogWriter } from './log-writer.ts'
 import { LogProducers } from './producers/log-producers.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
-import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
+import { noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
 import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
@@ -399,7 +399,7 @@ export class Log {
       offset >= this.logStartOffset && offset <= this.logEndOffset,
       'A read must begin between the log start offset and the log end offset',
     )
-    if (offset >= request.maxOffset || offset === this.logEndOffset) return EMPTY_LEASE
+    if (offset >= request.maxOffset || offset === this.logEndOffset) return noRecords('end')
     if (offset >= this.#tail.startOffset) {
       const lease = this.#tail.read(request)
       if (lease !== null) return lease

@@ -29,7 +29,7 @@ function inEpoch(epoch: number, ...batches: Buffer[]): Buffer {
 
 function recordCounts(...parts: Buffer[]): number[] {
   const bytes = Buffer.concat(parts).length
-  const lease = forClients({ parts, bytes, isCounted: true, epochMax: 7, release: () => {} })
+  const lease = forClients({ kind: 'records', parts, bytes, isCounted: true, epochMax: 7, release: () => {} })
   return Array.from(batchesIn(Buffer.concat(lease.parts)), (batch) => batchRecordCount(batch, 0))
 }
 
@@ -42,7 +42,7 @@ test('a client read replaces the end-of-mirroring marker with an empty batch', (
 test('a read is marked as the end of mirroring if all its batches are empty', () => {
   const isMirrorEnd = (...parts: Buffer[]) => {
     const bytes = Buffer.concat(parts).length
-    return forClients({ parts, bytes, isCounted: true, epochMax: 7, release: () => {} }).isMirrorEnd
+    return forClients({ kind: 'records', parts, bytes, isCounted: true, epochMax: 7, release: () => {} }).isMirrorEnd
   }
   assert.equal(isMirrorEnd(inEpoch(7, END)), true)
   assert.equal(isMirrorEnd(inEpoch(6, END), inEpoch(7, END)), true)

@@ -1,4 +1,4 @@
-/** The parameters of a log read, and its result: a lease on bytes that do not change until the lease is released. */
+/** The parameters of a log read, and its result: a lease on bytes that do not change until it is released, or why there are none. */
 import {
   BATCH_OVERHEAD,
   batchAttributes,
@@ -9,12 +9,8 @@ import {
   isTransactional,
   withoutMirrorEnds,
 } from '@ottla/protocol/records'
-
-/**
- * What a file read does while the response memory budget is exhausted: wait for memory, skip the read, or exceed the budget. A reader that
- * already holds memory must not wait for more, because readers could then deadlock.
- */
-export type WhenFull = 'wait' | 'skip' | 'exceed'
+import type { WhenFull } from './segment/open-segments.ts'
+import type { AbortedTransaction } from './segment/transaction-index.ts'
 
 export interface ReadRequest {
   readonly offset: number
@@ -27,10 +23,22 @@ export interface ReadRequest {
   readonly whenFull?: WhenFull
   /** Whether a read from the object store proceeds even if the quota is exhausted. Its bytes still count against the quota. */
   readonly exceedsQuota?: boolean
+  /** Whether a read from the object store must also download the aborted transactions. */
+  readonly needsAborted?: boolean
 }
+
+/**
+ * - `records`: the lease has at least one batch.
+ * - `end`: no batch is within the request's limits.
+ * - `moved`: the segment is being deleted, or ends before the offset. Another tier or segment may have the records.
+ * - `skipped`: no memory is free. There may be records to read.
+ * - `pending`: the records are being downloaded. The partition wakes its listeners when the read should be repeated.
+ */
+export type ReadKind = 'records' | 'end' | 'moved' | 'skipped' | 'pending'
 
 /** Complete batches, in order. The reader owns the buffers until it calls `release`, which it must do exactly once. */
 export interface ReadLease {
+  readonly kind: ReadKind
   readonly parts: readonly Buffer[]
   readonly bytes: number
   /** Whether the lease's memory is already charged to the response budget. If not, the memory was allocated before the read. */
@@ -39,11 +47,12 @@ export interface ReadLease {
   readonly epochMax?: number | undefined
   /** Whether the lease holds only empty batches, at least one of which marks the end of mirroring. */
   readonly isMirrorEnd?: boolean
-  /**
-   * Whether reading the records again may need a slow download. A fetch then responds without waiting for its minimum size, because it
-   * releases its records while it waits.
-   */
-  isCostly?: boolean
+  /** Set with `moved` if a remote segment has no further records: the offset at which to continue. */
+  readonly nextOffset?: number
+  /** Set if the records come from a remote segment, and the request has `needsAborted`. */
+  readonly aborted?: readonly AbortedTransaction[] | undefined
+  /** Set for downloaded records. Reports that the reader is done with those below this offset, so that they need not stay in memory. */
+  readonly served?: ((endOffset: number) => void) | undefined
   release(): void
 }
 
@@ -54,9 +63,9 @@ export function forClients(lease: ReadLease): ReadLease {
   if (!mayHaveMirrorEnd(lease) || lease.parts.every((part) => withoutMirrorEnds(part) === part)) return lease
   const parts = lease.parts.map(withoutMirrorEnds)
   const bytes = parts.reduce((sum, { length }) => sum + length, 0)
-  const { isCounted, isCostly = false } = lease
+  const { kind, isCounted, aborted, served } = lease
   const isMirrorEnd = parts.every((part) => batchesIn(part).every(({ length }) => length === BATCH_OVERHEAD))
-  return { parts, bytes, isCounted, isCostly, isMirrorEnd, release: () => lease.release() }
+  return { kind, parts, bytes, isCounted, aborted, served, isMirrorEnd, release: () => lease.release() }
 }
 
 /**
@@ -74,17 +83,18 @@ function mayHaveMirrorEnd({ parts, epochMax }: ReadLease): boolean {
   return false
 }
 
-/** The result of a read that timed out. A retry may find the data in memory. */
-export const LATE_LEASE: ReadLease = emptyLease()
+const WITHOUT_RECORDS = Object.freeze({
+  end: emptyLease('end'),
+  moved: emptyLease('moved'),
+  skipped: emptyLease('skipped'),
+  pending: emptyLease('pending'),
+})
 
-/** The result of a read that a quota has prevented. The records may exist, but an immediate retry would be throttled too. */
-export const THROTTLED_LEASE: ReadLease = emptyLease()
+/** Returns a result without records. It is a shared instance that holds no memory. */
+export function noRecords(kind: Exclude<ReadKind, 'records'>): ReadLease {
+  return WITHOUT_RECORDS[kind]
+}
 
-/** The result of a read that found nothing. It is a shared instance that holds no memory. */
-export const EMPTY_LEASE: ReadLease = emptyLease()
-/** The result of a read that was skipped because no memory is available. There may be data to read. */
-export const SKIPPED_LEASE: ReadLease = emptyLease()
-
-function emptyLease(): ReadLease {
-  return Object.freeze({ parts: Object.freeze([]), bytes: 0, isCounted: true, release: () => {} })
+function emptyLease(kind: ReadKind): ReadLease {
+  return Object.freeze({ kind, parts: Object.freeze([]), bytes: 0, isCounted: true, release: () => {} })
 }

@@ -11,7 +11,7 @@
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogSegments } from './log-segments.ts'
-import { EMPTY_LEASE, type ReadLease, type ReadRequest } from './read-lease.ts'
+import { noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { Span } from './segment/batch-search.ts'
 import { RANGE_BYTES } from './segment/header-checksums.ts'
 import type { OpenSegments } from './segment/open-segments.ts'
@@ -47,21 +47,21 @@ export class SegmentReads {
   async read(request: ReadRequest): Promise<ReadLease> {
     const segments = this.#segments
     let { offset } = request
-    if (this.#isBeingRemoved(offset)) return EMPTY_LEASE
+    if (this.#isBeingRemoved(offset)) return noRecords('moved')
     for (;;) {
       const { changes } = segments
       const segment = segments.holding(offset)
       const lease = await this.#readOne(segment, { ...request, offset })
       if (changes !== segments.changes) {
         lease?.release()
-        if (this.#isBeingRemoved(offset)) return EMPTY_LEASE
+        if (this.#isBeingRemoved(offset)) return noRecords('moved')
         continue
       }
       if (lease !== null) return lease
-      if (this.#isBeingRemoved(offset)) return EMPTY_LEASE
+      if (this.#isBeingRemoved(offset)) return noRecords('moved')
       const next = segments.after(segment)
       // All batches of the segment end before the offset. Later batches are in the next segment, or are not written yet.
-      if (next === undefined || next.baseOffset >= request.maxOffset) return EMPTY_LEASE
+      if (next === undefined || next.baseOffset >= request.maxOffset) return noRecords('end')
       offset = Math.max(offset, next.baseOffset)
     }
   }
@@ -96,7 +96,7 @@ export class SegmentReads {
       // The requested batch may have been skipped, so the batch before the result is doubtful too.
       return { from: Math.max(0, lease.position - 1), to: lease.position + lease.bytes }
     }
-    const isMissing = lease === null || (lease === EMPTY_LEASE && minOneBatch)
+    const isMissing = lease === null || (lease.kind === 'end' && minOneBatch)
     if (!isMissing) return null
     const from = segment.offsetIndex.lookup(offset)
     return { from, to: from + RANGE_BYTES }

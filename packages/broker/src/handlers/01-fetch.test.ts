@@ -348,18 +348,19 @@ async function openTiered(partitions: number, settings: Settings = {}) {
     )
   }
   await fixture.time.run(15_000)
-  const requested = Array(partitions).fill({ partitionMaxBytes: 100 })
-  const fetch = async () => (await fixture.time.until(fetchMany(slowClient, requested))).map(offsetsOf)
+  const small = Array(partitions).fill({ partitionMaxBytes: 100 })
+  const fetch = async (requested = small) => (await fixture.time.until(fetchMany(slowClient, requested))).map(offsetsOf)
   return { fixture, fetch, [Symbol.asyncDispose]: () => fixture[Symbol.asyncDispose]() }
 }
 
 test('a fetch reads each throttled tiered partition at most twice', async (t) => {
   const partitions = 12
   await using opened = await openTiered(partitions, { 'remote.log.manager.fetch.max.bytes.per.second': '1' })
-  await opened.fetch()
+  assert.deepEqual(await opened.fetch([{}]), [[0]])
+  const requested = [{ fetchOffset: 2 }, ...Array(partitions - 1).fill({ partitionMaxBytes: 100 })]
   const reads = [...opened.fixture.broker.partitions()].map((partition) => t.mock.method(partition.reads, 'read').mock)
-  assert.deepEqual(await opened.fetch(), [...Array(partitions - 1).fill([]), [0]])
-  assert.equal(Math.max(...reads.map((read) => read.callCount())), 2)
+  assert.deepEqual(await opened.fetch(requested), [...Array(partitions - 1).fill([]), [0]])
+  assert.ok(reads.every((read) => read.callCount() <= 2))
 })
 
 test('an unresponsive object store does not starve a local partition whose batch exceeds the partition’s byte limit', async (t) => {

@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events'
 import { mock, test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { readRecords } from '@ottla/protocol/records'
-import { CorruptLogError, SKIPPED_LEASE } from '@ottla/storage'
+import { CorruptLogError, noRecords } from '@ottla/storage'
 import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { ACCEPT, deliveredOf, GAP, REJECT, RELEASE, RENEW, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
@@ -274,7 +274,7 @@ test('ShareFetch resumes at the new log start offset if that offset advances whi
   partition.reads.read = () => {
     partition.reads.read = read
     partition.logStart.advance(3)
-    return SKIPPED_LEASE
+    return noRecords('skipped')
   }
   assert.deepEqual((await fixture.consumer('a').fetch()).acquired, ['3-4 x1'])
 })

@@ -156,7 +156,12 @@ function operationOf(
   const burst =
     quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
   return new ShareFetchOperation(
-    { ...parts, counters: parts.shareDelivery.counters, readError },
+    {
+      ...parts,
+      counters: parts.shareDelivery.counters,
+      readError,
+      remoteWaitMs: () => parts.config().int('remote.fetch.max.wait.ms'),
+    },
     {
       memberId: request.memberId!,
       partitions,

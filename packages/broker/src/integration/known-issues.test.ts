@@ -62,7 +62,7 @@ test('a share fetch decompresses a large batch in a worker thread, as a timestam
   assert.ok(jobs.callCount() > 0)
 })
 
-test('a share consumer of remote records receives at least half of the fetch quota', async (t) => {
+test('a share consumer of remote records receives at least half of the fetch quota', async () => {
   const quota = 50_000
   await using opened = await openTieredBroker({
     configs: { 'segment.ms': '2000', 'local.retention.ms': '1000' },
@@ -87,7 +87,6 @@ test('a share consumer of remote records receives at least half of the fetch quo
     await time.run(10)
   }
   assert.ok(bytes > 0)
-  t.todo('Share consumers get a fraction of the remote fetch quota')
   assert.ok(bytes / 25 >= quota / 2, `${bytes / 25} bytes per second`)
 })
 

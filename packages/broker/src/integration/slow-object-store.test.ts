@@ -91,12 +91,14 @@ test('an unresponsive object store does not block consumers of local logs, and d
   assert.deepEqual({ duringOutage, stalled }, { duringOutage: true, stalled: 0 })
 })
 
-test('a consumer makes progress even if the chunks of its timed-out reads are evicted before it retries', async () => {
+test('a consumer makes progress even if its partitions compete for the memory of downloads', async () => {
   await using fixture = await open(TIERED, ({ time }) => time.sleep(600))
   const client = await fixture.connect({ allowsDelay: true })
   const served = new Set<number>()
-  for (const partition of [...PARTITIONS, ...PARTITIONS]) {
-    if ((await fixture.time.until(fetchOne(client, { partition }))).records?.length) served.add(partition)
+  for (let round = 0; round < 5; round++) {
+    for (const partition of PARTITIONS.filter((one) => !served.has(one))) {
+      if ((await fixture.time.until(fetchOne(client, { partition }))).records?.length) served.add(partition)
+    }
   }
   assert.equal(served.size, PARTITIONS.length)
 })
@@ -115,23 +117,6 @@ for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLES
     assert.equal(consumer.hasRecords, true)
   })
 }
-
-test('after a retry with the longer timeout has failed, the next fetch has the usual timeout', async () => {
-  let isDown = false
-  await using fixture = await open(TIERED, async ({ time }) => {
-    await time.sleep(isDown ? 3000 : 600)
-    if (isDown) throw new ObjectStoreError('The store is down', 'unavailable')
-  })
-  const { time } = fixture
-  const client = await fixture.connect({ allowsDelay: true })
-  for (const partition of PARTITIONS) await time.until(fetchOne(client, { partition }))
-  await time.run(5000)
-  isDown = true
-  await time.until(fetchOne(client))
-  const startMs = time.monotonicMs()
-  await time.until(fetchOne(client))
-  assert.equal(time.monotonicMs() - startMs, 500)
-})
 
 const MANY = Array.from({ length: 24 }, (_, index) => index)
 const LOOKUPS = {
@@ -207,7 +192,7 @@ test('a read_committed fetch waits for the aborted transactions no longer than f
 const fromStart = (partition: number) => ({ partition, fetchOffset: 0, partitionMaxBytes: 2 ** 20 })
 
 for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLESS })) {
-  test(`during an outage, a fetch of many ${kind} partitions promptly returns the records of its local partition`, async () => {
+  test(`during an outage, a fetch of many ${kind} partitions returns the records of its local partition at once`, async () => {
     await using fixture = await open(configs, () => deferred<void>().promise, { partitions: MANY })
     const { time } = fixture
     const client = await fixture.connect({ allowsDelay: true })
@@ -219,13 +204,13 @@ for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLES
     for (let fetches = 0; fetches < 3; fetches++) {
       const startMs = time.monotonicMs()
       const { responses } = await time.until(client.request(Fetch, 12, { maxWaitMs: 0, minBytes: 1, topics }))
-      assert.equal(time.monotonicMs() - startMs, 1000)
+      assert.equal(time.monotonicMs() - startMs, 0)
       assert.ok(responses[1]!.partitions[0]!.records?.length)
     }
   })
 }
 
-test('a consumer of many partitions makes progress even if each download outlasts the timeout of a retry', async () => {
+test('a consumer of many partitions makes progress even if each download takes 12 s', async () => {
   await using fixture = await open(TIERED, ({ time }) => time.sleep(12_000), { partitions: MANY })
   const { time } = fixture
   const client = await fixture.connect({ allowsDelay: true })
@@ -332,7 +317,7 @@ test('a slow download of aborted transactions does not fail a share fetch', asyn
   assert.equal(await shareFetch(fixture), 2)
 })
 
-test('a share fetch does not download more remote partitions than fit its response', async () => {
+test('a share fetch of many remote partitions returns after the first download', async () => {
   await using fixture = await open(TIERED, ({ time }) => time.sleep(3000), { partitions: MANY })
   await fixture.time.run(60_000)
   const startMs = fixture.time.monotonicMs()
@@ -342,34 +327,29 @@ test('a share fetch does not download more remote partitions than fit its respon
 /** More than a partition holds. If a fetch waited for it, other downloads could evict its records each time. */
 const LARGE_MINIMUM = { minBytes: 700_000, maxBytes: 2 ** 20 }
 
-for (const [kind, configs, delayMs, expectedMs] of [
-  ['tiered records', TIERED, 100, 100],
-  ['diskless records whose read has timed out', DISKLESS, 700, 700],
-  ['other diskless records', DISKLESS, 100, 30_000],
-] as const) {
-  const start = () => open(configs, ({ time }) => time.sleep(delayMs), { partitions: [0], memoryMiB: 512 })
-  const waits = expectedMs > delayMs ? 'waits' : 'does not wait'
+for (const [kind, configs] of Object.entries({ tiered: TIERED, diskless: DISKLESS })) {
+  const start = () => open(configs, ({ time }) => time.sleep(700), { partitions: [0], memoryMiB: 512 })
 
-  test(`a fetch of ${kind} ${waits} for its minimum size`, async () => {
+  test(`a fetch of downloaded ${kind} records does not wait for its minimum size`, async () => {
     await using fixture = await start()
     const { time } = fixture
     const client = await fixture.connect({ allowsDelay: true })
     const request = { ...LARGE_MINIMUM, maxWaitMs: 30_000, topics: [{ topic: 't', partitions: [fromStart(0)] }] }
     const fetch = async () => (await time.until(client.request(Fetch, 12, request))).responses[0]!.partitions[0]!
     const startMs = time.monotonicMs()
-    assert.ok((await fetch()).records?.length || (await fetch()).records?.length)
-    assert.equal(time.monotonicMs() - startMs, expectedMs)
+    assert.ok((await fetch()).records?.length)
+    assert.equal(time.monotonicMs() - startMs, 700)
   })
 
-  test(`a share fetch of ${kind} ${waits} for its minimum size`, async () => {
+  test(`a share fetch of downloaded ${kind} records does not wait for its minimum size`, async () => {
     await using fixture = await start()
     const startMs = fixture.time.monotonicMs()
     assert.equal(await shareFetch(fixture, [0], LARGE_MINIMUM), 0)
-    assert.equal(fixture.time.monotonicMs() - startMs, 1000 + expectedMs)
+    assert.equal(fixture.time.monotonicMs() - startMs, 1700)
   })
 }
 
-test('a consumer of several partitions gets records within a minute if a download takes 25 s', async (t) => {
+test('a consumer of several partitions gets records within a minute if a download takes 25 s', async () => {
   await using fixture = await open(TIERED, ({ time }) => time.sleep(25_000))
   const { time } = fixture
   const client = await fixture.connect({ allowsDelay: true })
@@ -379,15 +359,13 @@ test('a consumer of several partitions gets records within a minute if a downloa
     const { responses } = await time.until(client.request(Fetch, 12, request))
     hasRecords = responses[0]!.partitions.some(({ records }) => records?.length)
   }
-  t.todo('A slow object store pauses consumers of many tiered partitions')
   assert.equal(hasRecords, true)
 })
 
-test('a consumer of uncached diskless records gets them within a minute if a download takes 12 s', async (t) => {
+test('a consumer of uncached diskless records gets them within a minute if a download takes 12 s', async () => {
   const more = { 'diskless.cache.bytes': '0' }
   await using fixture = await open(DISKLESS, ({ time }) => time.sleep(12_000), { more })
   const consumers = await Array.fromAsync(PARTITIONS, (partition) => consume(fixture, { partition }))
   await fixture.time.run(60_000)
-  t.todo('A slow object store stalls consumers of unmerged diskless records')
   assert.notEqual(consumers.filter(({ hasRecords }) => hasRecords).length, 0)
 })

@@ -478,7 +478,9 @@ for (const [kind, configs, expected] of [
     await time.run(50)
     assert.equal(await time.until(produceError(client, batchOf({ records: [{ value: 'v'.repeat(900) }] }))), 'NONE')
     await untilSegmentIsRemoved(fixture)
-    const { errorCode, records, abortedTransactions } = await time.until(fetchOne(client, { isolationLevel: 1 }))
+    const { errorCode, records, abortedTransactions } = await time.until(
+      fetchOne(client, { isolationLevel: 1, maxWaitMs: 5000 }),
+    )
     const aborted = (abortedTransactions ?? []).map(({ firstOffset }) => firstOffset)
     assert.deepEqual([errorName(errorCode), (records?.length ?? 0) > 0, aborted], expected)
   })

@@ -28,11 +28,17 @@ test('a tiered mirror reads its last batch even if the quota for remote reads is
   const { time } = opened.fixture
   const mirror = mirrorIn(opened.fixture)
   await time.run(20_000)
-  assert.equal(mirror.partition.log.logStartOffset, 1)
+  assert.equal(await time.until(produceError(opened.client, batchOf())), 'NONE')
+  await time.run(20_000)
+  assert.equal(mirror.partition.log.logStartOffset, 2)
   const { reads } = mirror.partition
-  const batch = await time.until(reads.batchAt(0))
-  await assert.rejects(time.until(reads.batchAt(0)), /throttled/)
-  assert.deepEqual(await time.until(mirror.lastBatch()), batch)
+  await time.until(reads.batchAt(0))
+  assert.equal((await reads.read({ offset: 1, maxBytes: 1, minOneBatch: true })).kind, 'pending')
+  await time.run(100)
+  assert.equal((await reads.read({ offset: 1, maxBytes: 1, minOneBatch: true })).kind, 'pending')
+  const startMs = time.monotonicMs()
+  const last = await time.until(mirror.lastBatch())
+  assert.deepEqual([last && batchLastOffset(last, 0), time.monotonicMs() - startMs], [1, 0])
 })
 
 test('a tiered mirror is not treated as empty if the object store is slow', async (t) => {

@@ -2,18 +2,12 @@
  * Reads the records of one partition, from its log or from the object store, up to the offset that each kind of reader may see. Leaders and
  * followers serve reads in the same way.
  */
+import { deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
-import { batchesIn } from '@ottla/protocol/records'
-import {
-  type AbortedTransaction,
-  EMPTY_LEASE,
-  LATE_LEASE,
-  type Log,
-  type ReadLease,
-  THROTTLED_LEASE,
-  type TimestampOffset,
-} from '@ottla/storage'
+import { batchBaseOffset, batchesIn, endOffsetOf } from '@ottla/protocol/records'
+import type { AbortedTransaction, Log, ReadLease, TimestampOffset } from '@ottla/storage'
+import type { FetchWaiters } from './leader/fetch-waiters.ts'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
 import { remedyFor } from './storage/storage-failures.ts'
@@ -32,6 +26,7 @@ interface ReadablePartition {
   readonly highWatermark: number
   readonly lastStableOffset: number
   readonly isTiered: boolean
+  readonly waiters: FetchWaiters
   readonly logStart: { readonly tiers: Tiers | null }
 }
 
@@ -44,10 +39,8 @@ interface TimestampLookup {
 /** The minimum interval between log lines about failed reads. Otherwise a client that retries its fetch would flood the broker's log. */
 const FAILURE_INTERVAL_MS = 60_000
 
-/**
- * The maximum number of attempts for a read from the object store. Each waits up to `remote.fetch.max.wait.ms`, half a second by default.
- */
-const READ_RETRIES_MAX = 20
+/** How long `batchAt` waits for a download. The download continues, so a later call finds its result. */
+const DOWNLOAD_WAIT_MS_MAX = 10_000
 
 export class PartitionReads {
   readonly #partition: ReadablePartition
@@ -74,8 +67,8 @@ export class PartitionReads {
     const { maxOffset = Infinity } = request
     const read = { ...request, maxOffset: Math.min(maxOffset, this.readableEnd(reader)) }
     const { tiers } = this.#partition.logStart
-    const isOwn = tiers === null || (reader === 'follower' && !tiers.isRemote(request.offset))
-    return isOwn ? this.#partition.log.read(read) : tiers.read(read)
+    if (tiers === null || reader === 'follower') return this.#partition.log.read(read)
+    return tiers.read(reader === 'committed consumer' ? { ...read, needsAborted: true } : read)
   }
 
   /**
@@ -84,38 +77,52 @@ export class PartitionReads {
    * because consumers could otherwise block a mirror indefinitely.
    */
   async batchAt(offset: number, reader: Reader = 'consumer'): Promise<Buffer | null> {
-    for (let retries = 0; retries <= READ_RETRIES_MAX; retries++) {
+    const { waiters, logStart } = this.#partition
+    const request = { offset, maxBytes: 1, minOneBatch: true, exceedsQuota: reader === 'follower' }
+    for (const endMs = this.#clock.monotonicMs() + DOWNLOAD_WAIT_MS_MAX; this.#clock.monotonicMs() < endMs; ) {
       if (offset < this.#partition.logStartOffset) return null
       // A new leader's high watermark may be lower than the previous leader's, in which case the read would be empty.
       if (offset >= this.readableEnd(reader)) throw new Error(`Offset ${offset} is not readable yet`)
-      const { log } = this.#partition
-      const { logStartOffset } = log
-      const lease = await this.read(
-        { offset, maxBytes: 1, minOneBatch: true, exceedsQuota: reader === 'follower' },
-        reader,
-      )
-      // The object store read timed out. The next read continues with the data received so far.
-      if (lease === LATE_LEASE) continue
-      if (lease === THROTTLED_LEASE) throw new Error('Reads from the object store are throttled')
-      if (lease === EMPTY_LEASE) {
-        // A read finds nothing while its local segment is being deleted, but the object store may still have the record.
-        await log.changes.removal
-        if (log.logStartOffset !== logStartOffset || log.isOffline) continue
-      }
+      const { promise: woken, resolve: wake } = deferred<void>()
+      const listener = { wake }
+      waiters.add(listener)
       try {
-        const [batch] = lease.parts.flatMap((part) => [...batchesIn(part)])
-        return batch === undefined ? null : Buffer.from(batch)
+        // Unlike a follower's fetch, this read continues in the object store.
+        const lease = await (reader === 'follower' && logStart.tiers !== null
+          ? logStart.tiers.read({ ...request, maxOffset: Infinity })
+          : this.read(request, reader))
+        if (lease.kind !== 'pending') return await this.#firstBatchOf(lease)
+        await woken
       } finally {
-        lease.release()
+        waiters.remove(listener)
       }
     }
-    throw new Error('The read from the object store timed out')
+    throw new Error('The read from the object store has timed out or is throttled')
   }
 
-  /** See `Log.abortedTransactions`. */
-  abortedTransactions(from: number, to: number): AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
-    const { tiers } = this.#partition.logStart
-    return (tiers?.isRemote(from) ? tiers : this.#partition.log).abortedTransactions(from, to)
+  async #firstBatchOf(lease: ReadLease): Promise<Buffer | null> {
+    const { log } = this.#partition
+    if (lease.kind === 'moved') await log.changes.removal
+    // The deletion of the segment has failed, so the batch may still exist.
+    if (lease.kind === 'moved' && log.isOffline) throw new Error('The log is offline')
+    const [batch] = lease.parts.flatMap((part) => [...batchesIn(part)])
+    const copy = batch === undefined ? null : Buffer.from(batch)
+    if (copy !== null) lease.served?.(endOffsetOf(copy))
+    lease.release()
+    return copy
+  }
+
+  /** Like `Log.abortedTransactions`, for the records that a committed consumer has read at offset `from`. The lease must have records. */
+  abortedTransactions(
+    { parts, aborted }: ReadLease,
+    from: number,
+  ): readonly AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
+    if (aborted !== undefined) return aborted
+    const { logStart, log } = this.#partition
+    const start = logStart.tiers?.isRemote(from) ? Math.max(from, batchBaseOffset(parts[0]!, 0)) : from
+    // The local segment was deleted since the read, so the read must be repeated in the object store.
+    if (logStart.tiers?.isRemote(start)) return Promise.resolve(null)
+    return log.abortedTransactions(start, endOffsetOf(parts.at(-1)!))
   }
 
   /** Looks up records by timestamp, in both tiers if the partition is tiered. */

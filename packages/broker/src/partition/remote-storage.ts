@@ -9,22 +9,16 @@ import { taskFields } from '@ottla/base/logging'
 import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
 import { hasManifestPages, type MetadataImage, type Uuid } from '@ottla/metadata'
-import { type OpenSegments, objectPrefix, type ReadRequest, RemoteLogError } from '@ottla/storage'
-import {
-  type HedgedRequestsOptions,
-  ObjectChunks,
-  probeAtStartup,
-  RemoteBlocks,
-  TimedStore,
-} from '@ottla/storage/remote'
+import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
+import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { DeletedTopics } from './remote/deleted-topics.ts'
+import { RemoteDownloads } from './remote/remote-downloads.ts'
 import { RemoteLog } from './remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
-import { SlowReads } from './remote/slow-reads.ts'
 import { StoreLease, type StoreLeaseOptions } from './remote/store-lease.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { ReplicationQuota } from './throttle/replication-quota.ts'
@@ -100,11 +94,14 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#track(probeAtStartup(this.#store, options.logger))
     this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
     this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
+    const readsMax = () => config().int('remote.log.reader.threads')
+    const fetchWaitMs = () => config().int('remote.fetch.max.wait.ms')
+    const readBlocks = options.openSegments
     const chunks = new ObjectChunks({
       store: { get: (key, range) => this.#shared.chunk(key, range) },
       clock: options.clock,
       bytesMax: cacheBytesMax,
-      readsMax: () => config().int('remote.log.reader.threads'),
+      readsMax,
       waitingMax: config().int('remote.log.reader.max.pending.tasks'),
     })
     const stored = (key: string, parts: readonly Buffer[]): void => chunks.keep(key, parts)
@@ -114,9 +111,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ...options,
       store: this.#store,
       chunks,
-      readBlocks: new RemoteBlocks(options.openSegments),
+      readBlocks,
       opened: new OpenedSegments(chunks, options.clock),
-      slowReads: new SlowReads(options.clock, cacheBytesMax / 2),
+      downloads: new RemoteDownloads({ ...options, bytesMax: cacheBytesMax / 2, readBlocks, readsMax, fetchWaitMs }),
       readShared: (object, into, position) => this.#shared.read(object, into, position),
       isSharedCached: (place) => this.#shared.isCached(place),
       distrustShared: () => this.#shared.dropCache(),
@@ -129,13 +126,12 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       advanceLogStart: async ({ topicId, index }, offset) => void (await options.deleteRecords(topicId, index, offset)),
       runSoon: (partition) => this.#track(this.#runSoon(partition)),
       mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),
-      fetchWaitMs: () => config().int('remote.fetch.max.wait.ms'),
+      fetchWaitMs,
     }
   }
 
   open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {
-    const readOwn = (request: ReadRequest) => (diskless ?? partition.log).read(request)
-    const remote = new RemoteLog(partition, this.#parts, { readOwn })
+    const remote = new RemoteLog(partition, this.#parts)
     const diskless = partition.rules.isDiskless
       ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
       : null
@@ -379,6 +375,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOver = true
     this.#timer?.cancel()
+    this.#parts.downloads[Symbol.dispose]()
     await Promise.all([this.#shared.finish(), this.#releaseLease()])
     await this.#store[Symbol.asyncDispose]()
     await this.#shared[Symbol.asyncDispose]()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { readRecords } from '@ottla/protocol/records'
-import { CorruptLogError, LATE_LEASE, RemoteLogError } from '@ottla/storage'
+import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { readBatches } from '@ottla/storage/testing/log-fixture.ts'
 import { LEADER } from '../testing/partition-fixture.ts'
 import { REJECT, ShareFixture, TOPIC } from '../testing/share-fixture.ts'
@@ -46,7 +46,9 @@ test('a dead letter is not written until its source record can be read', async (
   await fixture.produce({ count: 1 })
   const a = fixture.consumer('a')
   await a.fetch()
-  const read = mock.method(fixture.source.partition.reads, 'read', () => LATE_LEASE)
+  const read = mock.method(fixture.source.partition.reads, 'read', () =>
+    Promise.reject(new RemoteLogError('The store is down')),
+  )
   await a.acknowledge([0, 0, REJECT])
   await fixture.time.run(10_000)
   assert.deepEqual([await lettersOf(fixture), fixture.states.of(ID)!.startOffset], [[], 0])

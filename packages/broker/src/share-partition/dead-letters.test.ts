@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { recordsOf } from '@ottla/protocol/records'
-import { LATE_LEASE } from '@ottla/storage'
+import { noRecords } from '@ottla/storage'
 import type { AppendRequest } from '../partition/leader/partition-requests.ts'
 import { batchOf, produceError, type Settings } from '../testing/broker-fixture.ts'
 import { openTieredBroker } from '../testing/tiered-broker.ts'
@@ -59,7 +59,11 @@ test('a dead letter contains its record’s value even if the object store is sl
   await using opened = await openTiered()
   const { time, source, letters, values, logger } = opened
   const read = t.mock.method(source.partition.reads, 'read')
-  for (const call of [0, 1]) read.mock.mockImplementationOnce(() => LATE_LEASE, call)
+  const pending = () => {
+    time.after(500, () => source.partition.waiters.wake())
+    return noRecords('pending')
+  }
+  for (const call of [0, 1]) read.mock.mockImplementationOnce(pending, call)
   await time.until(Array.fromAsync(letters.write(source, exhausted(0, 0))))
   assert.deepEqual([logger.lines, values], [[], ['a'.repeat(900)]])
 })

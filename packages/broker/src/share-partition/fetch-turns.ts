@@ -22,10 +22,6 @@ export class FetchTurns {
     this.#hasRecords = hasRecords
   }
 
-  get isReading(): boolean {
-    return this.#isReading
-  }
-
   add(wake: Wake): void {
     this.#waiting.add(wake)
   }

@@ -43,12 +43,6 @@ export function logBatches(
   return batches
 }
 
-/** Returns the offset after the last batch in `parts`, or `from` if there are no batches. */
-export function endOf(parts: readonly Buffer[], from: number): number {
-  const last = logBatches(parts.slice(-1), []).at(-1)
-  return last === undefined ? from : last.last + 1
-}
-
 /** Returns the batches that contain records in these ranges. Ranges and batches are in offset order. */
 export function batchesWith(parts: readonly Buffer[], ranges: readonly AcquiredRange[]): Buffer[] {
   const selected: Buffer[] = []

@@ -9,19 +9,9 @@ import { type ByteBudget, deferred } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
 import { type Clock, nextTurn, type Timers } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
-import {
-  EMPTY_LEASE,
-  forClients,
-  LARGE_BLOCK_BYTES,
-  LATE_LEASE,
-  type ReadLease,
-  type ReadRequest,
-  SKIPPED_LEASE,
-  type WhenFull,
-} from '@ottla/storage'
-import { LateReadError } from '../partition/remote/timed-reads.ts'
+import { forClients, type ReadLease, type ReadRequest, type WhenFull } from '@ottla/storage'
 import type { LogBatch } from './delivery-types.ts'
-import { batchesWith, endOf, logBatches } from './log-batches.ts'
+import { batchesWith, logBatches } from './log-batches.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 import type { ShareCounters } from './share-counters.ts'
 import type { SharePartition, ShareRead } from './share-partition.ts'
@@ -30,8 +20,6 @@ import type { SharePartition, ShareRead } from './share-partition.ts'
 const GRANT_DIVISOR = 4
 /** A read covers this many offsets beyond the consumer's record limit, because some offsets may be delayed or have no record. */
 const READ_AHEAD_OFFSETS = 1_000
-/** The maximum number of partitions that a fetch reads from remote segments at a time. */
-const REMOTE_READS_MAX = 4
 
 export interface ShareFetchRequest {
   readonly memberId: string
@@ -58,6 +46,8 @@ export interface ShareFetchParts extends WithProbes {
   readonly replyBytes: ByteBudget
   readonly clock: Clock
   readonly timers: Timers
+  /** `remote.fetch.max.wait.ms` */
+  readonly remoteWaitMs: () => number
   /** Maps a failed read to an error code. Rethrows errors that are not caused by the disk or by corrupt records. */
   readonly readError: (partition: SharePartition['partition'], error: unknown) => ErrorName
 }
@@ -80,14 +70,17 @@ export class ShareFetchOperation {
   /** The bytes that this fetch has reserved in the response budget for records that were already in memory. */
   #countedBytes = 0
   #isReleased = false
-  /** Whether the last attempt has left remote partitions unread. */
-  #hasPostponed = false
+  readonly #beganMs: number
+  /** The request's deadline, or a later one if the fetch waits for a download. */
+  #deadlineMs: number
   #isWoken = false
   #wakeUp: (() => void) | null = null
 
   constructor(parts: ShareFetchParts, request: ShareFetchRequest) {
     this.#parts = parts
     this.#request = request
+    this.#beganMs = parts.clock.monotonicMs()
+    this.#deadlineMs = request.deadlineMs
   }
 
   /** The partitions that have records or an error. Empty if the connection has closed. */
@@ -95,14 +88,13 @@ export class ShareFetchOperation {
     const { partitions, closed } = this.#request
     for (const one of partitions) one.listen(this.#wake)
     closed.addEventListener('abort', this.#wake, { once: true })
-    const beganMs = this.#parts.clock.monotonicMs()
     try {
       for (;;) {
         this.#isWoken = false
         const results = await this.#attempt()
         const remainingMs = this.#remainingMs
         if (results !== null || remainingMs <= 0) {
-          this.#count(results?.length ?? 0, beganMs)
+          this.#count(results?.length ?? 0)
           return [...(results ?? []), ...this.#errors()]
         }
         await this.#park(remainingMs)
@@ -120,7 +112,7 @@ export class ShareFetchOperation {
   }
 
   get #remainingMs(): number {
-    return this.#request.closed.aborted ? 0 : this.#request.deadlineMs - this.#parts.clock.monotonicMs()
+    return this.#request.closed.aborted ? 0 : this.#deadlineMs - this.#parts.clock.monotonicMs()
   }
 
   readonly #wake = (): void => {
@@ -130,12 +122,12 @@ export class ShareFetchOperation {
     this.#wakeUp = null
   }
 
-  #count(partitionsWithRecords: number, beganMs: number): void {
+  #count(partitionsWithRecords: number): void {
     const { counters, clock } = this.#parts
     // The request only acknowledges records.
     if (this.#request.partitions.length === 0) return
     counters.fetchedShare.record(partitionsWithRecords / this.#request.partitions.length)
-    if (partitionsWithRecords > 0) counters.acquireMs.record(clock.monotonicMs() - beganMs)
+    if (partitionsWithRecords > 0) counters.acquireMs.record(clock.monotonicMs() - this.#beganMs)
   }
 
   async #park(remainingMs: number): Promise<void> {
@@ -166,25 +158,15 @@ export class ShareFetchOperation {
     }
   }
 
-  /**
-   * Selects the partitions to read. A remote read downloads a whole chunk however few records it returns, and many such reads would evict
-   * each other's chunks. The other remote partitions are read by later fetches, because the partition order rotates.
-   */
   #beginReads(): StartedRead[] {
     const started: StartedRead[] = []
-    let remoteLeft = Math.max(1, Math.min(REMOTE_READS_MAX, Math.floor(this.#limitBytes / LARGE_BLOCK_BYTES)))
     for (const from of this.#request.partitions) {
       const isReadable = acquireError(from) === null && !this.#failed.has(from)
-      if (isReadable && from.isNextRemote && remoteLeft-- <= 0) {
-        from.skipRead(this.#wake)
-        continue
-      }
       const read = from.beginRead(this.#wake)
       if (read === null) continue
       if (isReadable) started.push({ ...this.#bounded(read), from })
       else from.endRead()
     }
-    this.#hasPostponed = remoteLeft < 0
     return started
   }
 
@@ -217,6 +199,7 @@ export class ShareFetchOperation {
       if (left <= 0) break
       const wanted = { memberId, recordsMax: left, rangeRecordsMax, isExact }
       const acquired = from.acquire({ from: offset, batches, nowMs }, wanted)
+      if (batches.length > 0) lease.served?.(batches.at(-1)!.last + 1)
       if (acquired.length === 0) continue
       left -= acquired.reduce((sum, { first, last }) => sum + last - first + 1, 0)
       const records = batchesWith(lease.parts, acquired)
@@ -233,10 +216,10 @@ export class ShareFetchOperation {
     })
   }
 
-  /** Whether the response is full, so that waiting could not add more data, or has records that are costly to read again. */
+  /** Whether waiting could not add more data, because the response is full or has downloaded records. */
   #isDue(found: readonly Found[]): boolean {
-    if (this.#hasPostponed || found.some(({ lease }) => lease.isCostly === true)) return true
-    return found.some(({ lease }) => lease === SKIPPED_LEASE) || this.#limitBytes < this.#request.minBytes
+    if (found.some(({ lease }) => lease.served !== undefined)) return true
+    return found.some(({ lease }) => lease.kind === 'skipped') || this.#limitBytes < this.#request.minBytes
   }
 
   get #limitBytes(): number {
@@ -248,11 +231,10 @@ export class ShareFetchOperation {
     const maxBytes = isOneBatch ? 1 : Math.max(0, Math.floor(this.#limitBytes / started.length))
     const reading = started.map((one, i) => this.#read(one, { maxBytes, minOneBatch: i === 0, whenFull: 'skip' }))
     const found = (await Promise.all(reading)).filter((one) => one !== null)
-    const [first] = started
     if (found.length === 0 || !found.every(({ lease }) => lease.bytes === 0)) return found
     // The memory budget is exhausted. A fetch must hold no memory while it waits for more, so release the records of failed reads.
     this.#drop()
-    const waited = await this.#read(first!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
+    const waited = await this.#read(found[0]!, { maxBytes, minOneBatch: true, whenFull: 'wait' })
     return waited === null ? [] : [waited]
   }
 
@@ -264,20 +246,20 @@ export class ShareFetchOperation {
     try {
       const lease = await readFrom(started, limits)
       this.#keep(lease)
-      // Nothing signals the end of a timed-out download, so read again instead of waiting for a change.
-      if (lease === LATE_LEASE) this.#wake()
+      if (lease.kind === 'pending') {
+        this.#deadlineMs = Math.max(this.#deadlineMs, this.#beganMs + this.#parts.remoteWaitMs())
+        return null
+      }
       const { partition, reader } = from
       const isWhole = reader === 'consumer' || lease.bytes === 0
-      const aborted = isWhole ? [] : await partition.reads.abortedTransactions(offset, endOf(lease.parts, offset))
+      const aborted = isWhole ? [] : await partition.reads.abortedTransactions(lease, offset)
       // The log was compacted during the read, so the read must be retried.
       if (aborted === null) await this.#nextTurn()
       const nowMs = this.#parts.clock.wallMs()
       const scan = from.dueScanner(nowMs, this.#request.recordsMax)
       return aborted && { ...started, lease, nowMs, batches: logBatches(lease.parts, aborted, scan) }
     } catch (error) {
-      const isLate = error instanceof LateReadError
-      if (isLate || this.#hasPostponed) this.#wake()
-      if (!isLate) this.#failed.set(from, this.#parts.readError(from.partition, error))
+      this.#failed.set(from, this.#parts.readError(from.partition, error))
       return null
     }
   }
@@ -305,7 +287,7 @@ async function readFrom({ from, offset, maxOffset }: StartedRead, limits: Omit<R
   const lease = await partition.reads.read({ offset: start(), maxOffset, ...limits }, reader)
   // If compaction has removed all acquirable records, the read is empty. Extend the read into the subsequent delayed records to detect the
   // gap.
-  const mayBeGone = lease === EMPTY_LEASE && maxOffset < Infinity
+  const mayBeGone = lease.kind === 'end' && maxOffset < Infinity
   return forClients(mayBeGone ? await partition.reads.read({ offset: start(), ...limits }, reader) : lease)
 }
 

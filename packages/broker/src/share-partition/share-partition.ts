@@ -226,18 +226,6 @@ export class SharePartition implements PartitionListener {
     return { offset, maxOffset: this.#records!.readEnd(offset, nowMs) }
   }
 
-  /** Called instead of `beginRead` to pass the turn to the next fetch, without affecting which records are read next. */
-  skipRead(wake: () => void): void {
-    if (this.#turns.begin(wake)) this.#turns.end()
-  }
-
-  /** Whether the next records to acquire are only in a remote segment, and no fetch is reading them. */
-  get isNextRemote(): boolean {
-    const { tiers } = this.partition.logStart
-    if (tiers === null || this.#turns.isReading || !this.#hasRecords) return false
-    return tiers.isRemote(this.#records!.nextOffset(this.#options.clock.wallMs(), this.#options.settings()))
-  }
-
   /** Returns a scanner that finds which of the fetched records are due at this wall-clock time. */
   dueScanner(nowMs: number, recordsMax: number): BatchScan {
     return this.#options.dueTimes.dueScanner({ nowMs, delayMs: this.#delayMs }, recordsMax)

@@ -13,10 +13,10 @@ import { RemoteLogError } from '@ottla/storage'
 import { MANIFEST_NAME, ObjectChunks, TimedStore } from '@ottla/storage/remote'
 import { LogFixture, NOW_MS, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { Partition } from '../partition/partition.ts'
+import { RemoteDownloads } from '../partition/remote/remote-downloads.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
-import { SlowReads } from '../partition/remote/slow-reads.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
@@ -89,7 +89,7 @@ export class ReplicaPair {
       cluster: { ...aloneInCluster(), lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
       remoteStorage: {
         open: (tiered) => {
-          const remote = new RemoteLog(tiered, remoteParts, { readOwn: (request) => tiered.log.read(request) })
+          const remote = new RemoteLog(tiered, remoteParts)
           this.#writers.set(remote, new RemoteWriter(remote))
           return { remote, diskless: null }
         },
@@ -111,7 +111,14 @@ export class ReplicaPair {
     const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
     return {
       ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks, clock) },
-      slowReads: new SlowReads(clock, 0),
+      downloads: new RemoteDownloads({
+        clock,
+        timers,
+        readBlocks,
+        bytesMax: 0,
+        readsMax: () => 4,
+        fetchWaitMs: () => 500,
+      }),
       ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },
@@ -300,19 +307,12 @@ export class ReplicaPair {
     await this.readManifest(1)
     this.raiseEpoch()
     assert.ok(await this.upload(), 'The partition does not accept or upload records')
-    const { log, logStart } = this.#leader
     for (const [offset, name] of this.#uploaded) {
       if (offset >= this.#contestedOffset) continue
       let found = 'nothing'
       await this.#connected(1, async () => {
-        const lease = await logStart.tiers!.read({
-          offset,
-          maxOffset: log.logEndOffset,
-          maxBytes: 1,
-          minOneBatch: true,
-        })
-        found = nameOf(Buffer.concat(lease.parts))
-        lease.release()
+        const batch = await this.#leader.reads.batchAt(offset, 'follower')
+        if (batch !== null) found = nameOf(batch)
       })
       assert.equal(found, name, `The uploaded record at offset ${offset} is lost`)
     }

@@ -4,13 +4,15 @@ import { seededRandom } from '@ottla/base'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { systemTimers } from '@ottla/base/time'
+import type { ReadLease, ReadRequest } from '@ottla/storage'
 import { MANIFEST_NAME, ManifestObjects, ObjectChunks, TimedStore } from '@ottla/storage/remote'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
+import { RemoteDownloads } from '../partition/remote/remote-downloads.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import type { TieredPartition } from '../partition/remote/remote-records.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
-import { SlowReads } from '../partition/remote/slow-reads.ts'
 import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 
 export const PREFIX = 'cluster/topic/0/'
@@ -41,7 +43,14 @@ export async function leader(
     clusterId: () => 'cluster',
     segmentsPerPage: () => 2,
     opened: new OpenedSegments(chunks, clock),
-    slowReads: new SlowReads(clock, 0),
+    downloads: new RemoteDownloads({
+      clock,
+      timers,
+      readBlocks,
+      bytesMax: 0,
+      readsMax: () => 4,
+      fetchWaitMs: () => 500,
+    }),
     mergeIntervalMs: () => 600_000,
     readShared: async () => assert.fail('no topic is diskless'),
     isSharedCached: () => assert.fail('no topic is diskless'),
@@ -65,17 +74,24 @@ export async function leader(
     logStart: { remoteStartsAt: () => {} },
     truncatedRecords: { save: async () => null },
     reads: { failed: () => {} },
+    waiters: new FetchWaiters(),
     mayDelete: async () => true,
     needsEpochAbove: () => {},
     restartAfter: async () => assert.fail('the log must not be restarted'),
   }
-  const remote = new RemoteLog(partition, parts, { readOwn: (request) => log.read(request) })
+  const remote = new RemoteLog(partition, parts)
   const writer = new RemoteWriter(remote)
   return {
     fixture,
     remote,
     run: () => fixture.finished(writer.run()),
-    read: (offset: number) => remote.reader.read({ offset, maxOffset: 99, maxBytes: 1000, minOneBatch: true }),
+    /** Repeats the read while its download is pending. */
+    async read(offset: number, limits: Partial<ReadRequest> = {}): Promise<ReadLease> {
+      for (; ; await fixture.time.sleep(1)) {
+        const lease = await remote.reader.read({ offset, maxOffset: 99, maxBytes: 1000, minOneBatch: true, ...limits })
+        if (lease.kind !== 'pending') return lease
+      }
+    },
   }
 }
 

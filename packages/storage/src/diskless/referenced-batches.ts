@@ -88,6 +88,18 @@ export class ReferencedBatches implements ObjectSource {
     return done
   }
 
+  /** Like `readFirst`, but stops at the first batch that is not in memory, so it may read nothing. */
+  readCached(into: Buffer, chunks: Pick<ObjectChunks, 'readCached'>): number {
+    let done = 0
+    for (const run of this.#runsFor(into, 0)) {
+      const source = this.#locate(run)
+      if (source !== null && !chunks.readCached(source.object, run.into, source.position)) break
+      this.#complete(run)
+      done += run.into.length
+    }
+    return done
+  }
+
   async #check(part: Buffer, position: number): Promise<void> {
     const end = position + part.length
     for (let index = this.#firstEndingAfter(position); this.#startOf(index) < end; index++) {
@@ -147,16 +159,27 @@ export class ReferencedBatches implements ObjectSource {
     return next
   }
 
-  async #readRun({ from, to, into, position }: Run): Promise<void> {
-    const start = this.#startOf(from)
-    const batch = this.#inMemory(from)
-    if (batch !== undefined) {
-      batch.copy(into, 0, position - start)
-      return
-    }
+  async #readRun(run: Run): Promise<void> {
+    const source = this.#locate(run)
+    if (source !== null) await this.#objects.read(source.object, run.into, source.position)
+    this.#complete(run)
+  }
+
+  /** Returns the range of an object that has the run's bytes, or null if its batch is in memory. */
+  #locate({ from, position }: Run) {
+    if (this.#inMemory(from) !== undefined) return null
     const place = placeOf(this.#batches[from]!, 0)
     const object = { key: objectKey(this.#clusterId, place.object), bytes: place.object.bytes }
-    await this.#objects.read(object, into, place.position + position - start)
+    return { object, position: place.position + position - this.#startOf(from) }
+  }
+
+  /** Copies a batch that is in memory, or restores the fields that the log has assigned to the batches that were read. */
+  #complete({ from, to, into, position }: Run): void {
+    const batch = this.#inMemory(from)
+    if (batch !== undefined) {
+      batch.copy(into, 0, position - this.#startOf(from))
+      return
+    }
     for (let index = from; index < to; index++) {
       const begin = Math.max(this.#startOf(index), position)
       const part = into.subarray(begin - position, this.#ends[index]! - position)

@@ -4,7 +4,6 @@ export { MANIFEST_NAME, type Manifest, ManifestError, type ManifestPage, parseMa
 export { MANIFEST_BYTES_MAX, ManifestObjects, MissingPageError, type StoredManifest } from './manifest-objects.ts'
 export { CACHED_MS_MAX, CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 export { chainFrom, LEASE_PREFIX, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
-export { RemoteBlocks } from './remote-blocks.ts'
 export {
   coveredEndOffset,
   epochsBelow,

@@ -62,18 +62,6 @@ test('a read across a chunk boundary returns the bytes of both chunks', async ()
   assert.deepEqual(await reading, [1, 2])
 })
 
-test('the next chunks are read ahead for a sequential reader', async () => {
-  const { read, respond, positions, time } = fixture()
-  const first = read(0)
-  await respond(0)
-  await first
-  const second = read(CHUNK_BYTES)
-  await time.settle()
-  assert.deepEqual(positions(), [0, 1, 2, 3])
-  await respond(1)
-  await second
-})
-
 test('limits the number of concurrent and queued requests, and rejects further reads', async () => {
   const { read, respond, positions } = fixture({ readsMax: 1, waitingMax: 1 })
   const [first, second] = [read(0), read(10 * CHUNK_BYTES)]

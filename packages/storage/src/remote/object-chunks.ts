@@ -1,5 +1,6 @@
 /**
- * Reads ranges of immutable objects, in chunks that are cached in memory. For a sequential reader, the next chunks are read ahead.
+ * Reads ranges of immutable objects, in chunks that are cached in memory. A caller that retains what it reads bypasses the cache, and
+ * shares only the limit on concurrent requests.
  *
  * Chunks have a memory budget, which includes those in flight. Requests wait in a short queue for a free slot, so a slow store
  * consumes a bounded amount of memory. A chunk's memory is freed immediately when it is evicted (free-buffer.ts).
@@ -9,8 +10,6 @@ import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base
 import type { Clock } from '@ottla/base/time'
 
 export const CHUNK_BYTES = 1024 * 1024
-/** The number of chunks that are read ahead of a sequential reader. */
-const AHEAD_MAX = 4
 /**
  * How long downloaded data is served from memory. Only consumers verify the checksums of records, so their retries would otherwise keep a
  * corrupt download in the cache indefinitely.
@@ -39,7 +38,8 @@ interface Chunk {
   /** Resolves when the chunk has arrived. */
   readonly content: Promise<Buffer>
   readonly expiresMs: number
-  hasArrived: boolean
+  /** The content, once it has arrived. */
+  arrived: Buffer | null
   /** The number of reads that are waiting for the chunk, or are about to copy from it. */
   readers: number
   isForgotten: boolean
@@ -67,10 +67,8 @@ export class ObjectChunks {
     for (let done = 0; done < into.length; ) {
       const at = position + done
       const number = Math.floor(at / CHUNK_BYTES)
-      const isInOrder = this.#chunks.get(idOf(object, number - 1))?.hasArrived === true
       const chunk = this.#take(object, number)
       chunk.readers++
-      if (isInOrder) this.#readAhead(object, number)
       const content = await chunk.content
       const part = content.subarray(at % CHUNK_BYTES, (at % CHUNK_BYTES) + into.length - done)
       into.set(part, done)
@@ -78,9 +76,33 @@ export class ObjectChunks {
       const isShort = done < into.length && content.length < CHUNK_BYTES
       chunk.readers--
       if (chunk.isForgotten && chunk.readers === 0) freeBuffer(content)
-      if (isShort)
-        throw new ObjectStoreError(`Object "${object.key}" is shorter than the size in its manifest`, 'absent')
+      if (isShort) throw tooShort(object)
     }
+  }
+
+  /** Like `read`, but returns false instead of waiting for the store. */
+  readCached(object: SizedObject, into: Uint8Array, position: number): boolean {
+    for (let done = 0; done < into.length; ) {
+      const at = position + done
+      const content = this.#cached(idOf(object, Math.floor(at / CHUNK_BYTES)))?.arrived
+      const count = content?.copy(into, done, at % CHUNK_BYTES) ?? 0
+      if (count === 0) return false
+      done += count
+    }
+    return true
+  }
+
+  /** Like `read`, but downloads exactly this range, in parallel requests, and caches nothing. The caller limits its concurrent calls. */
+  async download(object: SizedObject, into: Uint8Array, position: number): Promise<void> {
+    const requests = Array.from({ length: Math.ceil(into.length / CHUNK_BYTES) }, async (_, number) => {
+      const part = into.subarray(number * CHUNK_BYTES, (number + 1) * CHUNK_BYTES)
+      const content = await this.#get(object.key, { position: position + number * CHUNK_BYTES, bytesMax: part.length })
+      if (content.length < part.length) throw tooShort(object)
+      part.set(content)
+      freeBuffer(content)
+    })
+    // The caller frees the buffer after a failure, so no request may still write to it.
+    for (const outcome of await Promise.allSettled(requests)) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   /**
@@ -93,7 +115,7 @@ export class ObjectChunks {
       this.#chunks.set(idOf({ key, bytes }, number), {
         content: Promise.resolve(content),
         expiresMs: Number.POSITIVE_INFINITY,
-        hasArrived: true,
+        arrived: content,
         readers: 0,
         isForgotten: false,
       })
@@ -101,29 +123,35 @@ export class ObjectChunks {
     this.#evict()
   }
 
+  #cached(id: string): Chunk | undefined {
+    const known = this.#chunks.get(id)
+    if (known === undefined) return undefined
+    if (known.arrived !== null && known.expiresMs <= this.#options.clock.monotonicMs()) {
+      this.#forget(id, known)
+      return undefined
+    }
+    this.#chunks.delete(id)
+    this.#chunks.set(id, known)
+    return known
+  }
+
   #take(object: SizedObject, number: number): Chunk {
     const id = idOf(object, number)
-    const known = this.#chunks.get(id)
-    const nowMs = this.#options.clock.monotonicMs()
-    if (known?.hasArrived === true && known.expiresMs <= nowMs) this.#forget(id, known)
-    else if (known !== undefined) {
-      this.#chunks.delete(id)
-      this.#chunks.set(id, known)
-      return known
-    }
+    const known = this.#cached(id)
+    if (known !== undefined) return known
     const chunk: Chunk = {
       content: this.#load(object, number),
-      expiresMs: nowMs + CACHED_MS_MAX,
-      hasArrived: false,
+      expiresMs: this.#options.clock.monotonicMs() + CACHED_MS_MAX,
+      arrived: null,
       readers: 0,
       isForgotten: false,
     }
     this.#chunks.set(id, chunk)
     chunk.content.then(
-      ({ length }) => {
-        chunk.hasArrived = true
+      (content) => {
+        chunk.arrived = content
         // A truncated object may be restored, so the next read must download the chunk again.
-        if (length < Math.min(CHUNK_BYTES, object.bytes - number * CHUNK_BYTES)) this.#chunks.delete(id)
+        if (content.length < Math.min(CHUNK_BYTES, object.bytes - number * CHUNK_BYTES)) this.#chunks.delete(id)
         this.#evict()
       },
       () => {
@@ -134,18 +162,18 @@ export class ObjectChunks {
     return chunk
   }
 
-  #readAhead(object: SizedObject, number: number): void {
-    const last = Math.min(number + AHEAD_MAX, Math.ceil(object.bytes / CHUNK_BYTES) - 1)
-    const hasCapacity = (): boolean => this.#reading < this.#options.readsMax() && this.#reading + 2 < this.#chunksMax
-    for (let next = number + 1; next <= last && hasCapacity(); next++) this.#take(object, next)
+  async #load({ key, bytes }: SizedObject, number: number): Promise<Buffer> {
+    const position = number * CHUNK_BYTES
+    if (this.#waiting.length >= this.#options.waitingMax) {
+      throw new ObjectStoreError('Too many object store reads are already queued', 'unavailable')
+    }
+    return await this.#get(key, { position, bytesMax: Math.min(CHUNK_BYTES, bytes - position) })
   }
 
-  async #load({ key, bytes }: SizedObject, number: number): Promise<Buffer> {
+  async #get(key: string, range: Omit<ObjectRange, 'signal'>): Promise<Buffer> {
     await this.#turn()
-    const position = number * CHUNK_BYTES
     try {
       this.requests.add(1)
-      const range = { position, bytesMax: Math.min(CHUNK_BYTES, bytes - position) }
       const { content } = await this.#options.store.get(key, range)
       this.bytes.add(content.length)
       return content
@@ -161,13 +189,9 @@ export class ObjectChunks {
   }
 
   async #turn(): Promise<void> {
-    const { readsMax, waitingMax } = this.#options
-    if (this.#reading < Math.min(readsMax(), this.#chunksMax)) {
+    if (this.#reading < Math.min(this.#options.readsMax(), this.#chunksMax)) {
       this.#reading++
       return
-    }
-    if (this.#waiting.length >= waitingMax) {
-      throw new ObjectStoreError('Too many object store reads are already queued', 'unavailable')
     }
     const turn = deferred<void>()
     this.#waiting.push(turn)
@@ -178,7 +202,7 @@ export class ObjectChunks {
   #evict(): void {
     for (const [id, chunk] of this.#chunks) {
       if (this.#chunks.size <= this.#chunksMax) return
-      if (chunk.hasArrived) this.#forget(id, chunk)
+      if (chunk.arrived !== null) this.#forget(id, chunk)
     }
   }
 
@@ -187,6 +211,10 @@ export class ObjectChunks {
     chunk.isForgotten = true
     if (chunk.readers === 0) void chunk.content.then(freeBuffer)
   }
+}
+
+function tooShort({ key }: SizedObject): ObjectStoreError {
+  return new ObjectStoreError(`Object "${key}" is shorter than the size in its manifest`, 'absent')
 }
 
 /** Returns a chunk's cache key. The key includes the object's size, which determines the length of the last chunk. */

@@ -9,7 +9,7 @@
  *
  * All parts are in one object, so a failed upload leaves no partial copy.
  */
-import { assert } from '@ottla/base'
+import { assert, freeBuffer } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import type { ObjectSource } from '@ottla/base/objects'
 import { fileName, SNAPSHOT_SUFFIX, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
@@ -18,9 +18,9 @@ import { isSnapshot, ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import { OffsetIndex } from '../segment/offset-index.ts'
-import type { ReadEnds } from '../segment/read-ends.ts'
+import { ReadEnds } from '../segment/read-ends.ts'
 import type { Segment } from '../segment/segment.ts'
-import type { ReadableSegment } from '../segment/segment-read.ts'
+import { type ReadableSegment, readSegment } from '../segment/segment-read.ts'
 import { TimeIndex } from '../segment/time-index.ts'
 import {
   type AbortedTransaction,
@@ -30,7 +30,7 @@ import {
   TransactionIndexReader,
 } from '../segment/transaction-index.ts'
 import { collect } from '../segment/transaction-indexes.ts'
-import type { ObjectChunks } from './object-chunks.ts'
+import { CHUNK_BYTES, type ObjectChunks } from './object-chunks.ts'
 import type { PartSizes, RemoteSegment } from './remote-segments.ts'
 
 /**
@@ -38,6 +38,10 @@ import type { PartSizes, RemoteSegment } from './remote-segments.ts'
  * KB.
  */
 const INDEX_ENTRIES_MAX = 4096
+/** A transaction index up to this size is downloaded together with the other indexes, and stays in memory. */
+const ABORTED_BYTES_MAX = 32 * 1024
+/** A download grows up to this size in order to reach the next indexed batch, because it would otherwise end inside a large batch. */
+const UNINDEXED_BYTES_MAX = 2 * CHUNK_BYTES
 
 type Part = ObjectSource
 
@@ -167,11 +171,15 @@ export class OpenedSegment implements ReadableSegment {
   readonly file: Pick<DiskFile, 'read' | 'path'>
   readEnds: ReadEnds | null = null
   readonly #object: StoredObject
-  readonly #segment: RemoteSegment
+  readonly #aborted: ObjectFile
 
-  private constructor(object: StoredObject, segment: RemoteSegment, indexes: { offset: OffsetIndex; time: TimeIndex }) {
+  private constructor(
+    object: StoredObject,
+    segment: RemoteSegment,
+    indexes: { offset: OffsetIndex; time: TimeIndex; aborted: ObjectFile },
+  ) {
     this.#object = object
-    this.#segment = segment
+    this.#aborted = indexes.aborted
     this.baseOffset = segment.baseOffset
     this.writtenBytes = segment.sizes.log
     this.offsetIndex = indexes.offset
@@ -183,20 +191,53 @@ export class OpenedSegment implements ReadableSegment {
   static async open(chunks: ObjectChunks, key: string, segment: RemoteSegment): Promise<OpenedSegment> {
     const { sizes, baseOffset } = segment
     const object = new StoredObject(chunks, key, objectBytes(sizes))
-    const bytes = await object.bytes(sizes.log, sizes.offsetIndex + sizes.timeIndex)
+    const abortedAt = sizes.offsetIndex + sizes.timeIndex
+    const isSmall = sizes.aborted <= ABORTED_BYTES_MAX
+    const bytes = await object.bytes(sizes.log, abortedAt + (isSmall ? sizes.aborted : 0))
     const offset = OffsetIndex.parse(bytes.subarray(0, sizes.offsetIndex), baseOffset, sizes.log)
-    const time = TimeIndex.parse(bytes.subarray(sizes.offsetIndex), baseOffset)
+    const time = TimeIndex.parse(bytes.subarray(sizes.offsetIndex, abortedAt), baseOffset)
     if (offset === null || time === null) throw new CorruptLogError(`Cannot read the indexes in object "${key}"`)
-    return new OpenedSegment(object, segment, { offset, time })
+    const stored = object.part(sizes.log + abortedAt, sizes.aborted)
+    const aborted = isSmall ? { ...stored, read: bytesPart(bytes.subarray(abortedAt)).read } : stored
+    return new OpenedSegment(object, segment, { offset, time, aborted })
+  }
+
+  /**
+   * Downloads about `bytes` of batches, starting with the batch that contains `offset`, into a buffer that the caller owns. The download
+   * ends at an indexed batch if possible, so that the next download repeats nothing. Resolves to null if no batch is in the range. Rejects
+   * like `open`.
+   */
+  async download(range: { readonly offset: number; readonly maxOffset: number; readonly bytes: number }) {
+    const { baseOffset, writtenBytes, offsetIndex } = this
+    const read = async (into: Uint8Array, position: number): Promise<number> => {
+      const end = position + into.length
+      const indexed = offsetIndex.batchStartAtOrBefore(end)
+      const length = (end < writtenBytes && indexed > position ? indexed : end) - position
+      await this.#object.download(into.subarray(0, length), position)
+      return length
+    }
+    this.readEnds ??= new ReadEnds()
+    const file = { path: this.file.path, read }
+    const start = this.readEnds.positionOf(range.offset) ?? offsetIndex.lookup(range.offset)
+    const unindexedBytes = Math.min((offsetIndex.batchStartAfter(start) ?? writtenBytes) - start, UNINDEXED_BYTES_MAX)
+    // The store returns a small object whole in any case.
+    const bytes = Math.min(
+      this.#object.isSmall ? Infinity : Math.max(range.bytes, unindexedBytes),
+      writtenBytes - start,
+    )
+    const lease = await readSegment(
+      { baseOffset, writtenBytes, offsetIndex, readEnds: this.readEnds, file },
+      { offset: range.offset, maxOffset: range.maxOffset, maxBytes: bytes, minOneBatch: true },
+      { takeBlock: (wanted) => Buffer.allocUnsafeSlow(Math.max(wanted, bytes)), giveBlock: freeBuffer },
+    )
+    return lease?.parts[0] ?? null
   }
 
   /** The aborted transactions that have records in the range, which must lie in the segment. Rejects like `open`. */
   async abortedTransactions(range: { readonly from: number; readonly to: number }): Promise<AbortedTransaction[]> {
-    const { sizes } = this.#segment
     const found: AbortedTransaction[] = []
-    if (sizes.aborted === 0) return found
-    const index = this.#object.part(sizes.log + sizes.offsetIndex + sizes.timeIndex, sizes.aborted)
-    const reader = new TransactionIndexReader(index)
+    if (this.#aborted.size() === 0) return found
+    const reader = new TransactionIndexReader(this.#aborted)
     for (let at = await reader.countBelow(range.from); at < reader.count; at += BLOCK_ENTRIES) {
       if (collect(await reader.read(at), range, found)) break
     }
@@ -211,6 +252,8 @@ export async function producersOf(chunks: ObjectChunks, key: string, { sizes }: 
   return object.bytes(objectBytes(sizes) - sizes.producers, sizes.producers)
 }
 
+type ObjectFile = Pick<DiskFile, 'read' | 'path' | 'size'>
+
 class StoredObject {
   readonly #chunks: ObjectChunks
   readonly #key: string
@@ -222,14 +265,25 @@ class StoredObject {
     this.#bytes = bytes
   }
 
+  /** Whether the object is one chunk, so that a single request serves its indexes and its batches. */
+  get isSmall(): boolean {
+    return this.#bytes <= CHUNK_BYTES
+  }
+
   async bytes(position: number, length: number): Promise<Buffer> {
     const into = Buffer.allocUnsafeSlow(length)
-    await this.#chunks.read({ key: this.#key, bytes: this.#bytes }, into, position)
+    await this.download(into, position)
     return into
   }
 
+  /** Reads a range that the caller retains. */
+  download(into: Uint8Array, position: number): Promise<void> {
+    const object = { key: this.#key, bytes: this.#bytes }
+    return this.isSmall ? this.#chunks.read(object, into, position) : this.#chunks.download(object, into, position)
+  }
+
   /** A part of the object, readable like a file. */
-  part(from: number, length: number): Pick<DiskFile, 'read' | 'path' | 'size'> {
+  part(from: number, length: number): ObjectFile {
     assert(from + length <= this.#bytes, 'A part must lie within its object')
     const object = { key: this.#key, bytes: this.#bytes }
     return {

@@ -91,6 +91,18 @@ export class OffsetIndex {
     return found < 0 ? 0 : this.#position(found)
   }
 
+  /** Returns the position of the last indexed batch that starts at or before `position`, or 0. */
+  batchStartAtOrBefore(position: number): number {
+    const found = firstIndex((index) => this.#position(index) > position, { to: this.count }) - 1
+    return found < 0 ? 0 : this.#position(found)
+  }
+
+  /** Returns the position of the first indexed batch that starts after `position`, or null. */
+  batchStartAfter(position: number): number | null {
+    const found = firstIndex((index) => this.#position(index) > position, { to: this.count })
+    return found < this.count ? this.#position(found) : null
+  }
+
   /** Drops the entries of batches that end at or beyond `offset`. */
   truncateTo(offset: number): void {
     this.#entries.truncate(this.#lastAtOrBelow(offset - this.#baseOffset - 1) + 1)

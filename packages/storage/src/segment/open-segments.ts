@@ -7,7 +7,6 @@
  */
 import { assert, ByteBudget, deferred, FreeList, freeBuffer } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
-import type { WhenFull } from '../read-lease.ts'
 
 /** The two block sizes that are pooled for later reads. */
 export const SMALL_BLOCK_BYTES = 64 * 1024
@@ -66,11 +65,15 @@ export interface OpenSegmentsOptions extends OpenSegmentsLimits {
   readonly replyBytes: ByteBudget
 }
 
+/**
+ * What a file read does while the response memory budget is exhausted: wait for memory, skip the read, or exceed the budget. A reader that
+ * already holds memory must not wait for more, because readers could then deadlock.
+ */
+export type WhenFull = 'wait' | 'skip' | 'exceed'
+
 /** The source of the memory blocks for reads. See `OpenSegments.takeBlock`. */
 export interface BlockPool {
   takeBlock(bytes: number, whenFull: WhenFull): Buffer | null | Promise<Buffer | null>
-  /** Called when the read into the block has completed. The block stays in use until `giveBlock`. */
-  markFilled?(block: Buffer): void
   giveBlock(block: Buffer): void
 }
 
@@ -92,10 +95,6 @@ export class OpenSegments implements BlockPool {
     assert(this.#limits.filesMax >= 1, 'The limit must allow at least one open segment')
   }
 
-  /** The size of the response memory budget. */
-  get blockBytesMax(): number {
-    return this.#replyBytes.bytesMax
-  }
   get fileCount(): number {
     return this.#open.size
   }
@@ -264,7 +263,7 @@ export class OpenSegments implements BlockPool {
   }
 }
 
-export function blockBytes(wantedBytes: number): number {
+function blockBytes(wantedBytes: number): number {
   if (wantedBytes > LARGE_BLOCK_BYTES) return wantedBytes
   return wantedBytes <= SMALL_BLOCK_BYTES ? SMALL_BLOCK_BYTES : LARGE_BLOCK_BYTES
 }

@@ -12,7 +12,7 @@ import {
   MAGIC_V2,
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
-import { EMPTY_LEASE, type ReadLease, type ReadRequest, SKIPPED_LEASE } from '../read-lease.ts'
+import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import { type BlockPool, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from './open-segments.ts'
 import { ReadEnds } from './read-ends.ts'
@@ -47,7 +47,7 @@ export async function readSegment(
   while (position < end) {
     const blockBytes = Math.min(Math.max(wantedBytes, BATCH_OVERHEAD), end - position)
     const block = await shared.takeBlock(blockBytes, request.whenFull ?? 'exceed')
-    if (block === null) return SKIPPED_LEASE
+    if (block === null) return noRecords('skipped')
     const into = block.subarray(0, Math.min(block.length, end - position))
     const bytes = await readInto(segment, into, position).catch((error: unknown) => {
       shared.giveBlock(block)
@@ -65,7 +65,7 @@ export async function readSegment(
       return lease
     }
     shared.giveBlock(block)
-    if (found.kind === 'nothing') return EMPTY_LEASE
+    if (found.kind === 'nothing') return noRecords('end')
     position += found.at
     const isSameRead = found.at === 0 && found.bytes <= into.length
     if (isSameRead || (position < end && position + found.bytes > end)) {
@@ -170,6 +170,7 @@ export class BlockLease implements ReadLease {
   readonly parts: readonly Buffer[]
   readonly bytes: number
   readonly isCounted = true
+  readonly kind = 'records'
   readonly epochMax: number | undefined
   /** The position of the first batch in its segment, or −1 if the batches were assembled from other sources. */
   position = -1
@@ -182,7 +183,6 @@ export class BlockLease implements ReadLease {
     this.bytes = part.length
     this.#shared = shared
     this.#block = block
-    shared.markFilled?.(block)
   }
 
   release(): void {

@@ -8,7 +8,7 @@
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
-import { EMPTY_LEASE, type ReadLease, type ReadRequest } from '../read-lease.ts'
+import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
 import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, type TailBudget, type TailChunk } from './tail-budget.ts'
 
 export class Tail implements BudgetedTail {
@@ -80,7 +80,7 @@ export class Tail implements BudgetedTail {
       bytesLeft -= end - from
       if (end < chunk.usedBytes) break
     }
-    return lease.bytes === 0 ? EMPTY_LEASE : lease
+    return lease.bytes === 0 ? noRecords('end') : lease
   }
 
   /** Copies the last `bytes` of the log, without a lease. Returns false if the tail no longer holds all these bytes. */
@@ -163,6 +163,7 @@ class TailLease implements ReadLease {
   bytes = 0
   epochMax = -1
   readonly isCounted = false
+  readonly kind = 'records'
   readonly #budget: TailBudget
   readonly #chunks: TailChunk[] = []
   #released = false

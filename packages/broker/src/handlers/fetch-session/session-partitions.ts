@@ -93,11 +93,6 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
     return this.#session.isFollower
   }
 
-  /** Whether the last read of the requested offset from the object store has failed. Valid directly after `found`. */
-  get isFailing(): boolean {
-    return this.#partition?.logStart.tiers?.isFailing(this.requested.fetchOffset) === true
-  }
-
   /** The last time the reader was caught up. While the partition is idle, every fetch in the session advances this time. */
   get caughtUpMs(): number {
     return this.#isIdle ? this.#session.lastFetchMs : this.#caughtUpMs

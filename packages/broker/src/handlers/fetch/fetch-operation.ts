@@ -1,7 +1,8 @@
 /**
  * Runs one fetch, from the first read to the response. The operation reads its partitions in order, within the byte limits
  * (partition-read.ts reads a single partition). If there is too little data for a response, it waits for these partitions to change. It is
- * woken at most once per event loop turn, and uses a single timer.
+ * woken at most once per event loop turn, and uses a single timer. It never waits for the object store: a partition whose download is
+ * pending has no records, and wakes the operation later, as an append does.
  *
  * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the broker's response
  * budget, so a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is
@@ -12,14 +13,7 @@ import { assert, deferred } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import { errorCode } from '@ottla/protocol'
 import { endOffsetOf } from '@ottla/protocol/records'
-import {
-  EMPTY_LEASE,
-  LARGE_BLOCK_BYTES,
-  LATE_LEASE,
-  SKIPPED_LEASE,
-  SMALL_BLOCK_BYTES,
-  type WhenFull,
-} from '@ottla/storage'
+import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES, type WhenFull } from '@ottla/storage'
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
@@ -50,11 +44,6 @@ type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'replyBytes' | 'timers' 
 
 /** A fetch uses at most a quarter of the free response budget, so that memory remains for other fetches. */
 const GRANT_DIVISOR = 4
-/**
- * After this much time, the fetch stops retrying partitions for an oversized first batch, because each read from an unavailable object
- * store blocks for `remote.fetch.max.wait.ms`.
- */
-const OVERSIZED_READS_MS_MAX = 250
 /** The first version in which the response contains the leader's endpoint (KIP-951). */
 const ENDPOINTS_FROM = 16
 
@@ -78,8 +67,8 @@ export class FetchOperation implements PartitionFetch {
   #foundBytes = 0
   /** Whether some records were skipped because no memory was free. */
   #hasSkipped = false
-  /** Whether a read from the object store has timed out. The client then fetches again, and receives those records from memory. */
-  #hasRemoteTimeout = false
+  /** Whether the records of some partition are being downloaded. */
+  #hasPending = false
   /** The number of bytes that are reserved for the pending file reads. */
   #readingBytes = 0
   #released = false
@@ -135,9 +124,12 @@ export class FetchOperation implements PartitionFetch {
 
   async #readEnough(): Promise<void> {
     const { context, maxWaitMs } = this.request
-    const deadlineMs = context.receivedMs + maxWaitMs
+    let deadlineMs = context.receivedMs + maxWaitMs
     const remainingMs = () => (context.closed.aborted ? 0 : deadlineMs - this.parts.clock.monotonicMs())
     while (!(await this.#readAll())) {
+      // As in Kafka, the wait for a download has its own limit, so that a client with a short wait does not poll in a tight loop.
+      if (this.#hasPending)
+        deadlineMs = Math.max(deadlineMs, context.receivedMs + this.parts.config().int('remote.fetch.max.wait.ms'))
       if (remainingMs() <= 0) return
       do await this.#park(remainingMs())
       while (remainingMs() > 0 && this.#moved !== null && !(await this.#mayBeSatisfied(this.#moved)))
@@ -157,7 +149,7 @@ export class FetchOperation implements PartitionFetch {
       const reading = readPartition(this, target, this.#limitBytes)
       target.listen()
       const result = await reading
-      const isDue = result.lease === SKIPPED_LEASE || !isFound(result) || this.#isDue(result)
+      const isDue = result.lease.kind === 'skipped' || !isFound(result) || this.#isDue(result)
       result.lease.release()
       if (isDue) return true
       this.#foundBytes += result.lease.bytes - target.foundBytes
@@ -206,8 +198,8 @@ export class FetchOperation implements PartitionFetch {
   #isSatisfied(): boolean {
     const recordBytes = this.#readBytes - this.#mirrorEndBytes
     if (this.#released || recordBytes >= Math.min(this.request.minBytes, this.#limitBytes)) return true
-    // Respond now, because waiting for a partition to change would not produce the skipped or timed-out records.
-    if (this.#hasSkipped || this.#hasRemoteTimeout) return true
+    // Respond now, because waiting for a partition to change would not produce the skipped records.
+    if (this.#hasSkipped) return true
     // As in Kafka, an error for a partition that is not on this broker does not complete the delayed fetch. Otherwise the client
     // would fetch in a tight loop.
     const found = this.#results.filter(isFound)
@@ -220,7 +212,6 @@ export class FetchOperation implements PartitionFetch {
   #isDue(result: PartitionResult): boolean {
     return (
       isUrgent(result) ||
-      (result.lease.isCostly === true && result.lease.isMirrorEnd !== true) ||
       this.#hasMore(result) ||
       this.#mustSendHighWatermark(result) ||
       isConfirmationDue(this, result)
@@ -229,7 +220,7 @@ export class FetchOperation implements PartitionFetch {
 
   /**
    * Whether the partition has more records than this fetch can return, because the read stopped at the end of a segment or the response is
-   * full. Waiting would not add any of those records to the response.
+   * full. Waiting would not add any of those records to the response. As in Kafka, the same is assumed of downloaded records.
    */
   #hasMore({ target, partition, response, lease }: PartitionResult): boolean {
     if (lease.bytes === 0) {
@@ -237,6 +228,7 @@ export class FetchOperation implements PartitionFetch {
       const readableEnd = this.request.readCommitted ? lastStableOffset! : highWatermark
       return !this.isFollower && this.#readBytes > 0 && target.requested.fetchOffset < readableEnd
     }
+    if (lease.isMirrorEnd !== true && lease.served !== undefined) return true
     const readableEnd = this.isFollower ? partition!.logEndOffset : partition!.highWatermark
     return endOffsetOf(lease.parts.at(-1)!) < readableEnd
   }
@@ -280,7 +272,8 @@ export class FetchOperation implements PartitionFetch {
       const result = readPartition(this, target, this.#leftBytes)
       if (result instanceof Promise) firstFileRead ??= reading.length
       reading.push(result)
-      if (result instanceof Promise) this.#readingBytes += this.#expectedBytes(target)
+      if (result instanceof Promise)
+        this.#readingBytes += Math.max(1, Math.min(target.requested.maxBytes, this.#leftBytes))
       else this.#add(result)
     }
     if (this.#readingBytes > 0) await this.#finish(reading, due)
@@ -297,24 +290,12 @@ export class FetchOperation implements PartitionFetch {
     return isEnough
   }
 
-  /**
-   * Returns the space to reserve for a pending read. A read that will probably fail again reserves the minimum, so that later partitions
-   * are read before the fetch is overdue. If it succeeds, `#dropExcess` enforces the limit.
-   */
-  #expectedBytes({ requested, isFailing }: SessionPartition): number {
-    return isFailing && !this.isFollower ? 1 : Math.max(1, Math.min(requested.maxBytes, this.#leftBytes))
-  }
-
   #listen(): void {
     for (const { target, lease } of this.#results) {
       target.foundBytes = lease.bytes
       target.listen()
     }
     this.#foundBytes = this.#readBytes
-  }
-
-  get isHalfFull(): boolean {
-    return this.#readBytes > this.#limitBytes / 2
   }
 
   /** The bytes remaining under the limit, assuming that every pending read returns its maximum size. */
@@ -346,7 +327,7 @@ export class FetchOperation implements PartitionFetch {
   async #readSkipped(): Promise<void> {
     const index = this.#results.findIndex(hasRecords)
     const { lease, target } = this.#results[index]!
-    if (lease !== SKIPPED_LEASE) return
+    if (lease.kind !== 'skipped') return
     const results = this.#results.map(withoutRecords)
     this.#dropResults()
     this.whenFull = 'wait'
@@ -363,16 +344,14 @@ export class FetchOperation implements PartitionFetch {
   /**
    * Only the first partition with records may exceed its byte limit. While a file read is in flight, the partition being read is assumed to
    * be that first partition. If the read returns nothing, this method reads the following partitions again until one of them has records.
-   * Otherwise a corrupt log or a slow object store would starve the partitions whose batches are larger than their limit.
+   * Otherwise a corrupt log or a pending download would starve the partitions whose batches are larger than their limit.
    */
   async #readOversized(firstFileRead: number): Promise<void> {
-    const { clock } = this.parts
-    const deadlineMs = clock.monotonicMs() + OVERSIZED_READS_MS_MAX
     const results = this.#results
     this.throttle?.begin()
-    for (let index = 0; index < results.length && !this.#released && clock.monotonicMs() < deadlineMs; index++) {
+    for (let index = 0; index < results.length && !this.#released; index++) {
       const earlier = results[index]!
-      if (index > firstFileRead && earlier.lease === EMPTY_LEASE && !isUrgent(earlier)) {
+      if (index > firstFileRead && earlier.lease.kind === 'end' && !isUrgent(earlier)) {
         this.isEmpty = true
         const reading = readPartition(this, earlier.target, this.#limitBytes)
         earlier.target.listen()
@@ -404,8 +383,8 @@ export class FetchOperation implements PartitionFetch {
     const bytes = sign * lease.bytes
     this.#readBytes += bytes
     if (lease.isMirrorEnd === true) this.#mirrorEndBytes += bytes
-    if (lease === SKIPPED_LEASE) this.#hasSkipped = true
-    if (lease === LATE_LEASE) this.#hasRemoteTimeout = true
+    if (lease.kind === 'skipped') this.#hasSkipped = true
+    if (lease.kind === 'pending') this.#hasPending = true
     if (!lease.isCounted) this.#lentBytes += bytes
   }
 
@@ -432,7 +411,7 @@ export class FetchOperation implements PartitionFetch {
     this.#mirrorEndBytes = 0
     this.#lentBytes = 0
     this.#hasSkipped = false
-    this.#hasRemoteTimeout = false
+    this.#hasPending = false
     this.isEmpty = true
   }
 
@@ -453,6 +432,7 @@ export class FetchOperation implements PartitionFetch {
       target.logStartOffset = partition.logStartOffset ?? -1
       if (lease.bytes === 0) continue
       if (!this.isFollower) from!.traffic.outBytes += lease.bytes
+      lease.served?.(endOffsetOf(lease.parts.at(-1)!))
       session.partitions.served(target)
       this.throttle?.sent(from!, lease.bytes)
     }

@@ -4,7 +4,7 @@
 
 import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { EMPTY_LEASE, type ReadLease, SKIPPED_LEASE } from '@ottla/storage'
+import { noRecords, type ReadLease } from '@ottla/storage'
 import type { Partition } from '../../partition/partition.ts'
 import type { FetchPartition, SessionPartition } from '../fetch-session/session-partitions.ts'
 import type { Draft } from '../request/context.ts'
@@ -35,7 +35,7 @@ export function isUrgent({ response }: PartitionResult): boolean {
 
 /** Whether the result has records. Also true if the records were skipped because no memory was free. */
 export function hasRecords({ lease }: PartitionResult): boolean {
-  return lease.bytes > 0 || lease === SKIPPED_LEASE
+  return lease.bytes > 0 || lease.kind === 'skipped'
 }
 
 /** Whether an incremental response has to include the partition. */
@@ -65,13 +65,13 @@ export function failedResult(
     abortedTransactions: partition === null ? [] : null,
     records: [],
   }
-  return { target, partition, response, lease: EMPTY_LEASE }
+  return { target, partition, response, lease: noRecords('end') }
 }
 
 /** Returns the result without its records. The caller must release the lease. */
 export function withoutRecords(result: PartitionResult): PartitionResult {
   if (result.lease.bytes === 0) return result
-  return { ...result, response: { ...result.response, records: [] }, lease: SKIPPED_LEASE }
+  return { ...result, response: { ...result.response, records: [] }, lease: noRecords('skipped') }
 }
 
 /** Groups the responses for the given partitions, which are in the same order. */

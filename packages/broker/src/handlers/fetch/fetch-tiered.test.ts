@@ -8,7 +8,7 @@ import { openTieredBroker, TIERED_BROKER } from '../../testing/tiered-broker.ts'
 const PARTITIONS = [0, 1, 2, 3, 4, 5]
 const TIERED = { 'remote.storage.enable': 'true', 'segment.ms': '2000', 'local.retention.ms': '1000' }
 
-test('a nearly full response does not download the segments of its remaining partitions', async () => {
+test('the downloads that do not fit into a response are served by the next fetches', async () => {
   await using fixture = await BrokerFixture.start({ settings: TIERED_BROKER })
   const { time, objects } = fixture
   await fixture.createTopic(await fixture.connect(), 't', { partitions: PARTITIONS.length, configs: TIERED })
@@ -16,10 +16,10 @@ test('a nearly full response does not download the segments of its remaining par
   const batch = batchOf({ records: [{ value: 'v'.repeat(100_000) }] })
   for (const partition of PARTITIONS) assert.equal(await time.until(produceError(client, batch, { partition })), 'NONE')
   await time.run(20_000)
-  const downloaded = new Set<string>()
+  const downloaded = [] as string[]
   const get = objects.get.bind(objects)
   objects.get = (key, range) => {
-    if (key.endsWith('segment')) downloaded.add(key)
+    if (key.endsWith('segment')) downloaded.push(key)
     return get(key, range)
   }
   const served = async (indexes: number[]) => {
@@ -30,25 +30,27 @@ test('a nearly full response does not download the segments of its remaining par
   }
 
   assert.deepEqual(await served(PARTITIONS), [0, 1])
-  assert.equal(downloaded.size, 2)
   assert.deepEqual(await served([2, 3, 4, 5, 0, 1]), [2, 3])
+  assert.deepEqual(await served([4, 5, 0, 1, 2, 3]), [4, 5])
+  assert.equal(downloaded.length, PARTITIONS.length)
 })
 
-test('appends do not make a throttled fetch spend the quota on records that it does not return', async () => {
+test('a throttled fetch returns its records as soon as the quota permits their download', async () => {
   const settings = { 'remote.log.manager.fetch.max.bytes.per.second': '1000' }
   await using opened = await openTieredBroker({ configs: TIERED, settings })
   const { fixture, client: producer } = opened
   const { time } = fixture
   const batch = batchOf({ records: [{ value: 'v'.repeat(2000) }] })
-  assert.equal(await produceError(producer, batch), 'NONE')
-  await time.run(20_000)
+  for (const _ of [0, 1]) {
+    assert.equal(await produceError(producer, batch), 'NONE')
+    await time.run(20_000)
+  }
   const consumer = await fixture.connect({ allowsDelay: true })
-  const fetchedBytes = async (maxWaitMs: number) => (await fetchOne(consumer, { maxWaitMs })).records?.length
-  assert.equal(await time.until(fetchedBytes(0)), batch.length)
-  assert.equal(await time.until(fetchedBytes(0)), 0)
-
-  const fetching = fetchedBytes(2000)
-  await time.run(1500)
-  assert.equal(await produceError(producer, batchOf()), 'NONE')
-  assert.equal(await time.until(fetching), batch.length)
+  const fetchedBytes = async (offset: number, maxWaitMs: number) =>
+    (await time.until(fetchOne(consumer, { offset, maxWaitMs }))).records?.length
+  assert.equal(await fetchedBytes(0, 0), batch.length)
+  assert.equal(await fetchedBytes(1, 0), 0)
+  const startMs = time.monotonicMs()
+  assert.equal(await fetchedBytes(1, 30_000), batch.length)
+  assert.ok(time.monotonicMs() - startMs <= 2000)
 })

@@ -8,20 +8,10 @@
 import type { MetadataImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
-import {
-  type AbortedTransaction,
-  EMPTY_LEASE,
-  forClients,
-  LATE_LEASE,
-  type ReadLease,
-  RemoteLogError,
-  THROTTLED_LEASE,
-  type WhenFull,
-} from '@ottla/storage'
+import { type AbortedTransaction, forClients, noRecords, type ReadLease, type WhenFull } from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
-import { LateReadError } from '../../partition/remote/timed-reads.ts'
 import type { TombstoneBounds } from '../../partition/storage/removed-tombstones.ts'
 import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
@@ -37,11 +27,6 @@ import type { SendingThrottle } from './sending-throttle.ts'
 /** The first version that identifies topics by id. */
 const TOPIC_IDS_FROM = 13
 const STORAGE_ERROR_FROM = 6
-/**
- * A fetch starts no read from the object store once it has exceeded its `maxWaitMs` by this much. It reads only a few partitions at a time,
- * so during an outage their timeouts would add up to more than the client's request timeout.
- */
-const OVERDUE_MS_MAX = 1000
 
 export interface FetchRequest extends FetchReader {
   readonly context: RequestContext
@@ -53,7 +38,7 @@ export interface FetchRequest extends FetchReader {
 
 /** The fetch state that is needed to read one partition. */
 export interface PartitionFetch {
-  readonly parts: Pick<BrokerParts, 'image' | 'partitions' | 'clock'>
+  readonly parts: Pick<BrokerParts, 'image' | 'partitions'>
   readonly request: FetchRequest
   readonly isFollower: boolean
   /** The replication throttle of a follower fetch, or null for a consumer. */
@@ -64,8 +49,6 @@ export interface PartitionFetch {
   readonly isObserved: boolean
   /** Whether to read the first batch regardless of its size. True if no earlier partition has records. */
   readonly isEmpty: boolean
-  /** Whether the completed reads fill more than half of the response. */
-  readonly isHalfFull: boolean
   readonly whenFull: WhenFull
 }
 
@@ -130,7 +113,8 @@ function resultWithoutRead(fetch: PartitionFetch, found: Partition, target: Sess
   if (mayHaveNewLeader && !isServedWithoutSession(found, requested))
     return failedResult(target, found, 'NOT_LEADER_OR_FOLLOWER', requested)
   const diverging = divergence(found, requested)
-  if (diverging && found.isLeader) return resultOf(fetch, target, found, EMPTY_LEASE, { divergingEpoch: diverging })
+  if (diverging && found.isLeader)
+    return resultOf(fetch, target, found, noRecords('end'), { divergingEpoch: diverging })
   // A follower of a compacted log lacks the epochs whose records were all compacted away. That is not a divergence, because
   // the follower still has everything that the consumer has read.
   const isBehindReader = diverging !== null && diverging.endOffset < requested.fetchOffset
@@ -173,18 +157,9 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
   // If the quota allows less than one batch, a whole batch is still read, and charged to the quota afterwards.
   const isThrottled = grant < wantedBytes
   const nothingToRead = !isReadable || (grant <= 0 && (isThrottled || !minOneBatch))
-  const isRemote = found.logStart.tiers?.isRemote(requested.fetchOffset) === true
-  // A remote read downloads a whole chunk even if no batch fits, so the last bytes of a response are left to local logs.
-  const isWasteful = !minOneBatch && wantedBytes < requested.maxBytes && fetch.isHalfFull && isRemote
-  if (nothingToRead || isWasteful) return resultOf(fetch, target, found, EMPTY_LEASE)
-  const needsStore = isRemote || (found.rules.isDiskless && !fetch.isFollower)
-  if (needsStore && isOverdue(fetch)) return resultOf(fetch, target, found, LATE_LEASE)
+  if (nothingToRead) return resultOf(fetch, target, found, noRecords('end'))
   const read = { offset: requested.fetchOffset, maxBytes: Math.max(0, grant), minOneBatch: minOneBatch || isThrottled }
   return readLog(fetch, target, found, { ...read, whenFull: fetch.whenFull })
-}
-
-function isOverdue({ parts, request }: PartitionFetch): boolean {
-  return parts.clock.monotonicMs() - request.context.receivedMs >= Math.max(0, request.maxWaitMs) + OVERDUE_MS_MAX
 }
 
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
@@ -209,8 +184,6 @@ function revalidateAfterRead(
   partition: Partition,
   loaded: { read: ReadRequest; lease: ReadLease },
 ): Reading {
-  // A throttled partition must not wake a sessionless fetch, whose size check would spend the quota and discard the records.
-  if (loaded.lease === THROTTLED_LEASE && fetch.request.session.sessionId === 0) target.found(null)
   const rejection = currentError(fetch, partition, target.requested)
   if (rejection === null) return skipEmptyBatches(fetch, target, partition, loaded)
   loaded.lease.release()
@@ -261,8 +234,7 @@ function withAborted(
   const { lease } = loaded
   if (!fetch.request.readCommitted || lease.parts.length === 0) return resultOf(fetch, target, partition, lease)
   try {
-    const end = endOffsetOf(lease.parts.at(-1)!)
-    const found = partition.reads.abortedTransactions(target.requested.fetchOffset, end)
+    const found = partition.reads.abortedTransactions(lease, target.requested.fetchOffset)
     if (!(found instanceof Promise)) return resultOf(fetch, target, partition, lease, { aborted: found })
     return found
       .then((aborted) => withAbortedOf(fetch, target, partition, { ...loaded, aborted }))
@@ -296,9 +268,6 @@ function readFailed(
   partition: Partition,
   error: unknown,
 ): PartitionResult {
-  if (error instanceof LateReadError) return resultOf(fetch, target, partition, LATE_LEASE)
-  // Move the partition to the end of the session, so that its failing reads do not use up the time of every fetch.
-  if (error instanceof RemoteLogError) fetch.request.session.partitions.served(target)
   const reported = readError(partition, error)
   return failedResult(
     target,
@@ -448,7 +417,7 @@ function redirected(
   target: SessionPartition,
   partition: Partition,
 ): PartitionResult {
-  const result = resultOf(fetch, target, partition, EMPTY_LEASE)
+  const result = resultOf(fetch, target, partition, noRecords('end'))
   return { ...result, response: { ...result.response, preferredReadReplica, abortedTransactions: null } }
 }
 

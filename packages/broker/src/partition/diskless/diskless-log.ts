@@ -4,23 +4,21 @@
  * This broker then reads the merged segments instead.
  */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
-import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
+import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
 import {
   BlockLease,
   CorruptLogError,
-  EMPTY_LEASE,
   formatReference,
-  LATE_LEASE,
+  noRecords,
   type ReadLease,
   type ReadRequest,
   RemoteLogError,
   readableBytes,
-  SKIPPED_LEASE,
 } from '@ottla/storage'
 import { type ObjectWriter, ReferencedBatches } from '@ottla/storage/diskless'
+import { type Downloaded, DownloadSource, selectBatches, type Wanted } from '../remote/remote-downloads.ts'
 import type { RemoteLog } from '../remote/remote-log.ts'
 import type { RemoteParts } from '../remote/remote-parts.ts'
-import { TimedReads } from '../remote/timed-reads.ts'
 import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
 
 /** The maximum number of bytes per read from the local log, which is enough for a few hundred object references. */
@@ -36,7 +34,7 @@ export class DisklessLog implements DisklessRecords {
   readonly #partition: DisklessPartition
   readonly #parts: DisklessParts
   readonly #remote: MergedLog
-  readonly #timed: TimedReads
+  readonly #downloads: DownloadSource
   readonly #id: string
 
   /** `remote` holds the records that were merged from shared objects into tiered storage. Those objects are deleted later. */
@@ -44,7 +42,12 @@ export class DisklessLog implements DisklessRecords {
     this.#partition = partition
     this.#parts = parts
     this.#remote = remote
-    this.#timed = new TimedReads(parts)
+    this.#downloads = new DownloadSource(partition, {
+      downloads: parts.downloads,
+      load: (wanted) => this.#downloadOrCopy(wanted),
+      hasMore: (offset) => offset < partition.highWatermark,
+      quota: null,
+    })
     this.#id = `${partition.topicId} ${partition.index}`
   }
 
@@ -61,49 +64,63 @@ export class DisklessLog implements DisklessRecords {
     })
   }
 
-  read(request: ReadRequest): Promise<ReadLease> {
-    const { log } = this.#partition
-    const { truncations, isUsable } = log
-    return this.#timed.run(request.offset, async () => {
-      // The log may have changed during the wait for an earlier read. The caller must then validate its offset again.
-      const isStale =
-        request.offset < log.logStartOffset || log.truncations !== truncations || log.isUsable !== isUsable
-      return isStale ? LATE_LEASE : await this.#readOrCopy(request)
+  read(request: ReadRequest): ReadLease | Promise<ReadLease> {
+    return this.#downloads.has(request) ? this.#downloads.read(request) : this.#readCached(request)
+  }
+
+  /** Recent records are in memory, and need no download. */
+  async #readCached(request: ReadRequest): Promise<ReadLease> {
+    const { readBlocks, chunks } = this.#parts
+    const { source, lease } = await this.#referencesAt(request)
+    if (source.size === 0) return lease.kind === 'records' ? noRecords('end') : lease
+    // Check the first byte, so that a read does not wait for memory only to find that it needs a download.
+    if (source.readCached(Buffer.alloc(1), chunks) === 0) return await this.#downloads.read(request)
+    const block = await readBlocks.takeBlock(source.size, request.whenFull ?? 'exceed')
+    if (block === null) return noRecords('skipped')
+    const bytes = source.readCached(block.subarray(0, source.size), chunks)
+    if (bytes > 0) return new BlockLease(readBlocks, block, block.subarray(0, bytes), lease.epochMax)
+    readBlocks.giveBlock(block)
+    return await this.#downloads.read(request)
+  }
+
+  /** Returns the lease already released. It holds one small block only during the file read, so it need not wait for memory. */
+  async #referencesAt(request: ReadRequest): Promise<{ source: ReferencedBatches; lease: ReadLease }> {
+    const { offset, maxOffset } = request
+    const lease = await this.#partition.log.read({
+      offset,
+      maxOffset,
+      maxBytes: REFERENCES_BYTES_MAX,
+      minOneBatch: true,
     })
-  }
-
-  isFailing(offset: number): boolean {
-    return this.#timed.isFailing(offset)
-  }
-
-  async #readOrCopy(request: ReadRequest): Promise<ReadLease> {
     try {
-      return await this.#read(request)
+      return { source: this.#sourceOf(within(lease, request).map((batch) => Buffer.from(batch))), lease }
+    } finally {
+      lease.release()
+    }
+  }
+
+  async #downloadOrCopy(wanted: Wanted): Promise<Downloaded> {
+    try {
+      return await this.#download(wanted)
     } catch (error) {
-      const copy = hasFailed(error, 'absent') ? await this.#remote.reader.readCopy(request) : null
-      if (copy !== null) return copy
+      const copy = hasFailed(error, 'absent') && (await this.#remote.reader.downloadCopy(wanted))
+      if (copy) return copy
       throw this.#wrapError(error)
     }
   }
 
-  async #read(request: ReadRequest): Promise<ReadLease> {
-    const lease = await this.#partition.log.read({ ...request, maxBytes: REFERENCES_BYTES_MAX, minOneBatch: true })
-    const { epochMax } = lease
-    // Release the references' block first. Reads that hold one block while they wait for another can deadlock the response budget.
-    const source = this.#sourceOf(copyAndRelease(lease, request))
-    if (source.size === 0) return lease === SKIPPED_LEASE ? lease : EMPTY_LEASE
-    const { readBlocks, clock, fetchWaitMs } = this.#parts
-    const block = await readBlocks.takeBlock(source.size, request.whenFull ?? 'exceed')
-    if (block === null) return SKIPPED_LEASE
-    try {
-      // Data that arrives after `fetchWaitMs` is too late for this request, and may be evicted from the cache before the next request.
-      const endMs = clock.monotonicMs() + fetchWaitMs() / 2
-      const bytes = await source.readFirst(block.subarray(0, source.size), () => clock.monotonicMs() >= endMs)
-      return new BlockLease(readBlocks, block, block.subarray(0, bytes), epochMax)
-    } catch (error) {
-      readBlocks.giveBlock(block)
-      throw error
-    }
+  async #download({ offset, bytes }: Wanted): Promise<Downloaded> {
+    const { log, highWatermark: maxOffset } = this.#partition
+    const { clock, fetchWaitMs } = this.#parts
+    // The log may have changed while the download was queued.
+    const isInLog = log.isUsable && offset >= log.logStartOffset && offset <= log.logEndOffset
+    const found = isInLog ? await this.#referencesAt({ offset, maxOffset, maxBytes: bytes, minOneBatch: true }) : null
+    if (found === null || found.source.size === 0) return { records: null, endOffset: offset }
+    const into = Buffer.allocUnsafeSlow(found.source.size)
+    // The batches may be in hundreds of objects, and the waiting fetch should get the first of them.
+    const endMs = clock.monotonicMs() + fetchWaitMs() / 2
+    const records = into.subarray(0, await found.source.readFirst(into, () => clock.monotonicMs() >= endMs))
+    return { records, endOffset: endOffsetOf(records) }
   }
 
   #sourceOf(batches: readonly Buffer[]): ReferencedBatches {
@@ -140,14 +157,9 @@ export class DisklessLog implements DisklessRecords {
   /** Returns null if the batch has not been merged into tiered storage. Like other lookups by timestamp, the read is not throttled. */
   async #copyOf(reference: Buffer): Promise<Buffer | null> {
     const offset = batchBaseOffset(reference, 0)
-    const readRequest = { offset, maxBytes: 1, minOneBatch: true, maxOffset: batchLastOffset(reference, 0) + 1 }
-    const lease = await this.#remote.reader.readCopy({ ...readRequest, exceedsQuota: true })
-    if (lease === LATE_LEASE) throw new RemoteLogError(`Timed out reading offset ${offset} from the object store`)
-    try {
-      return lease === null || lease.bytes === 0 ? null : Buffer.concat(lease.parts)
-    } finally {
-      lease?.release()
-    }
+    const copy = await this.#remote.reader.downloadCopy({ offset, bytes: 1, needsAborted: false })
+    const request = { offset, maxBytes: 1, minOneBatch: true, maxOffset: batchLastOffset(reference, 0) + 1 }
+    return copy?.records ? selectBatches(copy.records, request) : null
   }
 
   #wrapError(error: unknown): unknown {
@@ -157,15 +169,6 @@ export class DisklessLog implements DisklessRecords {
     this.#remote.errors.log(error)
     const reason = `Cannot read the records of "${topicName}-${index}" from the object store: ${error.message}`
     return new RemoteLogError(reason, { cause: error })
-  }
-}
-
-/** Like `within`, but returns copies and releases the lease. */
-function copyAndRelease(lease: ReadLease, request: ReadRequest): Buffer[] {
-  try {
-    return within(lease, request).map((batch) => Buffer.from(batch))
-  } finally {
-    lease.release()
   }
 }
 

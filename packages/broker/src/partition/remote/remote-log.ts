@@ -8,7 +8,7 @@
  */
 import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
-import { type Log, RemoteLogError } from '@ottla/storage'
+import { RemoteLogError } from '@ottla/storage'
 import {
   coveredEndOffset,
   ManifestError,
@@ -79,14 +79,13 @@ export class RemoteLog implements RemoteRecords {
   lastError: Error | null = null
   #loading: { readonly leaderEpoch: number; readonly view: Promise<View> } | null = null
 
-  /** `readOwn`: see `RemoteReader`. */
-  constructor(partition: TieredPartition, parts: RemoteParts, { readOwn }: { readonly readOwn: Log['read'] }) {
+  constructor(partition: TieredPartition, parts: RemoteParts) {
     this.partition = partition
     this.parts = parts
     this.#manifests = new ManifestObjects({ ...parts, keyOf: (name) => this.keyOf(name) })
     this.#repair = new ManifestRepair(this, this.#manifests)
     this.errors = new RemoteErrors(partition, parts)
-    this.reader = new RemoteReader(this, { readOwn })
+    this.reader = new RemoteReader(this)
     this.#writerId = randomUuid(parts.random)
     this.#reconciler = new ManifestReconciler(this, { repair: this.#repair, writerId: this.#writerId })
     this.comparison = new LogComparison(partition, parts)

@@ -13,8 +13,8 @@ import {
   type TimedStore,
 } from '@ottla/storage/remote'
 import type { ReplicationQuota } from '../throttle/replication-quota.ts'
+import type { RemoteDownloads } from './remote-downloads.ts'
 import type { TieredPartition } from './remote-records.ts'
-import type { SlowReads } from './slow-reads.ts'
 
 export interface RemoteParts extends WithProbes {
   readonly store: TimedStore
@@ -25,11 +25,11 @@ export interface RemoteParts extends WithProbes {
   readonly timers: Timers
   readonly random: Random
   readonly logger: Logger
-  /** The memory for reads: see `RemoteBlocks`. */
+  /** The response memory. */
   readonly readBlocks: BlockPool
   readonly chunks: ObjectChunks
   readonly opened: OpenedSegments
-  readonly slowReads: SlowReads
+  readonly downloads: RemoteDownloads
   /** Reads the records of diskless partitions from shared objects in order to merge them. Each record is read only once. */
   readonly readShared: ReadObject
   readonly isSharedCached: PrefetchOptions['isCached']
@@ -50,8 +50,8 @@ export interface RemoteParts extends WithProbes {
   readonly advanceLogStart: (partition: TieredPartition, offset: number) => Promise<void>
 }
 
-/** The maximum number of open segments in the cache. Each has up to 80 KB of indexes. */
-const OPENED_MAX = 100
+/** The maximum number of open segments in the cache. Each has up to 112 KB of indexes. */
+const OPENED_MAX = 200
 
 /** A cache of the most recently read remote segments, with their indexes. */
 export class OpenedSegments {

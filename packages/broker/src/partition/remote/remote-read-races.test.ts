@@ -5,7 +5,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { leader } from '../../testing/tiered-leader.ts'
 
-test('a read continues in the local log if retention advances the log start offset while the manifest is being read', async () => {
+test('a read is directed to the local log if retention advances the log start offset while the manifest is being read', async () => {
   const { fixture, remote, read } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 3 })
   const startAt = (offset: number): void => {
     remote.partition.log.changes.advanceLogStartOffset(offset)
@@ -15,33 +15,10 @@ test('a read continues in the local log if retention advances the log start offs
   const reading = read(0)
   startAt(2)
   const lease = await fixture.finished(reading)
-  assert.equal(Buffer.concat(lease.parts).readBigInt64BE(), 2n)
-  lease.release()
+  assert.deepEqual([lease.kind, lease.nextOffset], ['moved', 2])
 })
 
-test('a fetch does not wait for a slow object store, and the next fetch returns the records', async () => {
-  const objects = new MemoryObjectStore()
-  const copying = await leader(objects, { leaderEpoch: 1, segments: 2 })
-  await copying.run()
-  const { fixture, remote, read } = copying
-  const { time } = fixture
-  const get = objects.get.bind(objects)
-  objects.get = async (key, range) => {
-    await time.sleep(800)
-    return get(key, range)
-  }
-  const { log } = remote.partition
-  await fixture.finished(log.changes.removeOldest(1))
-  const startMs = time.monotonicMs()
-  const first = await fixture.finished(read(0))
-  assert.deepEqual([first.bytes, time.monotonicMs() - startMs], [0, 500])
-  await time.run(2000)
-  const second = await fixture.finished(read(0))
-  assert.ok(second.bytes > 0)
-  second.release()
-})
-
-test('aborted transactions are found for records that span several objects and the log', async () => {
+test('a download includes the aborted transactions of its records, even if their markers are in later objects', async () => {
   const { fixture, remote, run } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 0 })
   const { log } = remote.partition
   for (const producerId of [1, 2, 3]) {
@@ -54,11 +31,15 @@ test('aborted transactions are found for records that span several objects and t
   await run()
   await fixture.finished(log.changes.removeOldest(1))
   while (log.logStartOffset < 5) await fixture.finished(log.changes.removeOldest(5))
-  const aborted = async (from: number, to: number) =>
-    (await fixture.finished(remote.reader.abortedTransactions(from, to)))!.map(({ producerId }) => producerId)
-  assert.deepEqual(await aborted(0, 7), [1, 2, 3])
-  assert.deepEqual(await aborted(2, 5), [1, 2])
-  assert.deepEqual(await aborted(0, 1), [])
+  const aborted = async (offset: number) => {
+    const request = { offset, maxOffset: 7, maxBytes: 1, minOneBatch: true, needsAborted: true }
+    assert.equal((await remote.reader.read(request)).kind, 'pending')
+    await fixture.time.run(1)
+    const lease = await remote.reader.read(request)
+    lease.release()
+    return lease.aborted?.map(({ producerId }) => producerId)
+  }
+  assert.deepEqual([await aborted(0), await aborted(1), await aborted(3)], [[], [1], [2]])
 })
 
 test('the maximum timestamp is recomputed after an unclean election truncates the newest record, and after DeleteRecords', async () => {
@@ -86,21 +67,4 @@ test('the maximum timestamp is recomputed after an unclean election truncates th
   assert.deepEqual(await newest(), { offset: 2, timestamp: 300 })
   Object.assign(next.remote.partition, { logStartOffset: 3 })
   assert.deepEqual(await newest(), { offset: 3, timestamp: 200 })
-})
-
-test('a follower does not omit the aborted transactions of a segment that the leader has deleted since the read', async () => {
-  const objects = new MemoryObjectStore()
-  const first = await leader(objects, { leaderEpoch: 1, segments: 3 })
-  await first.run()
-  const { fixture, remote } = await leader(objects, { leaderEpoch: 1, segments: 3 })
-  Object.assign(remote.partition, { isLeader: false })
-  remote.partition.log.changes.advanceLogStartOffset(3)
-  const lease = await fixture.finished(remote.reader.read({ offset: 0, maxOffset: 3, maxBytes: 1, minOneBatch: true }))
-  assert.ok(lease.bytes > 0)
-  lease.release()
-  Object.assign(first.remote.partition, { logStartOffset: 1 })
-  await first.run()
-  await fixture.time.run(1)
-  assert.equal((await fixture.finished(remote.segments({ ageMsMax: 0 })))[0]!.startOffset, 1)
-  await assert.rejects(fixture.finished(remote.reader.abortedTransactions(0, 1)), /does not list offset 0/)
 })

@@ -2,28 +2,22 @@
  * Reads the records of one partition from the object store, by offset and by timestamp. remote-log.ts tracks which segments contain them.
  */
 import { hasFailed } from '@ottla/base/objects'
-import { batchMaxTimestamp } from '@ottla/protocol/records'
+import { batchMaxTimestamp, endOffsetOf } from '@ottla/protocol/records'
 import {
-  type AbortedTransaction,
-  EMPTY_LEASE,
   findLargestTimestamp,
   findTimestamp,
   isNewer,
-  type Log,
   type ReadLease,
   type ReadRequest,
   RemoteLogError,
-  readSegment,
-  THROTTLED_LEASE,
   type TimestampOffset,
 } from '@ottla/storage'
 import { type OpenedSegment, type RemoteSegment, segmentFrom } from '@ottla/storage/remote'
+import { type Downloaded, DownloadSource, type Wanted } from './remote-downloads.ts'
 import { nameOf, type RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { RemoteReads, TieredPartition } from './remote-records.ts'
 import type { RemoteTraffic } from './remote-stats.ts'
-import { leaseOf } from './slow-reads.ts'
-import { LateReadError, RETRY_WAIT_MS_MAX, TimedReads } from './timed-reads.ts'
 
 /** The maximum age of a follower's cached manifest. */
 export const FOLLOWER_AGE_MS_MAX = 5000
@@ -47,23 +41,23 @@ export class RemoteReader implements RemoteReads {
   readonly #host: ReaderHost
   readonly #partition: TieredPartition
   readonly #parts: RemoteParts
-  readonly #timed: TimedReads
-  readonly #timedAborted: TimedReads
-  readonly #readOwn: Log['read']
+  readonly #downloads: DownloadSource
   /** Caches the record with the largest timestamp in each segment that was searched for it. */
   readonly #newestRecords = new WeakMap<RemoteSegment, { startOffset: number; found: TimestampOffset | null }>()
 
   /** The last segment whose object was missing on a read. */
   #missing: { readonly segment: RemoteSegment; readonly error: RemoteLogError } | null = null
 
-  /** `readOwn` is like `Log.read`, but resolves diskless references to their records. */
-  constructor(host: ReaderHost, { readOwn }: { readonly readOwn: Log['read'] }) {
+  constructor(host: ReaderHost) {
     this.#host = host
     this.#partition = host.partition
     this.#parts = host.parts
-    this.#timed = new TimedReads(host.parts)
-    this.#timedAborted = new TimedReads(host.parts)
-    this.#readOwn = readOwn
+    this.#downloads = new DownloadSource(host.partition, {
+      downloads: host.parts.downloads,
+      load: (wanted) => this.#download(wanted, 0),
+      hasMore: (offset) => offset < host.partition.log.logStartOffset,
+      quota: host.parts.fetchQuota,
+    })
   }
 
   /** See `RemoteReads`. */
@@ -80,94 +74,61 @@ export class RemoteReader implements RemoteReads {
     return isLeader && endOffset > logStartOffset && listed?.name === name
   }
 
+  read(request: ReadRequest): ReadLease | Promise<ReadLease> {
+    return this.#downloads.read(request)
+  }
+
   /**
-   * Like `read`, for references to deleted objects. Returns null if no merged segment has the records either. A follower may have to reload
-   * the manifest, because the leader keeps uploading.
+   * Downloads the records of references to deleted objects. Returns null if no merged segment has the records either. A follower may have
+   * to reload the manifest, because the leader keeps uploading.
    */
-  async readCopy(request: ReadRequest): Promise<ReadLease | null> {
+  async downloadCopy(wanted: Wanted): Promise<Downloaded | null> {
     for (const ageMsMax of [Number.POSITIVE_INFINITY, 0]) {
       const copiedEnd =
         (await this.#host.errors.translated(() => this.#host.readable({ ageMsMax }))).at(-1)?.endOffset ?? 0
-      if (request.offset >= copiedEnd) continue
+      if (wanted.offset >= copiedEnd) continue
       this.#parts.probes?.reach('diskless.merged-copy-read')
-      return await this.read(request, copiedEnd)
+      return await this.#download(wanted, copiedEnd)
     }
     return null
   }
 
-  /** Reads from uploaded segments up to `copiedEnd`, even if the local log starts earlier. */
-  async read(request: ReadRequest, copiedEnd = 0): Promise<ReadLease> {
-    const { clock, fetchQuota, probes } = this.#parts
-    // If the quota is exhausted, return no records. The consumer then fetches again.
-    const isThrottled = request.exceedsQuota !== true && fetchQuota.availableBytes(clock.monotonicMs()) <= 0
-    if (isThrottled || probes?.buggify('remote.fetch-throttled')) return THROTTLED_LEASE
-    probes?.reach('remote.fetch')
-    this.#host.traffic.fetches.add()
-    const lease = await this.#timed.run(request.offset, () => {
-      const reading = this.#host.errors.translated(() => this.#read(request, copiedEnd))
-      reading.catch(() => this.#host.traffic.failedFetches.add())
-      return reading
-    })
-    this.#host.traffic.fetchedBytes.add(lease.bytes)
-    if (lease.bytes === 0) return lease
-    fetchQuota.record(lease.bytes, clock.monotonicMs())
-    lease.isCostly = true
-    return lease
-  }
-
-  isFailing(offset: number): boolean {
-    return this.#timed.isFailing(offset)
-  }
-
-  async #read(request: ReadRequest, copiedEnd: number): Promise<ReadLease> {
-    const { log } = this.#partition
-    for (let { offset } = request; ; ) {
-      const ownStart = Math.max(copiedEnd, log.logStartOffset)
-      const segment = offset < ownStart ? await this.#segmentFrom(offset) : undefined
-      // Retention or a truncation may have changed the log meanwhile.
-      if (ownStart !== Math.max(copiedEnd, log.logStartOffset)) continue
-      const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
-      // Offsets may be absent from both tiers only if they were deleted.
-      if (from > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from })
-      if (segment === undefined || from >= ownStart) {
-        return from > log.logEndOffset ? EMPTY_LEASE : await this.#readOwn({ ...request, offset: from })
-      }
-      const maxOffset = Math.min(request.maxOffset, segment.endOffset)
-      if (from >= request.maxOffset) return EMPTY_LEASE
-      const lease = await this.#readFrom(segment, { ...request, offset: from, maxOffset })
-      const isPast = lease === null || (lease === EMPTY_LEASE && request.minOneBatch)
-      if (!isPast) return lease
-      offset = segment.endOffset
+  /** Downloads from uploaded segments up to `copiedEnd`, even if the local log starts earlier. */
+  async #download(wanted: Wanted, copiedEnd: number): Promise<Downloaded> {
+    const { traffic, errors } = this.#host
+    this.#parts.probes?.reach('remote.fetch')
+    traffic.fetches.add()
+    try {
+      const downloaded = await errors.translated(() => this.#downloadFirst(wanted, copiedEnd))
+      traffic.fetchedBytes.add(downloaded.records?.length ?? 0)
+      return downloaded
+    } catch (error) {
+      traffic.failedFetches.add()
+      throw error
     }
   }
 
-  async #readFrom(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
-    const cached = this.#parts.slowReads.read(this.#host.keyOf(segment.name), request)
-    if (cached !== null) return cached
+  async #downloadFirst(wanted: Wanted, copiedEnd: number): Promise<Downloaded> {
+    const { offset } = wanted
+    const segment = await this.#segmentFrom(offset)
+    const ownStart = Math.max(copiedEnd, this.#partition.log.logStartOffset)
+    const from = Math.max(offset, Math.min(segment?.startOffset ?? ownStart, ownStart))
+    // Offsets may be absent from both tiers only if they were deleted.
+    if (from > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from })
+    if (segment === undefined || from >= ownStart) return { records: null, endOffset: from }
     try {
-      const lease = await this.#download(segment, request)
+      const opened = await this.#open(segment)
+      const records = await opened.download({ ...wanted, offset: from, maxOffset: segment.endOffset })
       if (this.#missing?.segment.name === segment.name) this.#missing = null
-      return lease
+      if (records === null) return { records, endOffset: segment.endOffset }
+      const endOffset = endOffsetOf(records)
+      const aborted = wanted.needsAborted ? await opened.abortedTransactions({ from, to: endOffset }) : undefined
+      return { records, endOffset, aborted }
     } catch (error) {
       if (!hasFailed(error, 'absent') || !this.#isNeeded(segment)) throw error
       this.#missing = { segment, error: this.#host.errors.missing(segment, this.#host.keyOf(segment.name)) }
       throw this.#missing.error
     }
-  }
-
-  /** Caches the result if even a retry would time out before it could download the records again. */
-  async #download(segment: RemoteSegment, request: ReadRequest): Promise<ReadLease | null> {
-    const { clock, fetchWaitMs, readBlocks, slowReads } = this.#parts
-    const deadlineMs = clock.monotonicMs() + Math.max(fetchWaitMs(), RETRY_WAIT_MS_MAX)
-    const opened = await this.#open(segment)
-    const lease = await readSegment(opened, request, readBlocks)
-    if (lease === null || lease.bytes === 0 || clock.monotonicMs() < deadlineMs) return lease
-    const result = slowReads.add(this.#host.keyOf(segment.name), { from: request.offset, lease })
-    if (result === null) return lease
-    lease.release()
-    // A read_committed fetch needs both at once. After an error, it reads the aborted transactions itself.
-    result.aborted = await opened.abortedTransactions(result).catch(() => null)
-    return leaseOf(result.records, request)
   }
 
   /**
@@ -197,43 +158,6 @@ export class RemoteReader implements RemoteReads {
       if (hasFailed(error, 'absent') && !this.#partition.isLeader) this.#host.forgetManifest()
       throw error
     }
-  }
-
-  /** Rejects with LateReadError if the store is too slow, because the caller holds response memory while it waits. */
-  async abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
-    const read = async () => ({ aborted: await this.#abortedTransactions(from, to), release: () => {} })
-    const result = await this.#timedAborted.run(from, read)
-    if ('aborted' in result) return result.aborted
-    throw new LateReadError(`Timed out reading the aborted transactions of "${nameOf(this.#partition)}"`)
-  }
-
-  /** The records of one read may span several objects and the log, because batches that compaction has emptied are skipped. */
-  #abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
-    return this.#host.errors.translated(async () => {
-      const found = new Map<string, AbortedTransaction>()
-      const add = (some: readonly AbortedTransaction[]): void => {
-        for (const one of some) found.set(`${one.producerId} ${one.firstOffset}`, one)
-      }
-      for (let offset = from; offset < to; ) {
-        const { log } = this.#partition
-        const segment = offset < log.logStartOffset ? await this.#segmentFrom(offset) : undefined
-        // The leader may have deleted the segment since the read, before this follower has received the new start offset.
-        const next = Math.min(segment?.startOffset ?? Infinity, log.logStartOffset)
-        if (next > Math.max(offset, this.#partition.logStartOffset)) throw this.#notListed({ offset, from: next })
-        if (segment === undefined || segment.startOffset >= to) {
-          const own =
-            to <= log.logStartOffset ? [] : await log.abortedTransactions(Math.max(offset, log.logStartOffset), to)
-          if (own === null) return null
-          add(own)
-          break
-        }
-        const range = { from: offset, to }
-        const cached = this.#parts.slowReads.abortedTransactions(this.#host.keyOf(segment.name), range)
-        add(cached ?? (await (await this.#open(segment)).abortedTransactions(range)))
-        offset = segment.endOffset
-      }
-      return [...found.values()]
-    })
   }
 
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {

@@ -4,15 +4,7 @@
  */
 
 import type { Uuid } from '@ottla/metadata'
-import type {
-  AbortedTransaction,
-  Log,
-  LogHistory,
-  ReadLease,
-  ReadRequest,
-  RetentionRules,
-  TimestampOffset,
-} from '@ottla/storage'
+import type { Log, LogHistory, ReadLease, ReadRequest, RetentionRules, TimestampOffset } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
 import type { TruncatedRecords } from '../storage/truncated-records.ts'
 
@@ -61,6 +53,7 @@ export interface TieredPartition {
   }
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   readonly reads: { failed(error: Error): void }
+  readonly waiters: { wake(): void }
   /** See `DeletionGate.permits`. */
   mayDelete(sinceMs: number): Promise<boolean>
   /**
@@ -134,12 +127,8 @@ export interface LogVerification {
 export interface RemoteReads {
   /** A segment that is in the manifest and needed by a consumer, but whose object is missing. Set only on the leader. */
   readonly missing: { readonly offsets: number; readonly error: Error } | null
-  /** Whether the last read of this offset has failed. */
-  isFailing(offset: number): boolean
-  /** Like `Log.read`, for an offset below the local log start. Resolves to LATE_LEASE if the object store is too slow. */
-  read(request: ReadRequest): Promise<ReadLease>
-  /** Like `Log.abortedTransactions`, for records that `read` has returned. */
-  abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null>
+  /** Like `Log.read`, for an offset below the local log start. Never waits for the object store: see `DownloadSource.read`. */
+  read(request: ReadRequest): ReadLease | Promise<ReadLease>
   /** Like `Log.offsetForTimestamp`, for the records below the local log start. */
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null>
   /** Like `Log.maxTimestampOffset`, for the records below the local log start. */

@@ -4,7 +4,6 @@
  * references, and `diskless` supplies the records.
  */
 import {
-  type AbortedTransaction,
   type LoadRecords,
   type ReadLease,
   type ReadRequest,
@@ -102,21 +101,24 @@ export class Tiers {
     return offset < this.#log.logStartOffset
   }
 
-  /** Like `Log.read`, for readers other than followers. */
+  /** Like `Log.read`, for readers other than followers. A read whose records have moved continues where they are now. */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
-    if (this.isRemote(request.offset)) return this.#remoteOrThrow().reader.read(request)
-    if (!this.#partition.rules.isDiskless) return this.#log.read(request)
-    return this.#disklessOrThrow().read(request)
+    const reading = this.#tierOf(request.offset).read(request)
+    if (!(reading instanceof Promise)) return reading.kind === 'moved' ? this.#readMoved(request, reading) : reading
+    return reading.then((lease) => (lease.kind === 'moved' ? this.#readMoved(request, lease) : lease))
   }
 
-  /** Whether the last read of this offset from the object store has failed. */
-  isFailing(offset: number): boolean {
-    return (this.isRemote(offset) ? this.remote?.reader : this.diskless)?.isFailing(offset) === true
+  #tierOf(offset: number): { read(request: ReadRequest): ReadLease | Promise<ReadLease> } {
+    if (this.isRemote(offset)) return this.#remoteOrThrow().reader
+    return this.#partition.rules.isDiskless ? this.#disklessOrThrow() : this.#log
   }
 
-  /** Like `Log.abortedTransactions`, for a remote offset. */
-  abortedTransactions(from: number, to: number): Promise<AbortedTransaction[] | null> {
-    return this.#remoteOrThrow().reader.abortedTransactions(from, to)
+  async #readMoved(request: ReadRequest, moved: ReadLease): Promise<ReadLease> {
+    await this.#log.changes.removal
+    const offset = moved.nextOffset ?? request.offset
+    const hasMoved = offset > request.offset || (moved.nextOffset === undefined && this.isRemote(offset))
+    const isReadable = offset >= this.startOffset && offset <= this.#log.logEndOffset
+    return hasMoved && isReadable ? await this.read({ ...request, offset }) : moved
   }
 
   offsetForTimestamp(timestamp: number): Promise<TimestampOffset | null> {

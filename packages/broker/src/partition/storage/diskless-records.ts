@@ -13,6 +13,9 @@ export interface DisklessPartition {
   readonly topicName: string
   readonly index: number
   readonly log: Log
+  readonly leaderEpoch: number
+  readonly highWatermark: number
+  readonly waiters: { wake(): void }
 }
 
 export interface StoringBatch {
@@ -32,10 +35,8 @@ export interface DisklessRecords {
    */
   store(batch: StoringBatch): boolean
   readonly whenWritable: Promise<void> | null
-  /** Whether the last read of this offset has failed. */
-  isFailing(offset: number): boolean
-  /** Like `Log.read`, but resolves references to their batches. Resolves to LATE_LEASE if the object store is too slow. */
-  read(request: ReadRequest): Promise<ReadLease>
+  /** Like `Log.read`, but resolves references to their batches. Never waits for the object store: see `DownloadSource.read`. */
+  read(request: ReadRequest): ReadLease | Promise<ReadLease>
   /** Loads the batch that a reference points to. Rejects with RemoteLogError. */
   load(reference: Buffer): Promise<Buffer>
   /**
