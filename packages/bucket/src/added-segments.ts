@@ -54,7 +54,7 @@ async function endingIn(
   return [...aborted, ...committed].slice(0, range.endOffset - range.startOffset)
 }
 
-/** The markers have no timestamp. A leader relies on this when it compares its log with the uploaded records. */
+/** The markers have no timestamp, by which a leader recognizes a filler. */
 function markersFor(
   transactions: readonly [number, OpenTransaction][],
   { startOffset, epochs }: Pick<RemoteSegment, 'startOffset' | 'epochs'>,

@@ -401,7 +401,7 @@ test('a topic id can be claimed only once, and not after the unknown-topic sweep
     if (keys.length > 1) throw new ObjectStoreError('Down', 'unavailable')
   }
   const deleted = new DeletedTopics({
-    store: { list: (prefix, options) => store.list(prefix, options), delete: interrupted },
+    store: { list: store.list.bind(store), get: store.get.bind(store), delete: interrupted },
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: new MemoryLogger(),
     image: () => ({ clusterId, topicsById: new Map() }),
@@ -430,7 +430,7 @@ test('the unknown-topic sweep retains the objects of a topic that is created whi
     return store.delete(keys)
   }
   const deleted = new DeletedTopics({
-    store: { list: (prefix, options) => store.list(prefix, options), delete: slow },
+    store: { list: store.list.bind(store), get: store.get.bind(store), delete: slow },
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: new MemoryLogger(),
     image: () => ({ clusterId, topicsById: new Map() }),

@@ -1,4 +1,4 @@
-/** The objects of a partition that its manifest does not list (partition/remote/quarantine.ts), and the records in them. */
+/** The objects of a partition that its manifest does not list (partition/remote/object-cleaner.ts), and the records in them. */
 import { hasFailed } from '@ottla/base/objects'
 import { nextTurn } from '@ottla/base/time'
 import {
@@ -9,17 +9,17 @@ import {
   segmentInName,
   segmentsBelow,
   segmentsFrom,
-  uploadedHistory,
 } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError, objectPart } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { describeObject, gapsIn, type RecoveredPartition, withEpochs } from './segment-chain.ts'
 import { digestOf } from './segment-scan.ts'
+import { uploadedHistory } from './uploaded-history.ts'
 
 export interface QuarantinedObject {
   readonly key: string
   /**
-   * A `conflict` object lists segments that a leader has removed from the manifest, because the leader's log has different records at their
+   * A `conflict` object lists segments that were removed from the manifest, because the leader's log has different records at their
    * offsets.
    */
   readonly kind: 'conflict' | 'segment'

@@ -5,16 +5,67 @@
 
 import { randomUuid } from '@ottla/base'
 import { bytesSource } from '@ottla/base/objects'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
-import { type BucketAccess, manifestsIn, objectPart } from './access.ts'
+import {
+  latestWriter,
+  MANIFEST_NAME,
+  manifestEndOffset,
+  outdatedFrom,
+  REBUILD_WRITE,
+  type RemoteSegment,
+  segmentsBelow,
+  segmentsFrom,
+  unfinishedUploads,
+} from '@ottla/storage/remote'
+import { type BucketAccess, BucketError, manifestsIn, objectPart } from './access.ts'
 import { type AddedSegment, fillerFor, latestEpochOf, storeAdded } from './added-segments.ts'
+import type { PartitionFolder } from './partition-folder.ts'
+import { unlistedSegments } from './quarantined-objects.ts'
 import { gapsIn, type RecoveredPartition } from './segment-chain.ts'
 
-/** Whether the segments in the manifest differ from the recovered ones. */
+/** Whether the segments in the manifest differ from the recovered ones, or a leader would refuse the manifest. */
 export function needsRebuild({ folder, segments, lost }: RecoveredPartition): boolean {
-  const listed = folder.manifest?.segments ?? []
+  const { manifest, corruption } = folder
+  const listed = manifest?.segments ?? []
   const isSame = listed.length === segments.length && listed.every(({ name }, at) => name === segments[at]!.name)
-  return folder.corruption !== null || !isSame || lost.length > 0
+  const unlisted = unlistedSegments(folder)
+  const isRefused =
+    manifest === null
+      ? unlisted.length > 0
+      : outdatedFrom(manifest, { unlisted }) !== null || unfinishedUploads(manifest, unlisted).length > 0
+  return corruption !== null || !isSame || lost.length > 0 || (isRefused && !folder.hasChanged)
+}
+
+/**
+ * Removes the records from `offset` on from an intact manifest, so that the leader's log takes their place. Their objects stay, and a
+ * `quarantine` object lists them. Resolves to the remaining segments. Rejects with ObjectStoreError or BucketError.
+ */
+export async function discardFrom(
+  access: BucketAccess,
+  {
+    folder,
+    offset,
+    isDryRun,
+  }: { readonly folder: PartitionFolder; readonly offset: number; readonly isDryRun: boolean },
+): Promise<readonly RemoteSegment[]> {
+  const { prefix, manifest, version, corruption } = folder
+  if (manifest === null || version === null || corruption !== null)
+    throw new BucketError('its manifest is missing or corrupt. First rebuild it without --discard-from')
+  const endOffset = manifestEndOffset(manifest)
+  if (offset >= endOffset)
+    throw new BucketError(`its manifest ends at offset ${endOffset}, so there is nothing to discard`)
+  const [segments, discarded] = [segmentsBelow(manifest.segments, offset), segmentsFrom(manifest.segments, offset)]
+  if (isDryRun) return segments
+  // A quarantine object rejects only the uploads of lower epochs.
+  const leaderEpoch = Math.max(manifest.leaderEpoch, latestWriterIn(folder)) + 1
+  const manifests = manifestsIn(access, prefix)
+  if (discarded.length > 0) await manifests.quarantine(discarded, leaderEpoch)
+  const write = REBUILD_WRITE + randomUuid(access.random)
+  await manifests.write({ write, leaderEpoch, startOffset: 0, chapters: [], segments }, { ifMatch: version })
+  return segments
+}
+
+function latestWriterIn(folder: PartitionFolder): number {
+  return latestWriter(unlistedSegments(folder).map((name) => ({ name })))
 }
 
 /**
@@ -23,7 +74,7 @@ export function needsRebuild({ folder, segments, lost }: RecoveredPartition): bo
  */
 export async function rebuildManifest(access: BucketAccess, partition: RecoveredPartition): Promise<void> {
   const { prefix, version, corruption, objects } = partition.folder
-  const write = `rebuild.${randomUuid(access.random)}`
+  const write = REBUILD_WRITE + randomUuid(access.random)
   const old = objects.get(MANIFEST_NAME)
   if (corruption !== null && old !== undefined) {
     const content = await objectPart(access, { key: old.key, position: 0, bytes: old.size })
@@ -34,7 +85,7 @@ export async function rebuildManifest(access: BucketAccess, partition: Recovered
   const segments = await storeAdded(access, { prefix, added, others: partition.segments })
   const manifest = {
     write,
-    leaderEpoch: latestEpochOf(partition),
+    leaderEpoch: Math.max(latestEpochOf(partition), latestWriterIn(partition.folder)),
     startOffset: partition.startOffset,
     chapters: [],
     segments,

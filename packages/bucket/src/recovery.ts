@@ -1,6 +1,6 @@
 /**
- * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. It selects the objects
- * as a leader does (packages/storage/src/remote/uploaded-history.ts).
+ * Determines which objects contain a partition's records, even if its manifest is lost, corrupt or stale. Read-only. uploaded-history.ts
+ * selects the objects.
  *
  * It first derives the segments that the partition should have, whether or not their objects exist. The losses follow from that list.
  */
@@ -10,14 +10,13 @@ import {
   type RemoteSegment,
   segmentInName,
   segmentsBelow,
-  startOffsetOf,
-  uploadedHistory,
   writerOf,
 } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
 import { unlistedSegments } from './quarantined-objects.ts'
 import { describeObject, gapsIn, type RecoveredPartition, withEpochs, writerEpochOf } from './segment-chain.ts'
+import { startOffsetOf, uploadedHistory } from './uploaded-history.ts'
 
 /** Stands in for the entries of a lost page whose objects are lost too. */
 const UNKNOWN = {

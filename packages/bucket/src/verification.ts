@@ -1,6 +1,13 @@
 /** Compares a partition's manifest with its objects. Read-only. A failed request is reported as such, never as data loss. */
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
-import { ManifestError, objectBytes, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
+import {
+  ManifestError,
+  objectBytes,
+  outdatedFrom,
+  parseObjectName,
+  type RemoteSegment,
+  segmentInName,
+} from '@ottla/storage/remote'
 import { type BucketAccess, BucketError } from './access.ts'
 import { isPresent, type PartitionFolder, readPartition } from './partition-folder.ts'
 import { quarantinedIn, unlistedSegments } from './quarantined-objects.ts'
@@ -73,7 +80,8 @@ function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding 
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
   // A single recent unlisted object is normal, because a leader adds each upload to the manifest before it starts the next.
-  if (folder.hasChanged || (!isOverdue && firstOffsetsOf(names).size < 2)) return null
+  const isRefused = manifest !== null && outdatedFrom(manifest, { unlisted: names }) !== null
+  if (folder.hasChanged || (!isOverdue && !isRefused && firstOffsetsOf(names).size < 2)) return null
   const problem = manifest === null ? 'the manifest is missing' : 'the manifest is older than the objects'
   return { kind: 'manifest', key, ...rangeOf(names), problem }
 }

@@ -21,8 +21,8 @@ Reports missing and corrupt objects, gaps, and manifests that are lost or outdat
 there are any, or if something could not be read. Quarantined objects are listed, but do not fail the command. Brokers may keep running.`
 
 const REBUILD_HELP = `
-Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Run it before you start brokers
-that have lost their logs. A running leader reads the new manifest within ten minutes.`
+Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Brokers never do this themselves: they log
+"tiering.stopped" with the command to run, and resume within a minute after it. Use --discard-from only if that message names it.`
 
 const ATTACH_HELP = `
 STORE is the new cluster's object store. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
@@ -49,6 +49,12 @@ export function addBucket(program: Command, run: Runner): void {
     .action((store, options) => run(async (context) => (await inspection()).verify(context, store, options)))
   offline('rebuild', 'rebuild lost or outdated manifests from the objects')
     .option('--skip-lost', 'accept the loss of offsets that are missing from the object store; consumers skip them')
+    .option('--partition <index>', 'only this partition; requires exactly one --topic', wholeUpTo(PARTITIONS_MAX, 0))
+    .option(
+      '--discard-from <offset>',
+      "remove the records from this offset on from the manifest, in favor of the leader's; requires --partition",
+      wholeUpTo(Number.MAX_SAFE_INTEGER, 0),
+    )
     .option('--dry-run', 'only show what would be rebuilt')
     .addHelpText('after', REBUILD_HELP)
     .action((store, options) =>

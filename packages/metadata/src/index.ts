@@ -99,6 +99,7 @@ export {
   dynamicConfig,
   emptyImage,
   endpointOf,
+  folderOf,
   hasLeader,
   isEligible,
   isInternalTopic,

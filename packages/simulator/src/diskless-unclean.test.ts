@@ -6,7 +6,7 @@ import { endOffsetOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { manifestIn, PLACE, tieredFixture } from './testing/tiered-fixture.ts'
 
-test('a diskless partition survives two consecutive unclean elections, but loses the records written between them', async () => {
+test('a diskless partition survives two consecutive unclean elections, but loses the records whose objects were deleted between them', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '5000' }
   await using fixture = await tieredFixture({ replicas: [3, 1, 2], configs, settings })
@@ -27,7 +27,6 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   await fixture.put(6, 'lost')
   for (const id of [1, 3]) await cluster.stopBroker(id)
   await leadAlone(2)
-  await fixture.put(3, 'second')
   // The broker deletes the objects for all records that it stored during its first term as leader.
   await cluster.startBroker(3)
   await passQuarantine()
@@ -36,7 +35,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   assert.deepEqual([fixture.held(1).log.logStartOffset, fixture.held(1).logEndOffset], [0, 10])
   await fixture.put(2, 'third')
   await cluster.time.run(30_000)
-  assert.deepEqual(await fixture.read(), ['0', '1', '2', '3', 'third13', 'third14'])
+  assert.deepEqual(await fixture.read(), ['0', '1', '2', '3', 'third10', 'third11'])
   const logged = cluster.logger(1).lines.filter(({ message }) => message.startsWith('A partition has lost records'))
   assert.deepEqual(
     logged.map(({ fields }) => fields),
@@ -48,7 +47,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })
 
-test('a stale leader continues after a merged segment that ends beyond its log and is not listed in a manifest', async () => {
+test('a stale leader continues after a merged segment that ends beyond its log, once the lost manifest is rebuilt', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
   const settings = { 'diskless.merge.interval.ms': '30000' }
   await using fixture = await tieredFixture({ replicas: [3, 2], configs, settings })
@@ -68,6 +67,9 @@ test('a stale leader continues after a merged segment that ends beyond its log a
   await cluster.startBroker(2)
   await cluster.time.run(15_000)
   await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.run(10_000)
+  assert.ok(fixture.held(2).isRecovering)
+  await fixture.rebuild()
   await fixture.put(3, 'new')
   await cluster.time.run(120_000)
   assert.deepEqual(await fixture.read(), ['0', '1', 'merged2', 'merged3', 'new4', 'new5', 'new6'])

@@ -1,4 +1,4 @@
-/** Tests the cost of comparing a log with the manifest during normal operation: downloads, disk space and availability. */
+/** Tests the cost of a takeover: downloads, disk space and availability. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { RemoteLog } from '@ottla/broker/testing/internals.ts'
@@ -107,7 +107,6 @@ test('a follower does not read remote segments while the manifest ends within it
   const { time } = w.cluster
   const producer = new Producer(w.client)
   const nowMs = time.wallMs()
-  // The timestamps decrease, so the comparison needs the uploaded batch.
   const sendAndRoll = async (count: number, id: number): Promise<void> => {
     for (let age = 0; age < count; age++)
       await time.until(producer.send(TOPIC, { partition: 0, value: 'x', timestampMs: nowMs - age }))
@@ -127,21 +126,46 @@ test('a follower does not read remote segments while the manifest ends within it
 })
 
 for (const how of ['restart', 'crash']) {
-  test(`during an object store outage, a sole replica serves all its records soon after a ${how}, without needing a new write`, async () => {
-    await using w = await tieredFixture({ replicas: [2], configs: { 'local.retention.bytes': '-2' } })
+  test(`after a ${how}, a sole replica waits for the end of an object store outage, but not for the lease`, async () => {
+    await using w = await tieredFixture({
+      replicas: [2],
+      configs: { 'local.retention.bytes': '-2' },
+      settings: { 'remote.log.manager.task.interval.ms': '30000' },
+    })
     const { cluster } = w
     await w.put(4)
     await cluster.time.run(3000)
     cluster.objects.isDown = true
     await w.put(2)
     if (how === 'restart') await cluster.stopBroker(2)
-    else cluster.crashBroker(2, { power: false })
-    await cluster.startBroker(2)
+    else for (const id of cluster.ids) cluster.crashBroker(id, { power: false })
+    await cluster.time.until(
+      Promise.all(cluster.ids.flatMap((id) => (cluster.isRunning(id) ? [] : [cluster.launchBroker(id)]))),
+    )
     await cluster.time.untilTrue(() => w.held(2)?.isLeader === true)
+    await cluster.time.run(20_000)
+    assert.equal(w.held(2).appendError, 'NOT_LEADER_OR_FOLLOWER')
+    cluster.objects.isDown = false
     await cluster.time.run(7000)
     assert.equal(w.held(2).highWatermark, 6)
     assert.deepEqual(await w.read(), numbers(6))
     await w.put(1)
-    cluster.objects.isDown = false
   })
 }
+
+test('rolling restarts and failovers do not wait for the object store', async () => {
+  await using w = await tieredFixture({ replicas: [2, 3], configs: { 'local.retention.bytes': '-2' } })
+  const { cluster } = w
+  await w.put(3)
+  cluster.objects.isDown = true
+  for (const how of ['restart', 'restart', 'crash', 'crash']) {
+    const { leader } = w.state()
+    if (how === 'restart') await cluster.stopBroker(leader)
+    else cluster.crashBroker(leader, { power: false })
+    await w.put(1)
+    await cluster.startBroker(leader)
+    await cluster.time.untilTrue(() => w.state().isr.length === 2)
+  }
+  assert.deepEqual(await w.read(), numbers(7))
+  cluster.objects.isDown = false
+})

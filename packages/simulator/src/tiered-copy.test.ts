@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
+import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
@@ -15,7 +16,11 @@ for (const isDiskless of [false, true]) {
     })
     const { cluster } = w
     const { time } = cluster
-    const objects = async () => [...(await new Bucket(cluster).copy())].filter(([key]) => !key.startsWith('leases/'))
+    // The takeover of the clone's recovering leader changes only the manifest's first line, which has the leader epoch.
+    const objects = async () =>
+      [...(await new Bucket(cluster).copy())]
+        .filter(([key]) => !key.startsWith('leases/'))
+        .map(([key, content]) => [key, key.endsWith(MANIFEST_NAME) ? content.subarray(content.indexOf('\n')) : content])
     await w.put(4)
     const copy = cluster.copy('copy')
     await w.put(6)

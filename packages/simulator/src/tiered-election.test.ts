@@ -32,7 +32,14 @@ async function sender({ cluster, client }: Fixture, brokerId: number): Promise<(
   }
 }
 
-test('a new leader delays produce requests while it compares its log with the manifest', async () => {
+/** Stops the leader, and restarts broker 2, which is then the only candidate, and has to recover. */
+async function restartSuccessor({ cluster, held }: Fixture): Promise<void> {
+  for (const id of [1, 2]) await cluster.stopBroker(id)
+  await cluster.startBroker(2)
+  await cluster.time.untilTrue(() => held(2)?.isLeader === true)
+}
+
+test('a new leader delays produce requests while it is recovering', async () => {
   await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await w.put(3)
@@ -47,20 +54,6 @@ test('a new leader delays produce requests while it compares its log with the ma
   cluster.objects.isDown = false
   await cluster.time.run(1500)
   assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [3, 4])
-})
-
-test('a new leader with an empty log also delays produce requests, and reads the manifest in each leader epoch', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2, 3] })
-  const { cluster } = w
-  await cluster.time.run(10_000)
-  cluster.objects.latencyMs.get = 50
-  const send = await sender(w, 2)
-  const stopped = cluster.endBroker(1)
-  await cluster.time.untilTrue(() => w.held(2).isLeader)
-  const first = send()
-  await cluster.time.run(200)
-  assert.deepEqual(await cluster.time.until(Promise.all([first, send()])), [0, 1])
-  await cluster.time.until(stopped)
 })
 
 test('a new leader compares its log with the manifest without waiting for the uploads of other partitions', async () => {
@@ -81,14 +74,14 @@ test('a new leader compares its log with the manifest without waiting for the up
   assert.deepEqual(await cluster.time.until(Promise.all([first, send('idle')])), [0, 1])
 })
 
-test('during an object store outage, only the first write to an empty tiered log delays other topics on the same connection', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2, 3] })
+test('during an object store outage, only the first write to a recovering leader delays other topics on the same connection', async () => {
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   const { time } = cluster
   await time.until(createTopics(w.client, [{ name: 'plain', assignments: [[2]] }]))
   await time.run(10_000)
   cluster.objects.isDown = true
-  await cluster.stopBroker(1)
+  await restartSuccessor(w)
   const send = await sender(w, 2)
   for (const [offset, delayMsMax] of [6100, 100].entries()) {
     const beganMs = time.monotonicMs()
@@ -99,7 +92,7 @@ test('during an object store outage, only the first write to an empty tiered log
 
 test('a new leader retries a failed manifest read without waiting for a producer or for the next periodic task', async (t) => {
   await using w = await tieredFixture({
-    replicas: [1, 2, 3],
+    replicas: [1, 2],
     settings: { 'remote.log.manager.task.interval.ms': '30000' },
   })
   const { cluster } = w
@@ -110,11 +103,12 @@ test('a new leader retries a failed manifest read without waiting for a producer
   const failing: ObjectStore['get'] = (key, range) =>
     key.endsWith(MANIFEST_NAME) ? Promise.reject(new ObjectStoreError('Slow down', 'unavailable')) : get(key, range)
   const mocked = t.mock.method(objects, 'get', failing)
-  await cluster.stopBroker(1)
+  await restartSuccessor(w)
   await time.run(2000)
   assert.ok(mocked.mock.calls.some(({ arguments: [key] }) => key.endsWith(MANIFEST_NAME)))
   mocked.mock.restore()
   await time.run(10_000)
+  assert.equal(w.held(2).isRecovering, false)
   const send = await sender(w, 2)
   const first = send()
   await time.run(200)
@@ -148,11 +142,11 @@ async function idempotentSender(
 }
 
 test('preserves batch order if a new producer’s first batch is rejected during an outage', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster } = w
   await cluster.time.run(10_000)
   cluster.objects.isDown = true
-  await cluster.stopBroker(1)
+  await restartSuccessor(w)
   const send = await idempotentSender(w, 2)
   assert.equal(await send(0), 'NOT_LEADER_OR_FOLLOWER')
   cluster.objects.isDown = false
@@ -179,17 +173,18 @@ test('preserves batch order if a diskless batch is rejected after its upload', a
 })
 
 test('preserves batch order if the first batch is rejected before transaction verification', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2, 3] })
+  await using w = await tieredFixture({ replicas: [1, 2] })
   const { cluster, client } = w
   const { time } = cluster
   const transactionalId = 'orders'
-  const any = await time.until(client.connections.to(2, 'main'))
+  const any = await time.until(client.connections.to(3, 'main'))
   const find = () => time.until(any.request(FindCoordinator, { key: transactionalId, keyType: 1 }, { versionMax: 3 }))
   await find()
   await time.run(10_000)
   cluster.objects.isDown = true
-  await cluster.stopBroker(1)
-  await time.run(2000)
+  await restartSuccessor(w)
+  await cluster.startBroker(1)
+  await time.run(5000)
   const coordinator = await time.until(client.connections.to((await find()).nodeId, 'main'))
   const { producerId, producerEpoch } = await time.until(
     coordinator.request(InitProducerId, { transactionalId, transactionTimeoutMs: 600_000 }),
@@ -236,7 +231,7 @@ test('a rejected retry does not block a producer after its producer state has ex
   assert.equal(await send(1), 'NONE')
 })
 
-test('a replica that joined a stale leader’s ISR verifies its log against the manifest when elected', async () => {
+test('no replica joins the ISR of a recovering leader', async () => {
   await using w = await tieredFixture({ replicas: [2, 3, 1], configs: { 'local.retention.bytes': '1000000' } })
   const { cluster } = w
   const { time } = cluster
@@ -252,33 +247,15 @@ test('a replica that joined a stale leader’s ISR verifies its log against the 
   cluster.continueBroker(3)
   for (const id of [2, 1]) await cluster.startBroker(id)
   await time.run(20_000)
-  cluster.objects.latencyMs.get = 4000
+  cluster.objects.isDown = true
   void electLeaders(w.client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
   await time.untilTrue(() => w.held(2)?.isLeader === true)
+  await time.run(20_000)
+  assert.deepEqual(w.state().isr, [2])
+  cluster.objects.isDown = false
   await time.untilTrue(() => w.state().isr.length === 3)
-  assert.equal(w.held(3).logEndOffset, 2)
   const send = await sender(w, 3)
-  const stopped = cluster.endBroker(2)
-  await time.untilTrue(() => w.held(3).isLeader)
-  cluster.objects.latencyMs.get = 50
+  await cluster.stopBroker(2)
   assert.equal(await time.until(send()), 9)
-  await time.until(stopped)
   assert.deepEqual(await w.read(), [...numbers(9), 'value'])
-})
-
-test('manifest verification times out even if a truncation completes while the first manifest read hangs', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2] })
-  const { cluster } = w
-  const { time } = cluster
-  await w.put(2)
-  cluster.objects.latencyMs.get = 25_000
-  await cluster.stopBroker(1)
-  await time.run(100)
-  const partition = w.held(2)
-  // Simulate the completion of a truncation that began before the election.
-  partition.remote!.comparison.elected()
-  assert.equal(partition.isEndUnknown, true)
-  await time.run(5100)
-  assert.equal(partition.isEndUnknown, false)
-  cluster.objects.latencyMs.get = 0
 })

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
@@ -38,25 +39,25 @@ async function emptied(replicas = [2]) {
   }
 }
 
-test('a leader reports a gap if a stale manifest is empty and the oldest object is lost', async () => {
+test('a leader waits for a rebuild if a stale manifest is empty and the oldest object is lost', async () => {
   await using w = await emptied()
   await w.upload(6)
   await w.lose('3'.padStart(20, '0'))
   await w.restart(w.rollBack)
-  assert.deepEqual([w.held(2).logStartOffset, w.held(2).remote!.stats.missingOffsets], [3, 5])
-  await w.deleteBelow(4)
+  assert.deepEqual([w.held(2).logStartOffset, w.held(2).isRecovering], [3, true])
+  await w.rebuild()
   assert.deepEqual(await w.read(), numbers(9).slice(4))
 })
 
-test('a leader with an unknown start offset reports a gap if the manifest and an object are lost', async () => {
+test('a leader with an unknown start offset waits for a rebuild if the manifest and an object are lost', async () => {
   await using w = await emptied()
   await w.upload(6)
   await w.lose('4'.padStart(20, '0'))
   await w.lose(MANIFEST_NAME)
   await w.restart(() => w.cluster.loseFiles(2, [`${DATA_DIRECTORY}/remote-start-offset-checkpoint`]))
-  assert.ok(w.held(2).remote!.stats.missingOffsets > 0)
-  await w.deleteBelow(5)
-  assert.deepEqual(await w.read(), numbers(9).slice(5))
+  assert.ok(w.held(2).isRecovering)
+  await w.rebuild()
+  assert.deepEqual(await w.read(), ['3', ...numbers(9).slice(5)])
 })
 
 test('the start offset of a stale manifest does not delete the records that a later leader has uploaded below it', async () => {
@@ -68,8 +69,25 @@ test('the start offset of a stale manifest does not delete the records that a la
   await w.upload(6)
   assert.equal(w.held(2).logStartOffset, 0)
   await w.restart(w.rollBack)
+  await w.rebuild()
   assert.deepEqual(await w.read(), numbers(9).slice(3))
 })
+
+for (const more of [0, 2]) {
+  test(`deleted records do not reappear after a restore (${more} more records in the backup)`, async () => {
+    await using w = await emptied()
+    await w.upload(1 + more)
+    const backup = copyOf(w.cluster.disk(2), DATA_DIRECTORY)
+    await w.upload(2 - more)
+    await w.deleteBelow(6)
+    await w.restart(() => {
+      w.cluster.replaceDisk(2)
+      restore(w.cluster.disk(2), backup)
+    })
+    await w.put(1)
+    assert.deepEqual([await w.read(), w.held(2).logStartOffset], [['6'], 6])
+  })
+}
 
 test('a leader that has lost its log continues at the start offset of an empty manifest', async () => {
   await using w = await emptied()
@@ -100,5 +118,7 @@ test('the start offset of an empty manifest does not discard the records of a lo
   })
   await w.upload(1)
   await w.restart(w.rollBack)
+  assert.match(String(w.held(2).remote!.lastError), /--discard-from 1"/)
+  await w.cluster.time.until(new Bucket(w.cluster).discard(w.held(2).topicId, 1))
   assert.deepEqual(await w.read(), ['3'])
 })

@@ -77,7 +77,7 @@ test('a leader that is re-elected while tiering is being enabled preserves the s
 })
 
 for (const replicas of [[2], [2, 3]]) {
-  test(`a leader restored from a pre-tiering backup checks the manifest when tiering is enabled (replicas ${replicas})`, async () => {
+  test(`a leader restored from a pre-tiering backup uploads to a new folder when tiering is enabled (replicas ${replicas})`, async () => {
     await using w = await tieredFixture({ replicas, configs: UNTIERED })
     const { cluster } = w
     const { time } = cluster
@@ -106,6 +106,6 @@ for (const replicas of [[2], [2, 3]]) {
     await cluster.stopBroker(leader)
     await cluster.startBroker(leader)
     await time.run(10_000)
-    assert.deepEqual(await w.read(), ['0', '1', 'old2', 'old3', 'old4', 'new6', 'new7'])
+    assert.deepEqual(await w.read(), ['0', '1', 'new6', 'new7'])
   })
 }

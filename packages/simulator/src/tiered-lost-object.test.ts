@@ -65,21 +65,6 @@ for (const [remedy, kept] of [
   })
 }
 
-test('a leader that lost its disk logs the offsets of missing objects that it treats as expired', async () => {
-  await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
-  const { cluster } = w
-  await loseLastObject(w, 2)
-  await cluster.stopBroker(2)
-  cluster.replaceDisk(2)
-  await cluster.startBroker(2)
-  await cluster.time.run(20_000)
-  const lines = cluster.logger(2).lines.filter(({ fields }) => fields.event === 'manifest.first-segments-missing')
-  assert.deepEqual(
-    lines.map(({ fields }) => [fields.firstOffset, fields.endOffset]),
-    [[0, 1]],
-  )
-})
-
 test('rebuilding the manifest before the broker starts preserves the end offset of a partition whose objects are all lost', async () => {
   await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
   const { cluster } = w
@@ -121,7 +106,7 @@ for (const count of [1, 2]) {
 }
 
 for (const isRestored of [true, false]) {
-  test(`with a corrupt manifest, a ${isRestored ? 'restored leader waits for a rebuild' : 'restarted leader accepts records'}`, async () => {
+  test(`with a corrupt manifest, a ${isRestored ? 'restored' : 'restarted'} leader waits for a rebuild`, async () => {
     await using w = await tieredFixture({ replicas: [2], configs: UNCLEAN })
     const { cluster } = w
     const { time } = cluster
@@ -139,7 +124,7 @@ for (const isRestored of [true, false]) {
     }
     await cluster.startBroker(2)
     await time.run(30_000)
-    assert.equal(w.held(2).isEndUnknown, isRestored)
+    assert.partialDeepStrictEqual(w.held(2).remote!.stats, { recovering: 1, stopped: 1 })
     await time.until(bucket.rebuild(id))
     await w.put(1)
     assert.deepEqual(await w.read(), [...numbers(isRestored ? 6 : 7), '7'])

@@ -1,5 +1,5 @@
 /**
- * Tests the ways in which a replica that lacks uploaded records can become leader. In each case it must compare its log with the manifest
+ * Tests the ways in which a replica that lacks uploaded records can become leader. In each case it must take over the manifest
  * before it serves clients.
  */
 import assert from 'node:assert/strict'
@@ -46,8 +46,7 @@ for (const hasRead of [false, true]) {
     await cluster.startBroker(3)
     await w.put(2)
     await cluster.time.untilTrue(() => w.state().isr.length === 2)
-    // If broker 3 were unverified, it would take over the manifest immediately, and broker 2 would detect that during its next upload.
-    await cluster.time.untilTrue(() => w.held(3).remote!.comparison.isVerified)
+    await cluster.time.run(3000)
     const partition = w.held(2)
     const update = partition.update.bind(partition)
     t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
@@ -165,7 +164,7 @@ test('a re-elected leader reports the remote end offset even if it had cached an
   await time.untilTrue(() => partition.leaderEpoch > leaderEpoch)
   objects.latencyMs.get = 1000
   reads.mock.restore()
-  assert.equal(partition.isEndUnknown, true)
+  assert.equal(partition.isRecovering, true)
   assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
 })
 
@@ -225,6 +224,7 @@ test('a new replica stays out of the ISR until it can read the remote leader epo
   await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
   await time.run(10_000)
   assert.deepEqual(w.state().isr, [3])
+  await w.rebuild()
   // A leader verifies its manifest every ten minutes.
   await time.run(610_000)
   assert.equal(w.state().leader, 2)

@@ -47,7 +47,7 @@ test('a leader that lost its disk recovers the log start offset, even if the obj
   assert.deepEqual(await w.read(), numbers(9))
 })
 
-test('a leader recovers the log start offset after a disk loss, even if a full object store left the manifest stale', async () => {
+test('after a disk loss, a rebuild skips the deleted segments that a full object store has left in the manifest', async () => {
   await using w = await tieredFixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
   const { cluster } = w
   await w.put(10)
@@ -61,6 +61,7 @@ test('a leader recovers the log start offset after a disk loss, even if a full o
   cluster.objects.isFull = false
   await cluster.startBroker(1)
   await cluster.time.untilTrue(() => w.state().leader === 1)
+  await w.rebuild()
   await cluster.time.run(10_000)
   assert.deepEqual(await w.read(), ['5', '6', '7', '8'])
 })

@@ -1,22 +1,13 @@
 /** Tiered topics on several brokers: new replicas whose older records are only in the object store, and leader changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  alterPartitionReassignments,
-  createTopics,
-  deleteRecords,
-  deleteTopics,
-  electLeaders,
-} from '@ottla/client/admin'
-import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { alterPartitionReassignments, deleteRecords, deleteTopics, electLeaders } from '@ottla/client/admin'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
-import { Bucket } from './tiered/bucket.ts'
+import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 
 test('a new replica fetches only the leader’s local log, and later serves the whole partition as leader', async () => {
   await using w = await tieredFixture({ replicas: [1] })
@@ -92,62 +83,23 @@ test('after an unclean election, new records are appended after the uploaded rec
   assert.deepEqual(await w.read(), [...numbers(4), ...named('old', 4, 9), ...named('new', 10, 12)])
 })
 
-test('uploaded records that an unclean leader overwrote during an object store outage are quarantined and remain readable', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2] })
-  const { cluster, client } = w
-  const { time } = cluster
-  await electUncleanly(w, { isStoreDown: true })
-  await w.put(8, 'new')
-  cluster.objects.isDown = false
-  await cluster.time.run(40_000)
-  await cluster.startBroker(1)
-  await cluster.time.untilTrue(() => w.state().isr.length === 2)
-  await cluster.time.run(10_000)
-  const expected = ['0', '1', '2', '3', ...Array.from({ length: 8 }, (_, index) => `new${index + 10}`)]
-  assert.deepEqual(await w.read(), expected)
-  await cluster.stopBroker(2)
-  await cluster.time.run(15_000)
-  assert.deepEqual(await w.read(), expected)
-  const error = cluster.logger(2).lines.find(({ message }) => message.includes('The remote records are quarantined'))!
-  assert.deepEqual([error.fields['firstOffset'], error.fields['endOffset']], [4, 9])
-  // The quarantine object is a manifest of the segments that it names.
-  await time.until(createTopics(client, [{ name: 'recovered', assignments: [[1]], configs: TIERED }]))
-  await time.run(3000)
-  const bucket = new Bucket(cluster)
-  const [from, to] = [TOPIC, 'recovered'].map((name) => bucket.prefixOf(cluster.image.topicsByName.get(name)!.id))
-  const all = await bucket.copy(from)
-  const quarantine = all.get(`${error.fields['key']}`)!
-  const objects = [...all].filter(
-    ([key, content]) => content === quarantine || quarantine.includes(key.slice(from!.length)),
-  )
-  const keyOf = (key: string) => (key === error.fields['key'] ? to + MANIFEST_NAME : key.replace(from!, to!))
-  await bucket.write(new Map(objects.map(([key, content]) => [keyOf(key), content])))
-  await cluster.stopBroker(1)
-  await cluster.startBroker(1)
-  await time.run(10_000)
-  const values = await time.until(readValues(client, 'recovered'))
-  assert.deepEqual(
-    values.map((value) => value.split(' ')[0]),
-    named('old', 4, 9),
-  )
-})
-
-test('an uncleanly elected leader keeps acknowledged records below the manifest’s start offset', async () => {
-  await using w = await tieredFixture({ replicas: [1, 2] })
-  const { cluster } = w
-  const { time } = cluster
-  await electUncleanly(w, { isStoreDown: true, beforeOffset: 8 })
-  await w.put(3, 'new')
-  cluster.objects.isDown = false
-  await time.run(20_000)
-  const acknowledged = async () => (await w.read()).filter((value) => value.startsWith('new'))
-  assert.deepEqual(await acknowledged(), named('new', 10, 13))
-  // The former leader's start offset is beyond the end of the new leader's log.
-  await cluster.startBroker(1)
-  await time.untilTrue(() => w.state().isr.length === 2)
-  await cluster.stopBroker(2)
-  assert.deepEqual(await acknowledged(), named('new', 10, 13))
-})
+for (const beforeOffset of [0, 8]) {
+  test(`an uncleanly elected leader waits for the end of an object store outage (deleted below ${beforeOffset})`, async () => {
+    await using w = await tieredFixture({ replicas: [1, 2] })
+    const { cluster } = w
+    await electUncleanly(w, { isStoreDown: true, beforeOffset })
+    await cluster.time.run(30_000)
+    assert.equal(w.held(2).appendError, 'NOT_LEADER_OR_FOLLOWER')
+    cluster.objects.isDown = false
+    await w.put(2, 'new')
+    const expected = [...numbers(4), ...named('old', 4, 9), ...named('new', 10, 12)].slice(beforeOffset)
+    assert.deepEqual(await w.read(), expected)
+    await cluster.startBroker(1)
+    await cluster.time.untilTrue(() => w.state().isr.length === 2)
+    await cluster.stopBroker(2)
+    assert.deepEqual(await w.read(), expected)
+  })
+}
 
 test('a cluster restored from a backup appends after the uploaded records, even if a producer is already waiting', async () => {
   await using w = await tieredFixture({ replicas: [1, 2, 3] })

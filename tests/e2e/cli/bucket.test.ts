@@ -94,6 +94,22 @@ test('verifies, rebuilds and attaches a damaged object store that lacks topic na
   assert.match(await ottla(named, { code: 1 }), /Cannot attach topic "copy": Cannot read .*manifest/)
 })
 
+test('bucket rebuild --discard-from quarantines the end of one manifest, and a later rebuild does not list it again', async () => {
+  using directory = new TempDirectory('bucket')
+  await fill(directory)
+  const [offline, old] = [ottlaAt(null), `file://${directory.of('old')}`]
+  const rebuild = ['bucket', 'rebuild', old, '--topic', 'orders']
+  const discard = (offset: string, partition = '0') => [...rebuild, '--partition', partition, '--discard-from', offset]
+  assert.match(await offline([...rebuild, '--discard-from', '2'], { code: 2 }), /requires --partition/)
+  assert.match(await offline(discard('2', '7'), { code: 1 }), /no objects for partition 7/)
+  assert.match(await offline(discard('4'), { code: 1 }), /ends at offset 4/)
+  assert.match(await offline([...discard('1'), '--dry-run']), /^Would rebuild orders-0: 1 segment/)
+  assert.match(await offline(discard('2')), /^Rebuilt orders-0: 2 segments, offsets 0 to 1/)
+  assert.match(await offline(rebuild), /^No manifest needs/)
+  const quarantined = JSON.parse(await offline(['bucket', 'quarantine', old, '--json']))
+  assert.partialDeepStrictEqual(quarantined, [{ kind: 'conflict', startOffset: 2, endOffset: 4 }])
+})
+
 test('bucket attach does not report success if it leaves records behind, and names the partitions without objects', async () => {
   using directory = new TempDirectory('bucket')
   await fill(directory)

@@ -6,9 +6,7 @@ export const REMOTE_PROBES = {
     'manifest.written',
     'manifest.write-failed',
     'manifest.takeover',
-    'manifest.truncated',
-    'manifest.recovered',
-    'remote.comparison-timed-out',
+    'manifest.stopped',
     'remote.log-restored-from-bucket',
     'remote.follower-starts-from-bucket',
     'remote.lease-in-use',
@@ -35,7 +33,7 @@ export const REMOTE_PROBES = {
     'diskless.merge-reads-max': [4, 16],
     'diskless.quarantine-ms': [2000, 5000],
     'remote.object-request-timeout-ms': [3000, 3000, 8000],
-    /** This value is also used as the quarantine period and as the interval between checks of the manifest. */
+    /** This value is also used as the age at which unlisted objects are deleted, and as the interval between checks of the manifest. */
     'remote.orphan-scan-interval-ms': [2000, 6000],
     /** This value is both the controller's scan interval and the retention time for objects of unknown topics. */
     'remote.deleted-topic-delay-ms': [2000, 5000],

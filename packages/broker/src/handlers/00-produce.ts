@@ -129,7 +129,8 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, reque
   if (rejection !== null) return failedRow(index, rejection.error, rejection.message)
   const partition = find(producing, topic, requested)
   const isFound = typeof partition !== 'string'
-  const mayCome = coming !== null && (isFound ? partition.isComparing : partition !== 'TOPIC_AUTHORIZATION_FAILED')
+  const mayCome =
+    coming !== null && (isFound ? partition.isRecoveringBriefly : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const arrival = mayCome ? coming.arrivalOf(requested, records.length) : null
   if (arrival !== null) return produceOnArrival(producing, requested, arrival)
   return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)

@@ -185,11 +185,11 @@ async function listOne(
   // This check applies only to leaders. A follower gets its tiered start offset from the leader, and the controller needs the follower's
   // response before it can elect a leader.
   if (partition.isLeader && partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  if (request.replicaId !== DEBUG_REPLICA && partition.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
   // The searches of a client that has timed out would compete with those of its retry.
   if (isSearch(requested) && context.closed.aborted) return 'NOT_LEADER_OR_FOLLOWER'
   const bound = boundOf(partition, request)
-  const isLagging =
-    request.replicaId === CONSUMER && (partition.leaderRole?.lagsBehindElection === true || partition.isEndUnknown)
+  const isLagging = request.replicaId === CONSUMER && partition.leaderRole?.lagsBehindElection === true
   try {
     const found = isLagging && timestamp === LATEST ? NOT_FOUND : await find(partition, timestamp, bound)
     // If the deletion of a segment has failed meanwhile, the search may have missed that segment in both tiers.

@@ -57,7 +57,7 @@ function endOf(
   if (epochError) return epochError
   if (!partition.isLeader) return 'NOT_LEADER_OR_FOLLOWER'
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
-  // The log end offset is not final while a new leader is still truncating its log or comparing it with the object store.
-  if (!partition.log.isUsable || partition.isEndUnknown) return 'NOT_LEADER_OR_FOLLOWER'
+  // The log end offset is not final while a new leader is still truncating its log or taking over its manifest.
+  if (!partition.log.isUsable || partition.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
   return partition.log.leaderEpochs.endOffsetFor(requested.leaderEpoch, partition.logEndOffset) ?? NOTHING_KNOWN
 }

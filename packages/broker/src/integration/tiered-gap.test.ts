@@ -1,8 +1,10 @@
 /** Tests lookups by timestamp in a partition that has lost remote segments. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
 import { errorName } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
+import { MANIFEST_NAME, ManifestObjects } from '@ottla/storage/remote'
 import { BrokerFixture, batchOf, produceError } from '../testing/broker-fixture.ts'
 import { TIERED_BROKER } from '../testing/tiered-broker.ts'
 
@@ -24,10 +26,14 @@ for (const lost of [1, 2]) {
     }
     await first[Symbol.asyncDispose]()
     const keys = (await objects.list('')).map(({ key }) => key)
-    await objects.delete([
-      keys.filter((key) => key.endsWith('segment'))[lost]!,
-      keys.find((key) => key.includes('manifest'))!,
-    ])
+    const key = keys.find((one) => one.endsWith(MANIFEST_NAME))!
+    const manifests = new ManifestObjects({
+      ...{ store: objects, random: seededRandom(1), timers: time, segmentsPerPage: () => Infinity },
+      keyOf: (name) => key.replace(MANIFEST_NAME, name),
+    })
+    const { manifest, version } = (await manifests.read([]))!
+    await manifests.write({ ...manifest, segments: manifest.segments.toSpliced(lost, 1) }, { ifMatch: version })
+    await objects.delete([key.replace(MANIFEST_NAME, manifest.segments[lost]!.name)])
     await using fixture = await BrokerFixture.start({ disk, time, content, network, objects, settings })
     await time.run(10_000)
     const client = await fixture.connect({ allowsDelay: true })

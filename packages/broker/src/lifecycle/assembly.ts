@@ -8,7 +8,7 @@
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
-import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter, topicKey } from '@ottla/metadata'
+import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
@@ -162,7 +162,6 @@ export async function assemble(
   const confirm = (): Promise<boolean> => confirmSession(brokerId, { store, watcher, session })
   const logs: Logs = makeLogs(basis, {
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
-    hasTopic: async (topicId) => (await storage.store.read(topicKey(topicId))).entries.length > 0,
     previousIncarnation: () => previousIncarnation,
     isController: () => controller.isActive,
     session: { isLive: () => session.isLive, confirm },
@@ -259,16 +258,12 @@ function makeLogs(
   {
     makeRemoteStorage,
     previousIncarnation,
-    hasTopic,
     isController,
     session,
     queryLeaders,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<
-      ObjectRemoteStorageOptions,
-      'hasTopic' | 'previousIncarnation' | 'isController' | 'session' | 'queryLeaders'
-    > & {
+    Pick<ObjectRemoteStorageOptions, 'previousIncarnation' | 'isController' | 'session' | 'queryLeaders'> & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -315,7 +310,6 @@ function makeLogs(
       cacheBytesMax,
       config,
       image,
-      hasTopic,
       incarnation,
       previousIncarnation,
       isController,

@@ -170,7 +170,7 @@ export class Mirror {
 
   /** Whether the local log is empty, and this leader does not know yet whether the object store has records. */
   get #awaitsManifest(): boolean {
-    const { logStartOffset, logEndOffset, logStart, isEndUnknown } = this.partition
-    return logStartOffset === logEndOffset && (logStart.isUnknown || isEndUnknown)
+    const { logStartOffset, logEndOffset, logStart } = this.partition
+    return logStartOffset === logEndOffset && (logStart.isUnknown || this.partition.awaitsTakeover())
   }
 }

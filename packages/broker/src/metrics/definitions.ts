@@ -212,6 +212,14 @@ const OBJECT_STORE = {
   ottla_remote_log_segments: gauge('Remote segments (RemoteLogMetadataCount).', TOPIC),
   ottla_remote_copy_lag_bytes: gauge('Size of the closed segments not uploaded yet (RemoteCopyLagBytes).', TOPIC),
   ottla_remote_copy_lag_segments: gauge('Closed segments not uploaded yet (RemoteCopyLagSegments).', TOPIC),
+  ottla_remote_recovering_partitions: gauge(
+    'Partitions that this broker leads and that are unavailable until it has taken over their manifests.',
+    TOPIC,
+  ),
+  ottla_remote_stopped_partitions: gauge(
+    'Partitions that this broker leads and whose manifests need an operator.',
+    TOPIC,
+  ),
   ottla_remote_full_partitions: gauge(
     'Partitions that this broker leads and whose uploads wait for free space in the object store.',
     TOPIC,

@@ -73,6 +73,8 @@ export function remoteMetrics(partitions: Iterable<Partition>): string {
     metric('ottla_remote_log_segments', sums('segments')),
     metric('ottla_remote_copy_lag_bytes', sums('waitingBytes')),
     metric('ottla_remote_copy_lag_segments', sums('waitingSegments')),
+    metric('ottla_remote_recovering_partitions', sums('recovering')),
+    metric('ottla_remote_stopped_partitions', sums('stopped')),
     metric('ottla_remote_full_partitions', sums('waitingForSpace')),
     metric('ottla_remote_quarantined_objects', sums('quarantinedObjects')),
     metric('ottla_remote_quarantined_bytes', sums('quarantinedBytes')),

@@ -65,7 +65,7 @@ export class LogStart {
    */
   rulesChanged(before: TieredPartition['rules']): void {
     const { rules, log } = this.#partition
-    if (isTieredAs(before) === isTieredAs(rules)) return
+    if (isTieredAs(before) === isTieredAs(rules) && before.tierId === rules.tierId) return
     const { logStartOffset } = log
     this.openTiers(logStartOffset)
     log.leaderEpochs.truncateFromStart(logStartOffset)

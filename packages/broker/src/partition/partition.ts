@@ -14,6 +14,7 @@ import { Log, type LogOptions } from '@ottla/storage'
 import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
 import { type BatchRejection, rejectBatch } from './leader/batch-validation.ts'
+import { Completeness } from './leader/completeness.ts'
 import { FetchWaiters } from './leader/fetch-waiters.ts'
 import { HighWatermark } from './leader/high-watermark.ts'
 import { isTrusted, type LeaderCluster, LeaderRole } from './leader/leader-role.ts'
@@ -86,6 +87,9 @@ export interface PartitionCluster extends LeaderCluster {
   readonly outOfSpace: () => void
 }
 
+/** How long produce requests wait for a recovering leader before they are rejected. */
+const BRIEF_RECOVERY_MS_MAX = 6000
+
 const NO_OBJECT_STORE_MESSAGE =
   'Cannot accept writes to a diskless topic because this broker has no object store configured. Start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
@@ -104,8 +108,6 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
   /** See `PartitionOptions`. */
   readonly wasMoved: boolean
-  /** See `TieredPartition`. */
-  recoveredEndOffset: number
   readonly #localBrokerId: number
   readonly #clock: Clock
   readonly #timers: Timers
@@ -129,11 +131,9 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #followerWork: FollowerWork = { inFlight: null, recoveredEpoch: null }
   /** Whether the log was intact when it was opened, and the replica has been in the ISR or the ELR since. */
   #isIntact: boolean
-  /**
-   * Whether the log's files, and the leader epoch, may have been restored from a backup. False only if the topic was new when the log was
-   * opened.
-   */
-  readonly #mayBeRestored: boolean
+  readonly #completeness: Completeness
+  /** When the current role or recovery began. */
+  #roleSinceMs = 0
   readonly #saveCleanOffset: PartitionOptions['saveCleanOffset']
 
   static async open(options: PartitionOptions): Promise<Partition> {
@@ -174,7 +174,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       remoteStorage: options.remoteStorage ?? null,
       onMoved: () => this.#logStartMoved(),
     })
-    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first be compared with its manifest.
+    // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with its manifest.
     const isAlone = options.image.replicas.length === 1 && !this.isTiered
     const failed = options.failedEpoch ?? NEVER_FAILED
     this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
@@ -185,12 +185,13 @@ export class Partition implements FollowedPartition, TieredPartition {
       save: (log, what) =>
         options.truncatedRecords.save(log, { ...what, diskless: this.logStart.tiers?.diskless ?? null }),
     }
-    this.recoveredEndOffset = log.logEndOffset
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
     this.logStart.openTiers(options.remoteStartOffset ?? null)
-    this.#mayBeRestored = options.isReopened === true || this.leaderEpoch > 0 || log.logEndOffset > 0
-    if (this.#mayBeRestored) this.remote?.comparison.markUnverified()
+    const isNew = options.isReopened !== true && this.leaderEpoch === 0 && log.logEndOffset === 0
+    this.#completeness = new Completeness(this.#localBrokerId, {
+      isNew: isNew && isTrusted(this.#image, this.#localBrokerId),
+    })
     this.#takeRole()
   }
 
@@ -264,16 +265,17 @@ export class Partition implements FollowedPartition, TieredPartition {
   get lowWatermark(): number {
     return this.leaderRole?.lowWatermark ?? -1
   }
-  /**
-   * Whether consumers may have valid positions beyond the end of this leader's log. False for an empty log that shows no sign of being
-   * stale: in that case only appends wait for the comparison with the remote manifest.
-   */
-  get isEndUnknown(): boolean {
-    return this.#awaitsManifest && !this.remote!.comparison.isVerified
+  /** See `Completeness`. */
+  get isComplete(): boolean {
+    return this.#completeness.isComplete
   }
-  /** See `Tiers.isEndUnknown`. */
-  get #awaitsManifest(): boolean {
-    return this.isTiered && this.isLeader && this.logStart.tiers!.isEndUnknown
+  /** See `TieredPartition`. A broker without an object store has no manifest to take over. */
+  get isRecovering(): boolean {
+    return !this.isComplete && this.isTiered && this.isLeader && this.remote !== null
+  }
+  /** Whether the recovery began only a few seconds ago, so that it is likely to end soon. */
+  get isRecoveringBriefly(): boolean {
+    return this.isRecovering && this.#clock.monotonicMs() - this.#roleSinceMs < BRIEF_RECOVERY_MS_MAX
   }
   /** Whether `remote.storage.enable` is set. */
   get isTiered(): boolean {
@@ -305,15 +307,16 @@ export class Partition implements FollowedPartition, TieredPartition {
     assert(image.index === this.index, 'The partition index must not change')
     assert(image.leaderEpoch >= this.#image.leaderEpoch, 'The leader epoch must not decrease')
     const isNewEpoch = image.leaderEpoch !== this.#image.leaderEpoch
+    const hasCaughtUp = this.#follower?.hasCaughtUp === true
+    this.#completeness.update({ before: this.#image, after: image, hasCaughtUp })
     // If the metadata watch was compacted, the image may skip leader epochs, in which another broker may have been the leader and uploaded
     // segments.
     const hasSkipped = image.leaderEpoch > this.#image.leaderEpoch + 1
-    const wasBelowImportedEpoch = this.isBelowImportedEpoch
     this.#image = image
     if (isNewEpoch) {
-      if (hasSkipped && this.isTiered && this.#mayLackCommitted) this.#handleSkippedEpochs(wasBelowImportedEpoch)
+      if (hasSkipped && this.isRecovering) this.#endLeaderRole()
       this.#takeRole()
-      if (this.isLeader) this.remote?.comparison.compareSoon()
+      if (this.isRecovering) this.remote!.recoverSoon()
       this.waiters.wake()
       return
     }
@@ -327,10 +330,10 @@ export class Partition implements FollowedPartition, TieredPartition {
    */
   #takeRole(): void {
     this.#cluster.probes?.reach(this.isLeader ? 'partition.leading' : 'partition.following')
+    this.#roleSinceMs = this.#clock.monotonicMs()
     if (!this.isLeader) {
       this.#endLeaderRole()
       this.#follower = new FollowerRole(this.#followerHost())
-      this.#prepareComparison()
       return
     }
     this.#follower = null
@@ -338,44 +341,14 @@ export class Partition implements FollowedPartition, TieredPartition {
     // Cap the tombstone bounds at the log end offset, which may still be below the bounds. No tombstones can be missing among the records
     // appended from now on.
     this.removedTombstones.logEndsAt(this.#log.logEndOffset)
-    if (this.#leader === null) {
-      this.#prepareComparison()
-      this.#leader = this.#newLeader()
-    } else this.#leader.beginTerm(this.#image)
+    if (this.#leader === null) this.#leader = this.#newLeader()
+    else this.#leader.beginTerm(this.#image)
     this.#leader.advance()
-  }
-
-  /**
-   * Skipped leader epochs are treated as a new election, unless the log is unverified. An unverified log may come from a backup whose
-   * metadata reuses an epoch of the manifest. Only the log end offset at the first election then distinguishes this leader's records from
-   * the uploaded records.
-   */
-  #handleSkippedEpochs(wasBelowImportedEpoch: boolean): void {
-    const comparison = this.remote?.comparison
-    const keepsRole = wasBelowImportedEpoch && comparison?.isUnproven === true
-    if (!keepsRole) this.#endLeaderRole()
-    if (!keepsRole || comparison.isVerified) comparison?.markUnverified()
   }
 
   #endLeaderRole(): void {
     this.#leader?.end()
     this.#leader = null
-  }
-
-  /** Prepares to compare the log with the remote manifest. Called on each role change, and when tiering is enabled. */
-  #prepareComparison(highWatermark?: number): void {
-    if (this.#mayLackCommitted) this.remote?.comparison.markUnverified()
-    if (this.isLeader) this.remote?.comparison.elected(highWatermark)
-  }
-
-  /**
-   * Whether this replica may lack committed records. A leader that is alone in the ISR may have been elected uncleanly, even if a
-   * reassignment has since removed the other replicas. A replica outside the ISR may join the ISR of such a leader before that leader has
-   * compared its log with the manifest.
-   */
-  get #mayLackCommitted(): boolean {
-    const { isr, leaderEpoch } = this.#image
-    return this.isLeader ? isr.length === 1 && leaderEpoch > 0 : !isr.includes(this.#localBrokerId)
   }
 
   #newLeader(): LeaderRole {
@@ -388,7 +361,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       removedTombstones: this.removedTombstones,
       logStartOffset: () => this.logStartOffset,
       highWatermark: this.#highWatermark,
-      awaitsComparison: () => this.isTiered && this.remote?.comparison.blocksAppends() === true,
+      isRecovering: () => this.isRecovering,
       fetches: this.waiters,
       cluster: this.#cluster,
       clock: this.#clock,
@@ -402,6 +375,31 @@ export class Partition implements FollowedPartition, TieredPartition {
     })
   }
 
+  /** Whether requests must be rejected because this leader is recovering. If so, it attempts the takeover. */
+  awaitsTakeover(): boolean {
+    if (!this.isRecovering) return false
+    this.remote!.recover()
+    return true
+  }
+
+  /** See `TieredPartition`. */
+  beginRecovery(): void {
+    this.#completeness.set(false)
+  }
+
+  /** See `TieredPartition`. A follower that reaches the high watermark then has all uploaded records. */
+  async commitUploaded({ startOffset, endOffset }: Parameters<TieredPartition['commitUploaded']>[0]): Promise<void> {
+    this.#highWatermark.advance(endOffset)
+    if (startOffset > this.logStartOffset) await this.#cluster.advanceLogStart(this, startOffset)
+  }
+
+  /** See `TieredPartition`. */
+  endRecovery(): void {
+    this.#completeness.set(true)
+    this.#leader?.advance()
+    this.waiters.wake()
+  }
+
   /** See `TieredPartition`. */
   async restartAfter(history: History): Promise<void> {
     await this.#log.changes.truncateFullyAndStartAt(history.startOffset, history)
@@ -410,11 +408,9 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   #truncated(): void {
     this.#highWatermark.truncated()
-    this.recoveredEndOffset = Math.min(this.recoveredEndOffset, this.#log.logEndOffset)
     this.logStart.tiers?.restarted()
     this.waiters.changed()
     if (this.#leader === null) return
-    this.remote?.comparison.elected()
     // This broker was elected during or before the truncation, so its leader epoch starts at the new log end offset.
     assert(this.#leader.producersWaiting === 0, 'No produce request may be waiting when the log is truncated')
     this.#takeRole()
@@ -447,11 +443,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       advanceHighWatermark: (offset) => {
         if (highWatermark.advance(offset)) this.waiters.wake()
       },
-      truncated: () => {
-        // A restored leader that has not read the manifest yet may have made this replica truncate uploaded records.
-        this.remote?.comparison.markUnverified()
-        this.#truncated()
-      },
+      truncated: () => this.#truncated(),
       advanceLogStart: (offset) => this.#cluster.advanceLogStart(this, offset),
       get rules() {
         return rules()
@@ -489,14 +481,11 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#log.configure(settings)
     this.logStart.rulesChanged(before)
     if (rules.expiresAfterMs !== before.expiresAfterMs) this.#cluster.expiredAppends.forget(this.topicName)
-    // The image that enables tiering may be the first that this broker has received in a long time, so other brokers may already have
-    // uploaded segments.
-    if (before.remote === null && this.isTiered) {
-      // The log may have been restored from a backup that was taken before tiering was enabled.
-      if (this.#mayBeRestored) this.remote?.comparison.markUnverified()
-      // The leader of a partition that was not tiered until now has been serving producers, so any of its records may have been
-      // acknowledged.
-      this.#prepareComparison(this.#log.logEndOffset)
+    // A new folder has no records that this leader could lack.
+    if (rules.tierId !== before.tierId && this.isLeader) this.#completeness.set(true)
+    if (before.remote === null && this.isRecovering) {
+      this.#roleSinceMs = this.#clock.monotonicMs()
+      this.remote!.recoverSoon()
     }
     this.#leader?.configure(rules)
   }
@@ -509,15 +498,10 @@ export class Partition implements FollowedPartition, TieredPartition {
 
   /** The error that currently prevents appends, or null. */
   get appendError(): 'NOT_LEADER_OR_FOLLOWER' | 'KAFKA_STORAGE_ERROR' | null {
-    if (!this.isLeader || this.#awaitsManifest) return 'NOT_LEADER_OR_FOLLOWER'
+    if (!this.isLeader || this.awaitsTakeover()) return 'NOT_LEADER_OR_FOLLOWER'
     if (this.#isOffline || this.#lacksObjectStore) return 'KAFKA_STORAGE_ERROR'
     // This broker was elected while truncating its log, so the current records may still be removed.
     return this.#log.isUsable ? null : 'NOT_LEADER_OR_FOLLOWER'
-  }
-
-  /** Whether a new leader is comparing its log with the object store, and will accept batches shortly. This lasts a few seconds at most. */
-  get isComparing(): boolean {
-    return this.remote?.comparison.isRecent === true && this.#awaitsManifest
   }
 
   /** Whether the partition is diskless but this broker has no object store, and so cannot store its records. */

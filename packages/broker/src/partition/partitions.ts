@@ -28,6 +28,7 @@ import { MissingDirectories } from './storage/missing-directories.ts'
 import { type DeletedPartition, PartitionDirectories, type PartitionName } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { unlessRejected } from './storage/storage-failures.ts'
+import { enablesTiering } from './topic-rules.ts'
 import { TopicSettings } from './topic-settings.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
@@ -334,15 +335,15 @@ export class Partitions implements AsyncDisposable {
   }
 
   /**
-   * Applies the changes in a specific order. Tiering is enabled before the new leader epoch is applied, because an election may commit the
-   * log's tail, and the comparison with the manifest needs the pre-election high watermark. The other settings are applied after the
-   * epoch, because a deposed leader would otherwise commit its tail under a lower `min.insync.replicas`.
+   * Applies the changes in a specific order. Tiering is enabled before the new leader epoch is applied, because an election may otherwise
+   * commit the tail of a log that has yet to agree with the manifest. The other settings are applied after the epoch, because a deposed
+   * leader would otherwise commit its tail under a lower `min.insync.replicas`.
    */
   #applyImage(held: Held, topic: TopicImage, image: PartitionImage): void {
     const { partition } = held
-    const { remote, isDiskless, deletesRemote } = this.#settings.rules(topic)
-    if (!partition.isTiered && remote !== null && image.leaderEpoch > partition.leaderEpoch) {
-      const rules = { ...partition.rules, remote, isDiskless, deletesRemote }
+    const { remote, isDiskless, deletesRemote, tierId } = this.#settings.rules(topic)
+    if (enablesTiering(partition.rules, { remote, tierId }) && image.leaderEpoch > partition.leaderEpoch) {
+      const rules = { ...partition.rules, remote, isDiskless, deletesRemote, tierId }
       partition.configure(rules, { ...partition.log.settings, isTiered: true })
       this.#saveRemoteStart(held)
     }
@@ -351,9 +352,9 @@ export class Partitions implements AsyncDisposable {
 
   #configure(held: Held, topic: TopicImage): void {
     const { partition, segmentJitter } = held
-    const wasTiered = partition.isTiered
+    const before = partition.rules
     partition.configure(this.#settings.rules(topic), this.#settings.log(topic, segmentJitter))
-    if (!wasTiered && partition.isTiered) this.#saveRemoteStart(held)
+    if (enablesTiering(before, partition.rules)) this.#saveRemoteStart(held)
   }
 
   /**

@@ -8,7 +8,7 @@ import { deferred, Gauge } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
 import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
-import { hasManifestPages, type MetadataImage, type Uuid } from '@ottla/metadata'
+import { hasHistory, hasManifestPages, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
@@ -21,6 +21,7 @@ import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
 import { StoreLease, type StoreLeaseOptions } from './remote/store-lease.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
+import { TopicFolders } from './remote/topic-folders.ts'
 import { ReplicationQuota } from './throttle/replication-quota.ts'
 
 export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, 'store' | 'stored'> {
@@ -28,8 +29,6 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   readonly openSegments: OpenSegments
   /** The size of the read cache, and also the memory limit for records that wait for upload. */
   readonly cacheBytesMax: number
-  /** Whether the topic exists in the cluster, or was deleted only very recently. Rejects if that cannot be determined. */
-  readonly hasTopic: (topicId: Uuid) => Promise<boolean>
   readonly partitions: () => Iterable<TieredPartition>
   /** Deletes records in the same way as a DeleteRecords request. */
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
@@ -37,6 +36,8 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
 
 /** The delay before the remote writer's first run on a new leader, and before any work triggered by a metadata change. */
 const SOON_MS = 1000
+/** The interval between a recovering leader's attempts to take over its manifest, unless requests trigger more. */
+const RECOVERY_RETRY_MS = 3000
 /** The interval between the controller's scans for deleted topics. */
 const SWEEP_INTERVAL_MS = 600_000
 /** Incomplete multipart uploads are removed after this time, which is longer than any upload takes. */
@@ -51,6 +52,8 @@ interface Work {
   readonly writer: RemoteWriter
   /** When the remote writer's next run is due. */
   dueMs: number
+  /** When the last run began. */
+  beganMs: number
   /** The leader epoch in which the last run began. */
   leaderEpoch: number
   /** The leader epoch in which the manifest was last taken over ahead of a remote writer run. */
@@ -79,6 +82,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   #sweptMs = Number.NEGATIVE_INFINITY
   readonly #deletedTopics: DeletedTopics
   readonly #catalog: TopicCatalog
+  readonly #folders = new TopicFolders()
   /** Whether the lease was held at the last call of `poll`. */
   #heldLease = false
   #leaseWarnedMs = Number.NEGATIVE_INFINITY
@@ -92,8 +96,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const { store, cacheBytesMax, config } = options
     this.#store = new FencedStore(store, { ...options, intervalMs: () => this.#intervalMs })
     this.#track(probeAtStartup(this.#store, options.logger))
-    this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store })
-    this.#catalog = new TopicCatalog({ ...options, store: this.#store, mayWrite: options.session.confirm })
+    const hasTopic = (folder: Uuid): Promise<boolean> => this.#isInUse(folder)
+    this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store, hasTopic })
+    this.#catalog = new TopicCatalog({ ...options, store: this.#store, hasTopic, mayWrite: options.session.confirm })
     const readsMax = () => config().int('remote.log.reader.threads')
     const fetchWaitMs = () => config().int('remote.fetch.max.wait.ms')
     const readBlocks = options.openSegments
@@ -110,6 +115,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#parts = {
       ...options,
       store: this.#store,
+      claimStore: this.#store.withoutWaiting,
       chunks,
       readBlocks,
       opened: new OpenedSegments(chunks, options.clock),
@@ -119,6 +125,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       distrustShared: () => this.#shared.dropCache(),
       deletedShared: this.#shared.deleted,
       clusterId: () => options.image().clusterId,
+      hasTierIds: () => hasHistory(options.image().features),
       segmentsPerPage: () =>
         hasManifestPages(options.image().features) ? config().int('internal.remote.log.chapter.segments') : Infinity,
       copyQuota: new ReplicationQuota(),
@@ -136,9 +143,16 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
       : null
     const writer = new RemoteWriter(remote)
-    const neverRan = { dueMs: Number.NEGATIVE_INFINITY, leaderEpoch: -1, takeoverEpoch: -1, uploadTurn: 0 }
+    const neverRan = { dueMs: -Infinity, beganMs: -Infinity, leaderEpoch: -1, takeoverEpoch: -1, uploadTurn: 0 }
     this.#works.set(partition, { partition, remote, writer, ...neverRan })
     return { remote, diskless }
+  }
+
+  /** Whether a topic uses this folder according to the current metadata. Rejects if that cannot be determined. */
+  async #isInUse(folder: Uuid): Promise<boolean> {
+    const { session, image } = this.#options
+    if (!(await session.confirm())) throw new Error('Cannot confirm that the metadata is current')
+    return this.#folders.topicIn(image(), folder) !== undefined
   }
 
   /** See store-lease.ts. */
@@ -188,8 +202,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
         work.writer.rollInTime()
         continue
       }
-      // Producers wait only a few seconds for the manifest, so a failed manifest read is retried well before the next scheduled run.
-      if (work.remote.comparison.isRecent && work.remote.foundSegments === null) {
+      // A recovering partition is unavailable, so a failed takeover is retried well before the next scheduled run.
+      if (partition.isRecovering && nowMs - work.beganMs >= RECOVERY_RETRY_MS) {
         work.leaderEpoch = -1
         work.takeoverEpoch = -1
       }
@@ -303,6 +317,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     const { partition } = work
     this.#busy.add(partition)
     work.leaderEpoch = partition.leaderEpoch
+    work.beganMs = this.#options.clock.monotonicMs()
     this.working.add(1)
     const run = async (): Promise<void> => {
       let waitMs = this.#intervalMs
@@ -388,6 +403,8 @@ type FencedStoreOptions = HedgedRequestsOptions & Omit<StoreLeaseOptions, 'store
 /** The object store of a broker. Every mutating request passes through this wrapper, and requires the lease (store-lease.ts). */
 class FencedStore extends TimedStore {
   readonly lease: StoreLease
+  /** Its writes do not wait for the lease, but fail if another cluster is known to hold it. */
+  readonly withoutWaiting: StoreLeaseOptions['store']
   readonly #image: FencedStoreOptions['image']
 
   constructor(store: ObjectStore, options: FencedStoreOptions) {
@@ -398,6 +415,13 @@ class FencedStore extends TimedStore {
       put: (key, source, condition) => super.put(key, source, condition),
     }
     this.lease = new StoreLease({ ...options, store: unfenced })
+    this.withoutWaiting = {
+      get: (key, range) => this.get(key, range),
+      put: async (key, source, condition) => {
+        this.lease.assertNotInUse()
+        return await unfenced.put(key, source, condition)
+      },
+    }
   }
 
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {

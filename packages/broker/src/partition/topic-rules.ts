@@ -25,10 +25,12 @@ export interface PartitionRules extends LeaderRules {
   readonly isDiskless: boolean
   /** `remote.log.delete.on.disable` of a topic without `remote.storage.enable`. */
   readonly deletesRemote: boolean
+  /** See `TopicImage`. */
+  readonly tierId?: string | undefined
   readonly throttle: ThrottleRules
 }
 
-type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal' | 'name'>>
+type SettingsOf = Pick<TopicImage, 'configs'> & Partial<Pick<TopicImage, 'internal' | 'name' | 'tierId'>>
 
 export function partitionRules(broker: BrokerConfig, topic: SettingsOf): PartitionRules {
   const config = new TopicConfig(broker, topic.configs)
@@ -66,6 +68,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     remote: isTiered(topic, config) ? remoteRules(config) : null,
     isDiskless: isTiered(topic, config) && isDiskless(topic.configs),
     deletesRemote: !config.boolean('remote.storage.enable') && config.boolean('remote.log.delete.on.disable'),
+    tierId: topic.tierId,
     compaction: {
       minDirtyRatio: config.number('min.cleanable.dirty.ratio'),
       minLagMs: config.number('min.compaction.lag.ms'),
@@ -73,6 +76,11 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
       deleteRetentionMs: config.number('delete.retention.ms'),
     },
   }
+}
+
+/** A broker that has skipped images may see only the new `tierId`. */
+export function enablesTiering(before: PartitionRules, after: Pick<PartitionRules, 'remote' | 'tierId'>): boolean {
+  return after.remote !== null && (before.remote === null || before.tierId !== after.tierId)
 }
 
 /**

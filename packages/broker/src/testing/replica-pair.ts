@@ -1,7 +1,6 @@
 /**
  * Two replicas of a tiered partition that share one object store. The test acts as the controller and the replica fetcher, one event at a
- * time. The clock does not advance, so comparing a log with the manifest never times out, and a replica accesses the object store only
- * when the test triggers it.
+ * time. The clock does not advance, and a replica accesses the object store only when the test triggers it.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '@ottla/base'
@@ -10,7 +9,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { PartitionImage } from '@ottla/metadata'
 import { batchBaseOffset, batchLeaderEpoch, Scratch } from '@ottla/protocol/records'
 import { RemoteLogError } from '@ottla/storage'
-import { MANIFEST_NAME, ObjectChunks, TimedStore } from '@ottla/storage/remote'
+import { ObjectChunks, TimedStore } from '@ottla/storage/remote'
 import { LogFixture, NOW_MS, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { Partition } from '../partition/partition.ts'
 import { RemoteDownloads } from '../partition/remote/remote-downloads.ts'
@@ -40,12 +39,6 @@ export class ReplicaPair {
   readonly #writers = new WeakMap<RemoteLog, RemoteWriter>()
   /** The uploaded records, keyed by offset. */
   readonly #uploaded = new Map<number, string>()
-  readonly #committed = new Map<number, Set<string>>()
-  /**
-   * The first offset at which two leaders committed different records before the upload. From this offset on, either leader's records may
-   * be retained.
-   */
-  #contestedOffset = Number.POSITIVE_INFINITY
   #backup: readonly Buffer[] = []
   #connectedId = 0
   #serial = 0
@@ -122,8 +115,10 @@ export class ReplicaPair {
       ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },
+      claimStore: store,
       random: seededRandom(++this.#serial),
       clusterId: () => 'cluster',
+      hasTierIds: () => false,
       segmentsPerPage: () => Number.POSITIVE_INFINITY,
       mergeIntervalMs: () => 600_000,
       fetchWaitMs: () => 500,
@@ -197,8 +192,7 @@ export class ReplicaPair {
     const leader = this.#leader
     if (leader.image !== this.image || !(await this.append(this.image.leader))) return false
     const offset = leader.logEndOffset - 1
-    const isReused = this.#uploaded.has(offset) && offset < this.#contestedOffset
-    assert.ok(!isReused, `The leader reuses the uploaded offset ${offset}`)
+    assert.ok(!this.#uploaded.has(offset), `The leader reuses the uploaded offset ${offset}`)
     if (this.image.isr.length > 1 && !(await this.#fetch())) this.publish({ isr: [this.image.leader] })
     return true
   }
@@ -211,7 +205,7 @@ export class ReplicaPair {
   async #fetch(): Promise<boolean> {
     const [leader, replicaId] = [this.#leader, this.#followerId]
     const follower = this.#replica(replicaId)
-    if (follower.leaderEpoch !== leader.leaderEpoch || !leader.isLeader) return false
+    if (follower.leaderEpoch !== leader.leaderEpoch || !leader.isLeader || leader.isRecovering) return false
     const [role, { log, logStartOffset }] = [follower.followerRole, leader]
     const range = { startOffset: log.logStartOffset, endOffset: log.logEndOffset }
     for (let round = 0; round < 6; round++) {
@@ -251,13 +245,11 @@ export class ReplicaPair {
     })
   }
 
-  async loseManifest(): Promise<void> {
-    await this.#parts.finished(this.#objects.delete([`cluster/topic/0/${MANIFEST_NAME}`]))
-  }
-
   /** Lets the leader take over the manifest, commit two records, and upload its closed segments. */
   async upload(): Promise<boolean> {
     const id = this.image.leader
+    await this.readManifest(id)
+    this.raiseEpoch()
     await this.readManifest(id)
     if (!((await this.produce()) && (await this.produce()))) return false
     const { remote, log } = this.#leader
@@ -268,29 +260,21 @@ export class ReplicaPair {
       const [offset, name] = [batchBaseOffset(batch, 0), nameOf(batch)]
       if (offset >= endOffset || this.#uploaded.has(offset)) continue
       this.#uploaded.set(offset, name)
-      const isContested = [...(this.#committed.get(offset) ?? [])].some((other) => other !== name)
-      if (isContested) this.#contestedOffset = Math.min(this.#contestedOffset, offset)
     }
     return endOffset === log.logEndOffset - 1
   }
 
-  /** Returns a summary of the replicas' state, excluding private fields of the manifest comparison. Must be called after each event. */
+  /** Returns a summary of the replicas' state. Must be called after each event. */
   async observe(): Promise<string> {
     await this.#parts.time.settle()
     const states: unknown[] = [this.image.leader, this.image.isr, this.isStale, this.isTiered, this.#uploaded.size]
     for (const partition of this.#replicas.values()) {
       const { remote, highWatermark, image, isBelowImportedEpoch } = partition
       const batches = await this.#parts.finished(readBatches(partition.log))
-      for (const batch of batches) {
-        const offset = batchBaseOffset(batch, 0)
-        if (offset >= highWatermark) break
-        this.#committed.set(offset, (this.#committed.get(offset) ?? new Set<string>()).add(nameOf(batch)))
-      }
       const lag = Math.min(2, this.image.leaderEpoch - image.leaderEpoch)
       const records = batches.map((batch) => [batchBaseOffset(batch, 0), batchLeaderEpoch(batch, 0)])
-      const { isVerified, isUnproven } = remote?.comparison ?? {}
       states.push(lag, image.leader, image.isr, records, highWatermark, isBelowImportedEpoch)
-      states.push(remote?.isKnown, isVerified, isUnproven, Math.min(2, image.leaderEpoch))
+      states.push(remote?.isKnown, partition.isRecovering, partition.isComplete, Math.min(2, image.leaderEpoch))
     }
     return JSON.stringify(states)
   }
@@ -308,7 +292,6 @@ export class ReplicaPair {
     this.raiseEpoch()
     assert.ok(await this.upload(), 'The partition does not accept or upload records')
     for (const [offset, name] of this.#uploaded) {
-      if (offset >= this.#contestedOffset) continue
       let found = 'nothing'
       await this.#connected(1, async () => {
         const batch = await this.#leader.reads.batchAt(offset, 'follower')

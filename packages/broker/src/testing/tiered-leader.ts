@@ -39,8 +39,10 @@ export async function leader(
   const chunks = new ObjectChunks({ store, clock, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
   const parts: RemoteParts = {
     ...{ store, clock, timers, logger, readBlocks, chunks },
+    claimStore: store,
     random: seededRandom(leaderEpoch),
     clusterId: () => 'cluster',
+    hasTierIds: () => true,
     segmentsPerPage: () => 2,
     opened: new OpenedSegments(chunks, clock),
     downloads: new RemoteDownloads({
@@ -66,7 +68,10 @@ export async function leader(
     ...{ topicId: 'topic', topicName: 't', index: 0, log, leaderEpoch, rules: RULES, isLeader: true },
     highWatermark: log.logEndOffset,
     lastStableOffset: log.logEndOffset,
-    recoveredEndOffset: log.logEndOffset,
+    isRecovering: false,
+    beginRecovery: () => void Object.assign(partition, { isRecovering: true }),
+    commitUploaded: async () => {},
+    endRecovery: () => void Object.assign(partition, { isRecovering: false }),
     logStartOffset: 0,
     knownStartOffset: 0,
     lowWatermark: Number.POSITIVE_INFINITY,

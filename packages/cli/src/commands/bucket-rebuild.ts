@@ -2,7 +2,15 @@
 
 import { printable } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
-import { type BucketAccess, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
+import {
+  type BucketAccess,
+  discardFrom,
+  needsRebuild,
+  readPartition,
+  rebuildManifest,
+  recoverPartition,
+} from '@ottla/bucket'
+import { UsageError } from '../arguments.ts'
 import {
   lossText,
   offsetsText,
@@ -19,14 +27,23 @@ import { countOf, json } from '../output.ts'
 
 export interface RebuildOptions extends SelectionOptions {
   readonly skipLost?: boolean
+  readonly partition?: number
+  readonly discardFrom?: number
   readonly dryRun?: boolean
 }
 
 export async function rebuild(context: CommandContext, store: string, options: RebuildOptions): Promise<void> {
+  if (options.partition !== undefined && options.topic?.length !== 1)
+    throw new UsageError('--partition requires exactly one --topic')
+  if (options.discardFrom !== undefined && options.partition === undefined)
+    throw new UsageError('--discard-from requires --partition')
   await using access = await openBucket(context, store)
   const rebuilt = []
   const errors: Error[] = []
+  let isFound = options.partition === undefined
   for await (const place of partitionsOf(access, { topics: await selectTopics(access, options), options })) {
+    if (place.partition !== (options.partition ?? place.partition)) continue
+    isFound = true
     try {
       const result = await rebuildPartition(access, place, options)
       if (result === null) continue
@@ -43,14 +60,23 @@ export async function rebuild(context: CommandContext, store: string, options: R
       errors.push(new CommandError(`Cannot rebuild ${partitionText(place)}: ${reason}`, { cause: error }))
     }
   }
+  if (!isFound)
+    throw new CommandError(`The object store has no objects for partition ${options.partition} of this topic`)
   if (options.json === true) await print(context, json(rebuilt))
   else if (rebuilt.length + errors.length === 0) await print(context, 'No manifest needs to be rebuilt\n')
   throwFirst(errors)
 }
 
 /** Returns null if the partition's manifest is correct. */
-async function rebuildPartition(access: BucketAccess, place: SelectedPartition, { skipLost, dryRun }: RebuildOptions) {
-  const recovered = await recoverPartition(access, await readPartition(access, place))
+async function rebuildPartition(access: BucketAccess, place: SelectedPartition, options: RebuildOptions) {
+  const { skipLost, dryRun, discardFrom: offset } = options
+  const folder = await readPartition(access, place)
+  if (offset !== undefined) {
+    const left = await discardFrom(access, { folder, offset, isDryRun: dryRun === true })
+    const range = { startOffset: left[0]?.startOffset ?? offset, endOffset: left.at(-1)?.endOffset ?? offset }
+    return { ...place, ...range, segments: left.length, lost: [] }
+  }
+  const recovered = await recoverPartition(access, folder)
   const loss = lossText(recovered)
   if (loss !== null && skipLost !== true)
     throw new CommandError(`${loss}. Restore the objects, or accept the loss with --skip-lost`)

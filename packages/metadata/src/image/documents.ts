@@ -26,7 +26,7 @@
  *   silent/<id>/<by>           { v, sign }                         leader <id> does not respond to follower <by>; sign: the
  *                                                                  revision of the leader's session key; attached to <by>'s lease
  *   names/<name>               { v, id }                           prevents duplicate topic names
- *   topics/<id>                { v, name, partitions, configs, createdRevision? }    partitions: the partition count
+ *   topics/<id>                { v, name, partitions, configs, createdRevision?, tierId? }    partitions: the partition count
  *   partitions/<id>/<first>    { v, partitions: [[replicas, isr, leader, leaderEpoch, partitionEpoch, elr?]] }
  *                                                                  consecutive, from index <first> (6 digits) on; v 2
  *                                                                  while one of them is reassigned: its row continues
@@ -195,6 +195,8 @@ export interface TopicDocument {
    * own revision.
    */
   readonly createdRevision?: number | undefined
+  /** See `TopicImage`. */
+  readonly tierId?: string | undefined
 }
 
 export function encodeCluster(clusterId: string): string {
@@ -327,8 +329,8 @@ export function encodeName(id: Uuid): string {
 }
 
 export function encodeTopic(topic: TopicDocument): string {
-  const { name, partitionCount: partitions, createdRevision } = topic
-  return encode({ name, partitions, configs: Object.fromEntries(topic.configs), createdRevision })
+  const { name, partitionCount: partitions, createdRevision, tierId } = topic
+  return encode({ name, partitions, configs: Object.fromEntries(topic.configs), createdRevision, tierId })
 }
 
 export function decodeTopic(key: string, text: string): TopicDocument {
@@ -338,6 +340,7 @@ export function decodeTopic(key: string, text: string): TopicDocument {
     partitionCount: numberOf(fields['partitions']),
     configs: textMap(fields['configs']),
     ...(fields['createdRevision'] !== undefined && { createdRevision: numberOf(fields['createdRevision']) }),
+    ...(fields['tierId'] !== undefined && { tierId: stringOf(fields['tierId']) }),
   }
 }
 

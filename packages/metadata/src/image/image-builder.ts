@@ -176,9 +176,13 @@ class Draft {
         ? joinPartitions(partitionsDocuments, { id, count })
         : before.partitions
     if (changed === undefined) return { ...before!, partitions }
-    const { name, configs, createdRevision } = changed.document
+    const { name, configs, createdRevision, tierId } = changed.document
     const topic = { id, name, internal: isInternalTopic(name), configs, partitions, revision: changed.revision }
-    return createdRevision === undefined ? topic : { ...topic, createdRevision }
+    return {
+      ...topic,
+      ...(createdRevision !== undefined && { createdRevision }),
+      ...(tierId !== undefined && { tierId }),
+    }
   }
 
   #writable<

@@ -133,6 +133,16 @@ export interface TopicImage {
   readonly revision: number
   /** See `createdRevisionOf`. */
   readonly createdRevision?: number
+  /**
+   * A random id for the last time that tiering was enabled on the existing topic, from level 5 of `ottla.metadata` on. Two enablings
+   * therefore share no objects, even if a restore has made the cluster forget the first one.
+   */
+  readonly tierId?: Uuid
+}
+
+/** The name of the topic's folder in the object store. */
+export function folderOf({ id, tierId }: Pick<TopicImage, 'id' | 'tierId'>): Uuid {
+  return tierId ?? id
 }
 
 /**

@@ -969,7 +969,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'manifest-written-without-condition',
     focus: 'tiered',
     what: 'A replaced leader, or a delayed duplicate of its request, overwrites its successor’s manifest',
-    edits: [{ file: REMOTE_LOG, from: '{ ifMatch: view.version }', to: '{ onlyIfAbsent: false }' }],
+    edits: [{ file: REMOTE_LOG, from: '{ ifMatch: version }', to: '{ onlyIfAbsent: false }' }],
   },
   {
     name: 'earlier-copies-are-leftovers',

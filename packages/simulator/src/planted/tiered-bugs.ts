@@ -2,23 +2,55 @@
 import type { Edit, PlantedBug } from './plant.ts'
 
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
-const RECONCILER = 'broker/src/partition/remote/manifest-reconciler.ts'
-const REPAIR = 'broker/src/partition/remote/manifest-repair.ts'
+const TAKEOVER = 'broker/src/partition/remote/takeover.ts'
+const COMPLETENESS = 'broker/src/partition/leader/completeness.ts'
 const STORE_LEASE = 'broker/src/partition/remote/store-lease.ts'
 const UPLOADER = 'broker/src/partition/remote/segment-uploader.ts'
-const RECOVERY_CHECK = 'if (offset >= neededEndOffset ||'
 
-const NO_RECOVERY: Edit = { file: REPAIR, from: RECOVERY_CHECK, to: 'if (true ||' }
 const COPY_AFTER_GAP: Edit = { file: UPLOADER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
 const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordSkipped(naming.leaderEpoch)', to: '' }
 
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
-    name: 'restore-truncates-bucket',
+    name: 'restored-leader-serves-at-once',
     focus: 'tiered',
-    what: 'A leader restored from a backup truncates the manifest to its log',
+    what: 'A leader restored from a backup is not recovering, and reuses the offsets of uploaded records',
+    edits: [{ file: COMPLETENESS, from: 'this.#isComplete = isNew', to: 'this.#isComplete = true' }],
+  },
+  {
+    name: 'log-wins-over-manifest',
+    focus: 'tiered',
+    what: 'A recovering leader keeps a log that lacks uploaded records',
+    edits: [{ file: TAKEOVER, from: 'if (sharedEnd >= endOffset ||', to: 'if (true ||' }],
+  },
+  {
+    name: 'unclean-leader-serves-at-once',
+    focus: 'packages/broker/src/partition/remote/replica-sequences.test.ts',
+    what: 'A leader that has missed the images before its unclean election is not recovering',
+    edits: [{ file: COMPLETENESS, from: '(isElectedAlone && !isClean)', to: 'false' }],
+  },
+  {
+    name: 'recovering-leader-serves-followers',
+    focus: 'packages/simulator/src/tiered-election.test.ts',
+    what: 'A follower catches up with a recovering leader, and takes its own log for complete',
     edits: [
-      { file: 'broker/src/partition/remote/log-comparison.ts', from: 'if (elected === null) return', to: 'return' },
+      {
+        file: 'broker/src/handlers/fetch/partition-read.ts',
+        from: '(follower !== null || !isAtEmptyStart',
+        to: '(follower === null && !isAtEmptyStart',
+      },
+    ],
+  },
+  {
+    name: 'enablings-share-folder',
+    focus: 'packages/simulator/src/tiered-enabling.test.ts',
+    what: 'A topic that was restored from before tiering uploads into the folder of the forgotten history',
+    edits: [
+      {
+        file: 'broker/src/cluster/controller/config-plans.ts',
+        from: 'isEnabling ? newTierId()',
+        to: 'false ? newTierId()',
+      },
     ],
   },
   {
@@ -28,41 +60,25 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     edits: [{ file: STORE_LEASE, from: 'return lease === null || (unchangedMs', to: 'return true || (unchangedMs' }],
   },
   {
-    name: 'older-manifest-loses-segments',
-    focus: 'packages/broker/src/partition/remote/remote-log.test.ts',
-    what: 'After a rollback of the manifest, the newer segments stay unlisted',
-    edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length > 0 ||` }],
+    name: 'outdated-manifest-is-taken-over',
+    focus: 'packages/simulator/src/tiered/takeover-model.test.ts',
+    what: 'A restored leader takes over a rolled-back manifest, and reuses the offsets of the unlisted segments',
+    edits: [
+      { file: TAKEOVER, from: 'if (outdatedOffset !== null)', to: 'if (false)' },
+      { file: TAKEOVER, from: 'if (!facts.mayLoseRecords &&', to: 'if (false &&' },
+    ],
   },
   {
     name: 'lost-manifest-hides-segments',
-    focus: 'tiered',
-    what: 'A lost manifest is not rebuilt',
-    edits: [{ file: REPAIR, from: RECOVERY_CHECK, to: `${RECOVERY_CHECK} segments.length === 0 ||` }],
-  },
-  {
-    name: 'restore-ignores-unlisted-segments',
     focus: 'packages/simulator/src/tiered/takeover-model.test.ts',
-    what: 'A leader compares its log with a stale manifest, and reuses the offsets of the unlisted segments',
-    edits: [
-      { file: 'storage/src/remote/uploaded-history.ts', from: 'if (candidates.length === 0) return', to: 'return' },
-    ],
+    what: 'A lost manifest is taken for an empty one',
+    edits: [{ file: TAKEOVER, from: 'return isHarmless ?', to: 'return true ?' }],
   },
   {
-    name: 'compacted-epoch-truncates-bucket',
-    focus: 'tiered',
-    what: 'A new leader truncates the manifest at the first epoch that compaction has hidden from it',
-    edits: [
-      {
-        file: 'storage/src/remote/remote-segments.ts',
-        from: '  for (let at = segments.length - 1;',
-        to: `  const isHidden = ({ epoch }) => epoch > own[0]?.epoch && !own.some((one) => one.epoch === epoch)
-  const hidden = segments.flatMap((one) => one.epochs).find(isHidden)
-  if (hidden !== undefined && hidden.startOffset < logEndOffset) return hidden.startOffset
-  for (let at = segments.length - 1;`,
-      },
-      { file: RECONCILER, from: 'segments = this.#repair.withCompacted(segments, uploaded)', to: '{}' },
-      NO_RECOVERY,
-    ],
+    name: 'compacted-epoch-restarts-log',
+    focus: 'packages/broker/src/partition/remote/takeover.test.ts',
+    what: 'A new leader takes an epoch that compaction has hidden from it for a divergence',
+    edits: [{ file: TAKEOVER, from: '&& facts.isDisputeEmpty', to: '&& false' }],
   },
   {
     name: 'upload-outlives-tiering',
@@ -70,10 +86,11 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'After tiering is toggled, the old writer keeps running alongside its successor in the same leader epoch',
     edits: [
       { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
+      { file: TAKEOVER, from: '(epoch === leaderEpoch && !hasClaimed)', to: 'false' },
       {
-        file: RECONCILER,
-        from: 'if (latest >= leaderEpoch) {',
-        to: 'if (latest > leaderEpoch) {',
+        file: 'broker/src/cluster/controller/config-plans.ts',
+        from: 'isEnabling ? newTierId()',
+        to: 'false ? newTierId()',
       },
       {
         file: 'broker/src/partition/remote-storage.ts',
@@ -97,18 +114,6 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     ],
   },
   {
-    name: 'truncated-follower-stays-verified',
-    focus: 'packages/broker/src/partition/remote/replica-sequences.test.ts',
-    what: 'A follower truncates uploaded records for a restored leader, and reuses their offsets when it is elected',
-    edits: [
-      {
-        file: 'broker/src/partition/partition.ts',
-        from: 'this.remote?.comparison.markUnverified()\n        this.#truncated()',
-        to: 'this.#truncated()',
-      },
-    ],
-  },
-  {
     name: 'empty-replica-keeps-start',
     focus: 'packages/simulator/src/tiered-start.test.ts',
     what: 'An empty replica keeps its start offset after an unclean election, and deletes the new records below it when it is elected',
@@ -126,18 +131,6 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'A tiered follower resets its log after an unclean election, but keeps a start offset above that of its leader',
     edits: [
       { file: 'broker/src/partition/follower/follower-role.ts', from: 'if (startsAfterLeader)', to: 'if (false)' },
-    ],
-  },
-  {
-    name: 'corrupt-manifest-reuses-offsets',
-    focus: 'packages/simulator/src/tiered-lost-object.test.ts',
-    what: 'A restored leader treats a corrupt manifest as an outage, and reuses the offsets of uploaded records',
-    edits: [
-      {
-        file: 'broker/src/partition/remote/remote-log.ts',
-        from: 'this.#findForTakeover(leaderEpoch)',
-        to: 'this.#find()',
-      },
     ],
   },
   {

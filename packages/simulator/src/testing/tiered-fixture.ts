@@ -15,6 +15,7 @@ import {
   type StoredManifest,
 } from '@ottla/storage/remote'
 import { SimulatedCluster } from '../cluster.ts'
+import { Bucket } from '../tiered/bucket.ts'
 
 export const TOPIC = 't'
 export const PLACE = { topic: TOPIC, partition: 0 }
@@ -56,6 +57,8 @@ export async function tieredFixture({
     async read(): Promise<string[]> {
       return (await cluster.time.until(readValues(client, TOPIC))).map((value) => value.split(' ')[0]!)
     },
+    /** Runs `ottla bucket rebuild --skip-lost`. */
+    rebuild: () => cluster.time.until(new Bucket(cluster).rebuild(cluster.image.topicsByName.get(TOPIC)!.id)),
     async objects(): Promise<number[]> {
       const keys = (await cluster.time.until(cluster.objects.list(''))).map(({ key }) => key.replace(/.*\//, ''))
       return keys.filter((name) => name.endsWith('.segment')).map((name) => Number(name.slice(0, 20)))

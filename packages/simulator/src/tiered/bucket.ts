@@ -5,10 +5,10 @@
 
 import { seededRandom } from '@ottla/base'
 import { bytesSource, type ObjectStore } from '@ottla/base/objects'
-import { needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
+import { discardFrom, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
 import { objectPrefix, parseObjectKey } from '@ottla/storage'
 import { DeletedObjects } from '@ottla/storage/diskless'
-import { type Manifest, ManifestError, ManifestObjects } from '@ottla/storage/remote'
+import { type Manifest, ManifestError, ManifestObjects, manifestEndOffset } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 
 const OBJECT_BYTES_MAX = 2 ** 30
@@ -32,7 +32,11 @@ export class Bucket {
 
   /** The key prefix for the objects of a topic's first partition. */
   prefixOf(topicId: string): string {
-    return `${this.#cluster.image.clusterId}/${topicId}/0/`
+    return `${this.#cluster.image.clusterId}/${this.#nameOf(topicId)}/0/`
+  }
+
+  #nameOf(topicId: string): string {
+    return this.#cluster.image.topicsById.get(topicId)?.tierId ?? topicId
   }
 
   async keys(prefix = ''): Promise<string[]> {
@@ -76,14 +80,28 @@ export class Bucket {
 
   /** Equivalent to `ottla bucket rebuild --skip-lost` for a topic's first partition. Resolves with true if it changed anything. */
   async rebuild(topicId: string): Promise<boolean> {
-    const { time, image } = this.#cluster
-    const random = seededRandom(`rebuild at ${time.monotonicMs()}`)
-    const access = { store: this.#store, clock: time, timers: time, random, signal: new AbortController().signal }
-    const folder = await readPartition(access, { clusterId: image.clusterId, topicId, partition: 0 })
+    const { access, folder } = await this.#folderOf(topicId)
     const partition = await recoverPartition(access, folder)
     if (!needsRebuild(partition)) return false
     await rebuildManifest(access, partition)
     return true
+  }
+
+  /** Equivalent to `ottla bucket rebuild --discard-from`. Does nothing if the manifest no longer needs it. */
+  async discard(topicId: string, offset: number): Promise<void> {
+    const { access, folder } = await this.#folderOf(topicId)
+    if (folder.manifest === null || folder.corruption !== null || manifestEndOffset(folder.manifest) <= offset) return
+    await discardFrom(access, { folder, offset, isDryRun: false })
+  }
+
+  async #folderOf(topicId: string) {
+    const { time, image } = this.#cluster
+    const random = seededRandom(`rebuild at ${time.monotonicMs()}`)
+    const access = { store: this.#store, clock: time, timers: time, random, signal: new AbortController().signal }
+    return {
+      access,
+      folder: await readPartition(access, { clusterId: image.clusterId, topicId: this.#nameOf(topicId), partition: 0 }),
+    }
   }
 
   async copy(prefix = ''): Promise<BucketCopy> {

@@ -34,10 +34,7 @@ const BACKUP_AGE_MS_MAX = 8000
 const RESTORE_MS = 100
 /** The number of replaced processes is limited, because each of them uses CPU time until the faults end. */
 const OLD_PROCESSES_MAX = 2
-/** The duration of the outage, which is longer than a restored leader waits for its manifest. */
 const OUTAGE_AFTER_RESTORE_MS = 7000
-/** After a restore, the bucket's newer records survive only if the leader reads the bucket before it reuses their offsets. */
-const HINDER_RESTORE = ['remote.comparison-timed-out', 'bucket rolled back']
 const MANIFEST_LOSSES = ['manifest lost', 'manifest rolled back']
 
 export class Disasters {
@@ -140,7 +137,9 @@ export class Disasters {
     // If the newest segment is lost together with its manifest entry, nothing shows that its offsets were used.
     const isErased = (): boolean =>
       topic.damagedTo > backupEndOffset && topic.damagedTo >= copiedEndOffset && MANIFEST_LOSSES.some(happened)
-    const isHindered = (): boolean => isUntiered() || isErased() || HINDER_RESTORE.some(happened)
+    // Without the manifest, a rebuild cannot tell the late upload of a replaced process from the records that followed it.
+    const isMistaken = (): boolean => happened('process replaced') && MANIFEST_LOSSES.some(happened)
+    const isHindered = (): boolean => isUntiered() || isErased() || isMistaken() || happened('bucket rolled back')
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
       'backup restored',

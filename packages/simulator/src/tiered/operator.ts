@@ -69,6 +69,7 @@ const FINAL = { 'remote.log.copy.disable': null, 'local.retention.bytes': '1', '
 const UNTIERED_MS_MAX = [500, 3000, 8000] as const
 /** The number of records to wait for before tiering is disabled, so that the bucket has some segments. */
 const RECORDS_BEFORE_DISABLING = 30
+const DAMAGES = ['manifest lost', 'manifest rolled back', 'bucket rolled back', 'object lost', 'backup restored']
 const REQUEST = { timeoutMs: 4000 }
 const RETRY_BACKOFF_MS = 500
 
@@ -80,6 +81,7 @@ export class Operator {
   deletions = 0
   readonly #options: OperatorOptions
   readonly #running = new Set<Promise<unknown>>()
+  readonly #remedied = new WeakSet<Error>()
   #created = 0
   #isStopped = false
   /** The topics for which a request to disable tiering has an unknown outcome. */
@@ -135,13 +137,6 @@ export class Operator {
       await this.#retry(() => this.#configure(topic.name, FINAL))
       await this.#retry(async () => {
         const leader = topic.replica(topic.state.leader)
-        // An unavailable partition rejects DeleteRecords. `ottla topic describe` shows this error, which explains how to recover.
-        // If no segment was lost, only a missing manifest page may need a rebuild.
-        const advice = topic.damagedTo === 0 ? 'page is missing; run "ottla bucket rebuild"' : 'ottla bucket rebuild'
-        if (leader?.remote?.lastError?.message.includes(advice)) {
-          await this.#rebuild(topic)
-          return false
-        }
         if (topic.damagedTo === 0) return true
         if (!leader) return false
         const endOffset = Math.min(topic.damagedTo, leader.logEndOffset)
@@ -154,6 +149,25 @@ export class Operator {
         return false
       })
     }
+  }
+
+  /**
+   * Runs the command that a stopped leader names, which `ottla topic describe` shows. Returns an anomaly for each stop that no disaster
+   * explains, because the faults of the fault model must heal by themselves.
+   */
+  async remedyStops(): Promise<string[]> {
+    const { cluster, trial } = this.#options
+    const anomalies: string[] = []
+    for (const topic of this.topics) {
+      const error = topic.replica(topic.state.leader)?.remote?.lastError
+      if (!error?.message.includes('run "ottla bucket rebuild') || this.#remedied.has(error)) continue
+      this.#remedied.add(error)
+      if (!DAMAGES.some((event) => trial.counts.has(event))) anomalies.push(`stopped: ${error.message}`)
+      const [, offset] = /--discard-from (\d+)/.exec(error.message) ?? []
+      if (offset === undefined) await this.#rebuild(topic)
+      else await new Bucket(cluster).discard(topic.id, Number(offset))
+    }
+    return anomalies
   }
 
   async #rebuild(topic: TopicLoad): Promise<void> {

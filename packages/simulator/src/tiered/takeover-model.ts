@@ -3,8 +3,8 @@
  * event that needs a broker starts a real broker on a copy of the disk, the metadata and the bucket, so each start is also a leader change.
  *
  * Invariants:
- * - An acknowledged record that was uploaded is served at its offset. Otherwise a logged error reports its offset, and the record is
- *   still in the bucket.
+ * - An acknowledged record that was uploaded is served at its offset, once the operator has run the command that a stopped leader names.
+ * - A leader stops only after a manifest fault, and accepts no record while it cannot read the manifest.
  * - The served records belong to one history. The value of a record is the path of all records before it, so a prefix check is sufficient.
  *
  * ../explore-takeovers.ts searches deeper than the test does.
@@ -17,6 +17,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne } from '@ottla/broker/testing/broker-fixture.ts'
 import type { RawClient } from '@ottla/broker/testing/raw-client.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
+import { needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
 import { type MemoryContent, memoryContent } from '@ottla/metadata/memory'
 import { batchesIn, batchLastOffset, recordsOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -24,8 +25,8 @@ import { copyOf, type DiskCopy, restore } from '../disk-copy.ts'
 
 export type TopicKind = 'tiered' | 'diskless'
 
-/** In an `outage`, the leader cannot read the manifest, and accepts records after its timeout. */
-const BROKER_EVENTS = ['produce', 'outage', 'leader-change', 'local-retention'] as const
+/** In an `outage`, the leader cannot read the manifest. After `unmerged`, the records are not uploaded yet. */
+const BROKER_EVENTS = ['produce', 'unmerged', 'outage', 'leader-change', 'local-retention'] as const
 const OPERATOR_EVENTS = ['backup', 'restore', 'restore-disk', 'lose-disk', 'stale-manifest', 'lose-manifest'] as const
 type BrokerEvent = (typeof BROKER_EVENTS)[number]
 type OperatorEvent = (typeof OPERATOR_EVENTS)[number]
@@ -54,7 +55,7 @@ export interface ModelState {
    * The manifest that `stale-manifest` restores: the manifest at the time of the last backup, or the first manifest if there was no backup.
    */
   readonly oldManifest: readonly [string, Buffer] | null
-  /** The values of the uploaded records that no logged error has reported. */
+  /** The values of the uploaded records. */
   readonly uploaded: readonly string[]
   /** The values that the last leader served. */
   readonly served: readonly string[]
@@ -132,9 +133,11 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   const client = await fixture.connect({ allowsDelay: true })
   const isOutage = event === 'outage'
   await time.run(isOutage ? 7000 : 4000)
+  const isStopped = !isOutage && (await rebuildIfStopped(fixture))
   let served = isOutage ? [] : await readAll(fixture, client)
   let lastValue = served.at(-1) ?? state.machine.lastValue
-  if (isOutage || event === 'produce') lastValue = await produce(fixture, { client, lastValue })
+  const before = lastValue
+  if (isOutage || event === 'produce' || event === 'unmerged') lastValue = await produce(fixture, { client, lastValue })
   if (event === 'local-retention') await expireShared(fixture)
   if (event === 'produce') await time.run(4000)
   if (event === 'produce' || event === 'local-retention') served = await readAll(fixture, client)
@@ -146,17 +149,41 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   const errors = logger.lines.filter(({ level }) => level === 'error').map(({ fields }) => fields)
   const segments = [...objects].flatMap(([key, content]) => (key.endsWith('.segment') ? [content] : []))
   const isStored = (value: string): boolean => segments.some((content) => content.includes(`${value} `))
-  const isNamed = (offset: number): boolean =>
-    errors.some(({ firstOffset, endOffset }) => Number(firstOffset) <= offset && offset < Number(endOffset))
-  const owed = state.uploaded.filter((value) => served.includes(value) || !isNamed(offsetOf(value)) || !isStored(value))
+  const owed = state.uploaded
+  const isDamaged = state.events.some((one) => one.endsWith('manifest'))
+  const duringOutage = lastValue === before ? null : 'a recovering leader has accepted records'
+  const afterTakeover =
+    isStopped && !isDamaged ? 'a leader has stopped without a manifest fault' : violationOf(served, owed)
   return {
     ...{ ...state, objects, served, wallMs: time.wallMs() + 1000, metadata: fixture.content },
     machine: { files: copyOf(disk, DIRECTORY), lastValue },
     oldManifest: state.oldManifest ?? manifestIn(objects),
     uploaded: [...new Set([...owed, ...served.filter(isStored)])],
     errors: [...state.errors, ...errors.map((fields) => `${fields['event']}`)],
-    violation: isOutage ? null : violationOf(served, owed),
+    violation: isOutage ? duringOutage : afterTakeover,
   }
+}
+
+/** Runs `ottla bucket rebuild` if the leader has asked for it, and returns whether it has. */
+async function rebuildIfStopped({ logger, objects: store, time }: BrokerFixture): Promise<boolean> {
+  if (!logger.lines.some(({ fields }) => fields['event'] === 'tiering.stopped')) return false
+  const { key } = (await store.list('')).find((one) => one.key.endsWith('.segment'))!
+  const [clusterId, topicId] = key.split('/') as [string, string]
+  const access = {
+    store,
+    clock: time,
+    timers: time,
+    random: seededRandom(time.wallMs()),
+    signal: new AbortController().signal,
+  }
+  const rebuild = async (): Promise<void> => {
+    const folder = await readPartition(access, { clusterId, topicId, partition: 0 })
+    const partition = await recoverPartition(access, folder)
+    if (needsRebuild(partition)) await rebuildManifest(access, partition)
+  }
+  await time.until(rebuild())
+  await time.run(8000)
+  return true
 }
 
 function violationOf(served: readonly string[], owed: readonly string[]): string | null {
@@ -180,6 +207,11 @@ async function start(state: ModelState, event: BrokerEvent): Promise<BrokerFixtu
   store.get = async (key, range) => {
     if (event === 'outage' && key.endsWith(MANIFEST_NAME)) throw new ObjectStoreError('Slow down', 'unavailable')
     return await get(key, range)
+  }
+  const put = store.put.bind(store)
+  store.put = async (key, ...rest) => {
+    if (event === 'unmerged' && key.endsWith('.segment')) throw new ObjectStoreError('Slow down', 'unavailable')
+    return await put(key, ...rest)
   }
   const settings = {
     ...TIERED_BROKER,

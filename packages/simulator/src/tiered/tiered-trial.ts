@@ -17,6 +17,8 @@ import { rackOf } from './topic-load.ts'
 
 /** The interval between checks of the brokers' invariants and logs. */
 const STEP_MS = 250
+/** The number of steps after which the operator looks for stopped partitions. */
+const REMEDY_STEPS = 8
 const OPERATION_PAUSE_MS_MAX = 2500
 const FREQUENT_OPERATION_PAUSE_MS_MAX = 300
 /** The fraction of runs in which the object store fails requests from the start, and the fraction of requests that fail. */
@@ -60,10 +62,9 @@ class TieredTrial {
   /** The number of log lines that were read, by broker. */
   readonly #linesRead = new Map<number, number>()
   readonly #leaderEpochs = new Map<string, number>()
-  /** The state of each manifest at the last check, by topic id. */
+  /** The state of each manifest at the last check, by folder. */
   readonly #manifests = new Map<string, { readonly leaderEpoch: number; readonly endOffset: number }>()
   readonly #mistakes: string[] = []
-  #truncations = 0
 
   constructor(options: TieredTrialOptions) {
     this.#options = options
@@ -128,10 +129,11 @@ class TieredTrial {
       const checked = plan.isUnclean ? [] : [...topics, ...deletedTopics]
       return checked.flatMap(({ name, history }) => history.anomalies.map((anomaly) => `${anomaly} (${name})`))
     }
-    while (!outcome.isDone && seen().length === 0) {
+    for (let steps = 0; !outcome.isDone && seen().length === 0; ) {
       await cluster.time.run(STEP_MS)
       this.#inspect()
       await this.#inspectManifests()
+      if (++steps % REMEDY_STEPS === 0) this.#mistakes.push(...(await this.#operator.remedyStops()))
     }
     const { error } = outcome
     if (error !== undefined && !(error instanceof Anomaly)) throw error
@@ -146,9 +148,6 @@ class TieredTrial {
       this.#linesRead.set(id, lines.length)
       cluster.verify(id)
     }
-    const truncations = trial.counts.get('manifest.truncated') ?? 0
-    if (truncations > this.#truncations) trial.log('a new leader has truncated a manifest')
-    this.#truncations = truncations
     for (const topic of this.#operator.topics) {
       const { name, state } = topic
       topic.observeLocalStart()
@@ -159,14 +158,15 @@ class TieredTrial {
   }
 
   /**
-   * Checks that no manifest reverts to an earlier version. Conditional writes prevent a delayed request from restoring an earlier manifest,
-   * so only a disaster may do that.
+   * Checks that no manifest reverts to an earlier version, or shrinks at its end. Conditional writes prevent a delayed request from
+   * restoring an earlier manifest, so only a disaster may do that.
    */
   async #inspectManifests(): Promise<void> {
     const { cluster, trial } = this.#options
     if ([...trial.features].some((feature) => ROLLBACKS.test(feature))) return
-    for (const { id, name } of this.#operator.topics) {
-      const manifest = await new Bucket(cluster).manifest(id)
+    for (const { id: topicId, name } of this.#operator.topics) {
+      const id = new Bucket(cluster).prefixOf(topicId)
+      const manifest = await new Bucket(cluster).manifest(topicId)
       const gapAt = manifest?.segments.find((one, at, all) => at > 0 && one.startOffset > all[at - 1]!.endOffset)
       if (gapAt !== undefined) this.#mistakes.push(`gap: the manifest of ${name} lacks offsets before ${gapAt.name}`)
       const before = this.#manifests.get(id)
@@ -175,7 +175,7 @@ class TieredTrial {
       if (manifest === null || endOffset === undefined) continue
       const { leaderEpoch } = manifest
       this.#manifests.set(id, { leaderEpoch, endOffset })
-      if (before === undefined || (leaderEpoch - before.leaderEpoch || endOffset - before.endOffset) >= 0) continue
+      if (before === undefined || (leaderEpoch >= before.leaderEpoch && endOffset >= before.endOffset)) continue
       this.#mistakes.push(
         `stale manifest: ${name} went from ${JSON.stringify(before)} back to epoch ${leaderEpoch}, end ${endOffset}`,
       )

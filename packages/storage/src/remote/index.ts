@@ -1,9 +1,28 @@
 /** Segments and manifests in an object store. */
 export type { HedgedRequestsOptions } from './hedged-requests.ts'
-export { MANIFEST_NAME, type Manifest, ManifestError, type ManifestPage, parseManifest } from './manifest.ts'
-export { MANIFEST_BYTES_MAX, ManifestObjects, MissingPageError, type StoredManifest } from './manifest-objects.ts'
+export {
+  MANIFEST_NAME,
+  type Manifest,
+  ManifestError,
+  type ManifestPage,
+  manifestEndOffset,
+  outdatedFrom,
+  parseManifest,
+  REBUILD_WRITE,
+  unfinishedUploads,
+} from './manifest.ts'
+export { MANIFEST_BYTES_MAX, ManifestObjects, type StoredManifest } from './manifest-objects.ts'
 export { CACHED_MS_MAX, CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
-export { chainFrom, LEASE_PREFIX, objectName, parseObjectName, segmentInName, segmentName } from './object-names.ts'
+export {
+  LEASE_PREFIX,
+  latestWriter,
+  objectName,
+  parseObjectName,
+  rejectedFrom,
+  segmentInName,
+  segmentName,
+  writerOf,
+} from './object-names.ts'
 export {
   coveredEndOffset,
   epochsBelow,
@@ -27,4 +46,3 @@ export {
   type TopicDescriptor,
   topicIdsIn,
 } from './topic-descriptor.ts'
-export { latestWriter, rejectedFrom, startOffsetOf, uploadedHistory, writerOf } from './uploaded-history.ts'

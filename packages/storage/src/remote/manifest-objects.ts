@@ -30,20 +30,6 @@ export interface StoredManifest {
   readonly version: string
 }
 
-/**
- * The manifest refers to a page that does not exist. This occurs, for example, after the manifest is rolled back to a version whose oldest
- * page has since expired.
- */
-export class MissingPageError extends ManifestError {
-  /** The manifest without its pages. It contains only the segments that it lists directly. */
-  readonly rest: StoredManifest
-
-  constructor(message: string, rest: StoredManifest) {
-    super(message)
-    this.rest = rest
-  }
-}
-
 export interface ManifestObjectsOptions {
   readonly store: Pick<TimedStore, 'get' | 'put'>
   readonly keyOf: (name: string) => string
@@ -61,8 +47,6 @@ export class ManifestObjects {
    * writes do not fill the object store.
    */
   #attempted: readonly ManifestPage[] = []
-  /** Likewise for the last quarantine object: its serialized arguments, and the random part of its name. */
-  #quarantined: { readonly identity: string; readonly write: string } | null = null
 
   constructor(options: ManifestObjectsOptions) {
     this.#options = options
@@ -92,10 +76,8 @@ export class ManifestObjects {
       } catch (error) {
         if (!hasFailed(error, 'absent')) throw error
         // The leader may have rewritten the manifest without this page meanwhile, so fail only if the manifest version is unchanged.
-        if (version === earlier) {
-          const message = `Cannot read "${key}": a manifest page is missing: ${(error as Error).message}`
-          throw new MissingPageError(message, { manifest: { ...root, chapters: [] }, version })
-        }
+        if (version === earlier)
+          throw new ManifestError(`Cannot read "${key}": a manifest page is missing: ${(error as Error).message}`)
         earlier = version
       }
     }
@@ -126,16 +108,13 @@ export class ManifestObjects {
     const content = await formatManifest(written, this.#turn)
     const version = await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition)
     this.#attempted = []
-    this.#quarantined = null
     return { manifest: written, version }
   }
 
   /** Stores a manifest of these segments as a quarantine object, and resolves with its name. Rejects with ObjectStoreError. */
   async quarantine(segments: readonly RemoteSegment[], leaderEpoch: number): Promise<string> {
     const { store, keyOf, random } = this.#options
-    const identity = JSON.stringify([leaderEpoch, segments])
-    if (this.#quarantined?.identity !== identity) this.#quarantined = { identity, write: randomUuid(random) }
-    const [{ write }, { startOffset }] = [this.#quarantined, segments[0]!]
+    const [write, { startOffset }] = [randomUuid(random), segments[0]!]
     const name = objectName({ firstOffset: startOffset, leaderEpoch, random: write, kind: 'quarantine' })
     const content = await formatManifest({ write, leaderEpoch, startOffset, chapters: [], segments }, this.#turn)
     await store.put(keyOf(name), bytesSource(content))
@@ -143,8 +122,8 @@ export class ManifestObjects {
   }
 
   /**
-   * Returns the groups of segments that fill a new page. The newest segments stay in the manifest itself, because an unclean election
-   * mostly truncates those segments.
+   * Returns the groups of segments that fill a new page. The newest segments stay in the manifest itself, where followers and a
+   * rebuild find them without a page.
    */
   #full(segments: readonly RemoteSegment[]): readonly (readonly RemoteSegment[])[] {
     const length = this.#options.segmentsPerPage()

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assertKey } from '@ottla/base/objects'
-import { chainFrom, parseObjectName, segmentInName, segmentName } from './object-names.ts'
+import { parseObjectName, segmentInName, segmentName } from './object-names.ts'
 
 const NAMING = { leaderEpoch: 12, random: 'a-b_1_22_333_CCCCCCC_4' }
 const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
@@ -33,19 +33,4 @@ test('a segment name with the largest possible numbers fits into an object key',
     sizes,
   }
   assertKey(segmentName(largest, { ...NAMING, leaderEpoch: epoch }))
-})
-
-test('recovers only the remote segments that match the log’s history, and stops at the first gap', () => {
-  const entries = [entry(0, 4, 1), entry(4, 9, 1), entry(3, 7, 2), entry(5, 6, 2), entry(7, 10, 2), entry(11, 12, 2)]
-  const candidates = entries.map((one) => segmentInName(segmentName(one, NAMING))!)
-  const epochs = [
-    { epoch: 1, startOffset: 0 },
-    { epoch: 2, startOffset: 5 },
-  ]
-  const chain = chainFrom(candidates, { offset: 2, epochs })
-  assert.deepEqual(
-    chain.map(({ startOffset, endOffset }) => `${startOffset}-${endOffset}`),
-    ['2-4', '4-7', '7-10'],
-  )
-  assert.deepEqual(chain[1]!.epochs, [{ epoch: 1, startOffset: 4 }, epochs[1]])
 })

@@ -6,8 +6,7 @@
  * timestamp + 1, retention time, and the five sizes. A listing can thus restore lost manifest entries. Segments of earlier releases lack
  * these numbers, and those releases treat them as a part of the random text.
  */
-import type { EpochStart } from '../files/leader-epochs.ts'
-import { epochsBetween, type RemoteSegment, segmentsFrom } from './remote-segments.ts'
+import type { RemoteSegment } from './remote-segments.ts'
 
 const NAME = /^(\d{20})-(\d+)-[\w-]+\.(segment|chapter|quarantine)$/
 const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
@@ -15,7 +14,10 @@ const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
 /** The key prefix of the lease objects, one for each cluster that writes to the store. */
 export const LEASE_PREFIX = 'leases/'
 
-/** A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that a leader has removed from the partition's manifest. */
+/**
+ * A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that an operator or an earlier release has removed from the
+ * partition's manifest.
+ */
 export type ObjectKind = 'segment' | 'chapter' | 'quarantine'
 
 export interface NameParts {
@@ -69,24 +71,20 @@ export function segmentInName(name: string): RemoteSegment | null {
   return { name, baseOffset, startOffset, endOffset, epochs, maxTimestamp: timestamp - 1, retentionTimeMs, sizes }
 }
 
-/**
- * Returns the longest gapless sequence of segments from `offset` on, using only segments whose last record has the same leader epoch in the
- * segment and in the log. The earlier records of such a segment match the log too.
- */
-export function chainFrom(
-  candidates: readonly RemoteSegment[],
-  { offset, epochs }: { readonly offset: number; readonly epochs: readonly EpochStart[] },
-): readonly RemoteSegment[] {
-  const chain: RemoteSegment[] = []
-  for (const candidate of candidates.toSorted((left, right) => left.startOffset - right.startOffset)) {
-    const { startOffset, endOffset } = candidate
-    const from = chain.at(-1)?.endOffset ?? offset
-    if (startOffset > from) break
-    if (endOffset <= from) continue
-    const own = { ...candidate, epochs: epochsBetween(epochs, candidate) }
-    if (lastEpochOf(own) === lastEpochOf(candidate)) chain.push(...segmentsFrom([own], from))
-  }
-  return chain
+/** The epoch of the leader that wrote the object, or −1 if no leader wrote it. */
+export function writerOf(name: string): number {
+  // A takeover calls this for each of tens of thousands of segments, so only the start of the name is parsed.
+  return Number(/^\d{20}-(\d+)-/.exec(name)?.[1] ?? -1)
+}
+
+/** The offset from which a later leader has rejected the records of this object, or Infinity. */
+export function rejectedFrom(name: string, quarantines: readonly string[]): number {
+  const later = quarantines.filter((one) => writerOf(one) > writerOf(name))
+  return Math.min(...later.map((one) => parseObjectName(one)!.firstOffset))
+}
+
+export function latestWriter(segments: readonly Pick<RemoteSegment, 'name'>[]): number {
+  return segments.reduce((max, { name }) => Math.max(max, writerOf(name)), -1)
 }
 
 function lastEpochOf({ epochs }: Pick<RemoteSegment, 'epochs'>): number {

@@ -1,5 +1,5 @@
 /**
- * Reads and writes `<cluster id>/<topic id>/topic.json`, from which a new cluster can recreate a tiered topic. It is one line of JSON with
+ * Reads and writes `<cluster id>/<folder>/topic.json`, from which a new cluster can recreate a tiered topic. It is one line of JSON with
  * `version` 1 and the fields of `TopicDescriptor`. Readers ignore other fields.
  *
  * Earlier releases neither read nor write it, and delete it with the other objects of a deleted topic.
@@ -11,6 +11,8 @@ type Settings = { readonly [name: string]: string }
 
 export interface TopicDescriptor {
   readonly name: string
+  /** The topic's id, if the folder is named after a `tierId` instead. */
+  readonly topicId?: string
   /** `removed`: the topic was deleted, is not tiered any more, or is missing from restored metadata. */
   readonly state: 'active' | 'removed'
   readonly partitions: number
@@ -56,11 +58,24 @@ export async function readDescriptor(store: Pick<TimedStore, 'get'>, folder: str
 
 function parseDescriptor(bytes: Buffer): TopicDescriptor | null {
   try {
-    const { version, name, state, partitions, replicationFactor, configs, defaults, writtenMs } = JSON.parse(`${bytes}`)
+    const { version, name, state, partitions, replicationFactor, configs, defaults, writtenMs, topicId } = JSON.parse(
+      `${bytes}`,
+    )
     const areCounts = [partitions, replicationFactor].every((count) => Number.isSafeInteger(count) && count > 0)
     const isKnown = version === VERSION && typeof name === 'string' && ['active', 'removed'].includes(state)
     const isValid = isKnown && areCounts && areSettings(configs) && areSettings(defaults) && Number.isFinite(writtenMs)
-    return isValid ? { name, state, partitions, replicationFactor, configs, defaults, writtenMs } : null
+    return isValid
+      ? {
+          name,
+          ...(typeof topicId === 'string' && { topicId }),
+          state,
+          partitions,
+          replicationFactor,
+          configs,
+          defaults,
+          writtenMs,
+        }
+      : null
   } catch {
     return null
   }

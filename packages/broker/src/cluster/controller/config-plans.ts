@@ -13,6 +13,7 @@ import {
   groupConfigProblem,
   groupValue,
   isDiskless,
+  isTieringWanted,
   items,
   LINK_RESOURCE_KEYS,
   linkConfigProblem,
@@ -27,6 +28,7 @@ import {
   dynamicConfig,
   encodeConfig,
   encodeTopic,
+  hasHistory,
   levelForLinks,
   type MetadataImage,
   topicKey,
@@ -49,14 +51,20 @@ const FORMER_KEYS: ReadonlySet<string> = new Set([
   'message.timestamp.difference.max.ms',
 ])
 
+interface ConfigContext {
+  readonly config: BrokerConfig
+  readonly newTierId: () => string
+}
+
 export function planAlterConfig(
   image: MetadataImage,
   command: AlterConfig,
-  config: BrokerConfig,
+  context: ConfigContext,
 ): Plan<null> | ProtocolError {
   return attempt(() => {
     checkLengths(command.changes)
-    const sets = command.type === 'topic' ? alterTopic(image, command, config) : alterResource(image, command, config)
+    const sets =
+      command.type === 'topic' ? alterTopic(image, command, context) : alterResource(image, command, context.config)
     return { sets, success: null }
   })
 }
@@ -71,7 +79,11 @@ function checkLengths(changes: readonly ConfigChange[]): void {
 }
 
 /** Validates the values before it checks that the topic exists, as Kafka does. */
-function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerConfig): Plan<null>['sets'] {
+function alterTopic(
+  image: MetadataImage,
+  command: AlterConfig,
+  { config, newTierId }: ConfigContext,
+): Plan<null>['sets'] {
   const problem = topicNameProblem(command.name)
   if (problem !== null) throw new ProtocolError('INVALID_TOPIC_EXCEPTION', problem)
   const topic = image.topicsByName.get(command.name)
@@ -92,11 +104,13 @@ function alterTopic(image: MetadataImage, command: AlterConfig, config: BrokerCo
   checkTiering(image, { before: own, after: configs }, config)
   checkInternalPolicy(topic.name, { before: own, after: configs }, config)
   const { id, name, revision, partitions } = topic
+  const isEnabling = isTieringWanted(configs) && !isTieringWanted(own) && hasHistory(image.features)
   const value = encodeTopic({
     name,
     configs,
     partitionCount: partitions.length,
     createdRevision: createdRevisionOf(topic),
+    tierId: isEnabling ? newTierId() : topic.tierId,
   })
   return [{ ifRevision: [{ key: topicKey(id), revision }], puts: [{ key: topicKey(id), value }], deletes: [] }]
 }

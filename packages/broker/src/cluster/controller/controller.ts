@@ -179,8 +179,9 @@ export class Controller implements ControllerClient, AsyncDisposable {
   }
 
   alterConfigs(commands: readonly AlterConfig[], options: MutationOptions): Promise<Outcome<null>[]> {
-    const config = this.#options.config
-    return this.#operate(commands, (image) => commands.map((one) => planAlterConfig(image, one, config())), options)
+    const { config, random } = this.#options
+    const context = () => ({ config: config(), newTierId: () => newUuid(random) })
+    return this.#operate(commands, (image) => commands.map((one) => planAlterConfig(image, one, context())), options)
   }
 
   createAcls(acls: readonly Acl[]): Promise<Outcome<null>[]> {

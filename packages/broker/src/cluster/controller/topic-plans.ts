@@ -452,6 +452,7 @@ function growth(image: MetadataImage, topic: TopicImage, added: readonly Partiti
           configs,
           partitionCount: partitions.length + added.length,
           createdRevision: createdRevisionOf(topic),
+          tierId: topic.tierId,
         }),
       },
     ],

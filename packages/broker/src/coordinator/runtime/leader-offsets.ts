@@ -50,7 +50,7 @@ export class LeaderOffsets {
       for (const index of indexes) {
         const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? NO_LEADER
         const own = leader === brokerId ? partitions.find(topicId, index) : undefined
-        if (own?.isLeader === true) known.set(`${topicId} ${index}`, query.own(own))
+        if (own?.isLeader === true && !own.isRecovering) known.set(`${topicId} ${index}`, query.own(own))
         else if (leader !== NO_LEADER && leader !== brokerId) {
           const requested = remote.get(leader)
           if (requested === undefined) remote.set(leader, [{ topicId, index }])

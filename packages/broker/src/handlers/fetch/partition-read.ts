@@ -306,17 +306,18 @@ function check(fetch: PartitionFetch, partition: Partition, requested: FetchPart
   // This replica was elected while it was truncating its log. Its epochs and offsets are not valid until the truncation has finished.
   if (!partition.log.isUsable || partition.logStart.isUnknown) return 'NOT_LEADER_OR_FOLLOWER'
   const { follower } = fetch.request
-  if (follower === null) return awaitsComparison(partition, requested) ? 'NOT_LEADER_OR_FOLLOWER' : null
+  if (partition.awaitsTakeover() && (follower !== null || !isAtEmptyStart(partition, requested)))
+    return 'NOT_LEADER_OR_FOLLOWER'
+  if (follower === null) return null
   return partition.leaderRole!.needsReset(follower, requested) ? 'OFFSET_OUT_OF_RANGE' : null
 }
 
 /**
- * Whether the fetch must be rejected until the leader has compared its log with the object store. Every response contains the high
- * watermark, and records from the object store may replace the last records of this log. Consumers at offset 0 of an empty log are exempt.
- * They have no position to lose, and would otherwise retry without backoff for the whole duration of an object store outage.
+ * A recovering leader rejects fetches, because the takeover may replace its last records and its high watermark. Consumers at offset 0 of
+ * an empty log are exempt. They have no position to lose, and would otherwise retry without backoff throughout an object store outage.
  */
-function awaitsComparison(partition: Partition, { fetchOffset }: FetchPartition): boolean {
-  return partition.isEndUnknown && (partition.isComparing || partition.logEndOffset > 0 || fetchOffset > 0)
+function isAtEmptyStart(partition: Partition, { fetchOffset }: FetchPartition): boolean {
+  return partition.logEndOffset === 0 && fetchOffset === 0 && !partition.isRecoveringBriefly
 }
 
 function preferredReplica(fetch: PartitionFetch, partition: Partition, { fetchOffset }: FetchPartition): number | null {

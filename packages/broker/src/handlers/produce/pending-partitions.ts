@@ -44,13 +44,13 @@ export class PendingPartitions {
 
   /**
    * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
-   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isComparing`. Returns null if
-   * the batch should not wait.
+   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isRecoveringBriefly`. Returns null
+   * if the batch should not wait.
    */
   arrivalOf(requested: RequestedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
     const mayCome = this.#isUnknown(requested) ? hasOthers(this.#parts.image()) : this.#isOpening(requested)
-    return mayCome || this.#isComparing(requested) ? this.#wait(requested, bytes) : null
+    return mayCome || this.#isRecoveringBriefly(requested) ? this.#wait(requested, bytes) : null
   }
 
   async #wait(requested: RequestedPartition, bytes: number): Promise<void> {
@@ -63,7 +63,7 @@ export class PendingPartitions {
       await Promise.race([this.#newestImage(), enough.promise])
       timer.cancel()
     }
-    while ((clock.monotonicMs() < endMs && this.#isOpening(requested)) || this.#isComparing(requested)) {
+    while ((clock.monotonicMs() < endMs && this.#isOpening(requested)) || this.#isRecoveringBriefly(requested)) {
       this.#pause ??= timers.sleep(CHECK_INTERVAL_MS).finally(() => {
         this.#pause = null
       })
@@ -89,9 +89,9 @@ export class PendingPartitions {
     return partitions.find(topic.id, requested.index) === undefined && !partitions.isOffline(topic.id, requested.index)
   }
 
-  #isComparing(requested: RequestedPartition): boolean {
+  #isRecoveringBriefly(requested: RequestedPartition): boolean {
     const topic = this.#topicOf(requested)
-    return topic !== null && this.#parts.partitions.find(topic.id, requested.index)?.isComparing === true
+    return topic !== null && this.#parts.partitions.find(topic.id, requested.index)?.isRecoveringBriefly === true
   }
 
   /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */

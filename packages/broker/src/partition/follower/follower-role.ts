@@ -78,6 +78,8 @@ export class FollowerRole implements FollowingLog {
   readonly #host: FollowerHost
   /** Whether the log has reached the high watermark that the leader last reported. */
   hasCommitted = false
+  /** Whether `hasCommitted` has ever been true in this leader epoch. */
+  hasCaughtUp = false
   /** Whether the records of the last response were dropped for lack of disk space. */
   isOutOfSpace = false
 
@@ -190,6 +192,7 @@ export class FollowerRole implements FollowingLog {
     this.#host.leaderStartsAt(logStartOffset)
     this.isOutOfSpace = false
     this.hasCommitted = log.logEndOffset >= highWatermark
+    this.hasCaughtUp ||= this.hasCommitted
     if (this.hasCommitted || work.recoveredEpoch !== null) {
       work.recoveredEpoch = Math.max(work.recoveredEpoch ?? -1, recoveredEpoch)
     }

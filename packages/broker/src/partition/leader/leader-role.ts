@@ -45,8 +45,8 @@ export interface LeaderRoleOptions extends LeaderAppendsOptions {
   /** The partition's start offset. With tiered storage it may be below the local log start offset. */
   readonly logStartOffset: () => number
   readonly highWatermark: HighWatermark
-  /** Whether the log of a tiered partition may still be discarded in favor of the uploaded records (remote/log-comparison.ts). */
-  readonly awaitsComparison: () => boolean
+  /** Whether the log of a tiered partition may still be discarded in favor of the uploaded records (remote/takeover.ts). */
+  readonly isRecovering: () => boolean
   readonly fetches: FetchWaiters
   readonly cluster: LeaderCluster
   readonly timers: Timers
@@ -59,7 +59,7 @@ export class LeaderRole {
   readonly #log: Log
   readonly #logStartOffset: () => number
   readonly #highWatermark: HighWatermark
-  readonly #awaitsComparison: () => boolean
+  readonly #isRecovering: () => boolean
   readonly #fetches: FetchWaiters
   readonly #cluster: LeaderCluster
   readonly #clock: Clock
@@ -82,7 +82,7 @@ export class LeaderRole {
     this.#log = options.log
     this.#logStartOffset = options.logStartOffset
     this.#highWatermark = options.highWatermark
-    this.#awaitsComparison = options.awaitsComparison
+    this.#isRecovering = options.isRecovering
     this.#fetches = options.fetches
     this.#cluster = options.cluster
     this.#clock = options.clock
@@ -282,9 +282,8 @@ export class LeaderRole {
     const syncedOffset = isCaching ? writtenOffset : this.#log.syncedOffset
     const own = { writtenOffset, syncedOffset, firstUnsyncedAcksAll: this.#acknowledgements.firstUnsyncedAcksAll }
     const next = this.#cappedByJoiningReplicas(term.highWatermark(own, this.#rules.minInSyncReplicas))
-    // Do not commit a possibly stale log tail. After the next election or restart, the tail's records would override the uploaded records.
-    if (next > this.#highWatermark.offset && this.#awaitsComparison())
-      return this.#cluster.scheduleRecheck(this.advance)
+    // The takeover may still discard the log's tail. It calls `advance` when it ends.
+    if (this.#isRecovering()) return
     if (!this.#highWatermark.advance(next)) return
     this.#acknowledgements.committed(next)
     this.#fetches.wake()

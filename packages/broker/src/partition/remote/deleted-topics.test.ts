@@ -4,6 +4,7 @@ import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { TopicImage } from '@ottla/metadata'
+import { DESCRIPTOR_NAME, formatDescriptor } from '@ottla/storage/remote'
 import { DeletedTopics } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -14,7 +15,7 @@ async function fixture(folders: readonly string[]) {
   const objects = new MemoryObjectStore()
   for (const folder of folders) await objects.put(`cluster/${folder}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
   const logger = new MemoryLogger()
-  const now = { ms: 0, isReloaded: false }
+  const now = { ms: 0, isReloaded: false, tierId: '' }
   let topicsById = new Map<string, TopicImage>()
   const deleted = new DeletedTopics({
     store: objects,
@@ -24,7 +25,12 @@ async function fixture(folders: readonly string[]) {
     hasTopic: async (id) => id === idOf('new'),
   })
   const publish = (...names: string[]): boolean => {
-    topicsById = new Map(names.map((name) => [idOf(name), { name } as TopicImage]))
+    topicsById = new Map(
+      names.map((name) => [
+        idOf(name),
+        { id: idOf(name), name, ...(now.tierId !== '' && { tierId: idOf(now.tierId) }) } as TopicImage,
+      ]),
+    )
     return deleted.publish({ topicsById, isReloaded: now.isReloaded })
   }
   const left = async () => (await objects.list('')).map(({ key }) => key.split('/')[1]!.replaceAll('_', ''))
@@ -54,6 +60,21 @@ test('retains the objects of a topic that is missing from reloaded metadata for 
   publish()
   assert.deepEqual(await sweep(), ['lost'])
   now.ms = 3 * DAY_MS
+  assert.deepEqual(await sweep(), [])
+})
+
+test('deletes the old folder when tiering is enabled again, but retains a folder that a restore has forgotten', async () => {
+  const { objects, now, publish, sweep } = await fixture(['forgotten', 'old', 'renewed', 't'].map(idOf))
+  const descriptor = { name: 't', state: 'removed', partitions: 1, replicationFactor: 1, writtenMs: 0 } as const
+  const content = formatDescriptor({ ...descriptor, topicId: idOf('t'), configs: {}, defaults: {} })
+  await objects.put(`cluster/${idOf('forgotten')}/${DESCRIPTOR_NAME}`, bytesSource(content))
+  for (now.tierId of ['old', 'renewed']) publish('t')
+  await sweep()
+  now.ms = 4 * DAY_MS
+  assert.deepEqual(await sweep(), ['forgotten', 'forgotten', 'renewed', 't'])
+  publish()
+  await sweep()
+  now.ms = 8 * DAY_MS
   assert.deepEqual(await sweep(), [])
 })
 

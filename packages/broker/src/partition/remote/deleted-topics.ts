@@ -5,22 +5,26 @@
  * because the metadata was restored from an older backup. Its objects are retained for three days, during which an operator can restore the
  * topic. The logs on disk are also retained in this case. Each controller measures the three days from when it first finds the topic
  * missing.
+ *
+ * When tiering is enabled again, a topic moves to a new folder, and the old one is deleted in the same way. But if this broker has not seen
+ * the move, the old folder is retained for as long as its topic exists, because a restore may have forgotten that it is in use.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { hasFailed, isValidKey } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
-import type { MetadataImage, Uuid } from '@ottla/metadata'
-import { ORIGIN_NAME, type TimedStore, topicIdsIn } from '@ottla/storage/remote'
+import { folderOf, type MetadataImage, type Uuid } from '@ottla/metadata'
+import { ORIGIN_NAME, readDescriptor, type TimedStore, topicIdsIn } from '@ottla/storage/remote'
+import { TopicFolders } from './topic-folders.ts'
 
 export interface DeletedTopicsOptions extends WithProbes {
-  readonly store: Pick<TimedStore, 'list' | 'delete'>
+  readonly store: Pick<TimedStore, 'list' | 'get' | 'delete'>
   readonly clock: Clock
   readonly logger: Logger
   readonly image: () => Pick<MetadataImage, 'clusterId' | 'topicsById'>
-  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
-  readonly hasTopic: (topicId: Uuid) => Promise<boolean>
+  /** Whether a topic uses the folder, or did until very recently. Rejects if that cannot be determined. */
+  readonly hasTopic: (folder: Uuid) => Promise<boolean>
 }
 
 const MISSING_MS_MAX = 3 * 24 * 3_600_000
@@ -29,6 +33,7 @@ const SEEN_MAX = 100_000
 
 export class DeletedTopics {
   readonly #options: DeletedTopicsOptions
+  readonly #folders = new TopicFolders()
   #topics: MetadataImage['topicsById'] | null = null
   /**
    * The topics that were deleted while this broker was running. They stay in this set after their objects were swept, because an upload may
@@ -44,7 +49,11 @@ export class DeletedTopics {
 
   /** Called with each image. Returns whether any topic has disappeared since the last call. */
   publish({ topicsById: topics, isReloaded }: Pick<MetadataImage, 'topicsById' | 'isReloaded'>): boolean {
-    const gone = LayeredMap.changedKeys(this.#topics ?? topics, topics).filter((id) => !topics.has(id))
+    const before = this.#topics ?? topics
+    const gone = LayeredMap.changedKeys(before, topics).flatMap((id) => {
+      const [old, now] = [before.get(id), topics.get(id)]
+      return old === undefined || (now !== undefined && folderOf(now) === folderOf(old)) ? [] : [folderOf(old)]
+    })
     this.#topics = topics
     if (!isReloaded) for (const id of gone) this.#seen.add(id)
     for (const id of this.#seen) {
@@ -67,12 +76,23 @@ export class DeletedTopics {
     for await (const topicId of topicIdsIn(store, image().clusterId)) {
       // Topic ids are never reused, and a topic is created before its objects. But the image may not contain a new topic yet, so `hasTopic`
       // is checked too.
-      const isThere = image().topicsById.has(topicId) || (await hasTopic(topicId))
+      const isThere =
+        this.#folders.topicIn(image(), topicId) !== undefined ||
+        (await hasTopic(topicId)) ||
+        (await this.#isRetained(topicId))
       if (isThere) this.#missing.delete(topicId)
       else if (this.#isDue(topicId)) await this.#deleteAll(topicId, `${prefix}${topicId}/`).catch(postpone)
       if (isOver()) return
     }
     if (failure !== null) throw failure
+  }
+
+  async #isRetained(folder: Uuid): Promise<boolean> {
+    const { store, image } = this.#options
+    if (this.#seen.has(folder)) return false
+    if (image().topicsById.has(folder)) return true
+    const found = await readDescriptor(store, `${image().clusterId}/${folder}/`)
+    return image().topicsById.has(found?.descriptor?.topicId ?? folder)
   }
 
   #isDue(topicId: Uuid): boolean {

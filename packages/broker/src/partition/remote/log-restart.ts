@@ -3,23 +3,38 @@ import { DiskError } from '@ottla/base/disk'
 import { hasFailed } from '@ottla/base/objects'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { epochsBelow, producersOf, type RemoteSegment } from '@ottla/storage/remote'
-import { nameOf, placeOf } from './remote-errors.ts'
+import { nameOf, placeOf, type RemoteErrors } from './remote-errors.ts'
+import type { RemoteParts } from './remote-parts.ts'
 import type { History, TieredPartition } from './remote-records.ts'
-import type { SearchHost } from './unlisted-segments.ts'
 
 /** See `RemoteLog`. */
-export interface RestartHost extends SearchHost {
+export interface RestartHost {
+  readonly partition: TieredPartition
+  readonly parts: RemoteParts
+  readonly errors: RemoteErrors
+  keyOf(name: string): string
   leads(leaderEpoch: number): boolean
+  assertLeads(leaderEpoch: number): void
 }
 
-/** Resets a leader's log to the end of the uploaded records, because it lacks committed records. Appends are blocked in the meantime. */
-export async function restartLog(
-  host: RestartHost,
-  { segments, history }: { readonly segments: readonly RemoteSegment[]; readonly history: History },
-  leaderEpoch: number,
-): Promise<void> {
+/** See `TakeoverPlan`. */
+interface Restart {
+  readonly segments: readonly RemoteSegment[]
+  readonly offset: number
+  readonly sharedEndOffset: number
+}
+
+/** Resets a leader's log to the end of the manifest, because it lacks committed records. The leader is recovering from now on. */
+export async function restartLog(host: RestartHost, restart: Restart, leaderEpoch: number): Promise<void> {
   const { partition, parts } = host
-  const savedTo = await saveUnverified(host, segments, leaderEpoch).catch((error) => notSaved(host, error))
+  partition.beginRecovery()
+  const last = restart.segments.at(-1)
+  const empty = { startOffset: restart.offset, epochs: [], producers: null }
+  const history = last === undefined ? empty : await historyAfter(host, restart.segments, last)
+  host.assertLeads(leaderEpoch)
+  // Without the producer state, the log would accept duplicates. The object may be restorable, so the operator decides.
+  if (history === null) throw host.errors.lastMissing(last!, host.keyOf(last!.name))
+  const savedTo = await saveTail(host, restart, leaderEpoch).catch((error) => notSaved(host, error))
   host.assertLeads(leaderEpoch)
   if ((partition.leaderRole?.producersWaiting ?? 0) > 0) {
     throw new RemoteLogError(
@@ -39,40 +54,23 @@ export async function restartLog(
   parts.probes?.reach('remote.log-restored-from-bucket')
   await partition.restartAfter(history)
   host.assertLeads(leaderEpoch)
-  host.comparison.compare(segments)
 }
 
 /**
- * Saves the records of the log that the manifest may lack, and returns the path of the copy. They are usually uncommitted or expired, but
- * they may have been acknowledged after a restore.
+ * Saves the records that differ from the uploaded ones, as a follower does before it truncates, and returns the path of the copy. Records
+ * below the first uploaded segment have expired, unless they are newer than that segment.
  */
-async function saveUnverified(
-  host: RestartHost,
-  segments: readonly RemoteSegment[],
-  leaderEpoch: number,
-): Promise<string | null> {
+async function saveTail(host: RestartHost, restart: Restart, leaderEpoch: number): Promise<string | null> {
   const { partition } = host
-  const { log, topicId, topicName, index } = partition
-  if (log.logStartOffset === log.logEndOffset) return null
-  const first = segments[0]!
-  const sharedEnd = host.comparison.sharedEndOffset(segments)
-  const unexpired = sharedEnd > first.startOffset ? sharedEnd : await firstUnexpiredOffset(partition, first)
-  const offset = Math.max(Math.min(unexpired, sharedEnd), log.logStartOffset)
+  const { log, topicId, topicName, index, rules } = partition
+  const [{ sharedEndOffset }, first] = [restart, restart.segments[0]]
+  const isBelow = first !== undefined && sharedEndOffset <= first.startOffset && !rules.isDiskless
+  const newer = isBelow ? await log.offsetForTimestamp(first.maxTimestamp + 1) : null
+  const offset = Math.max(Math.min(sharedEndOffset, newer?.offset ?? Infinity), log.logStartOffset)
+  if (offset >= log.logEndOffset) return null
   const isWanted = (): boolean => host.leads(leaderEpoch)
-  if (offset >= log.logEndOffset || !isWanted()) return null
   const reason = partition.rules.mayLoseRecords ? 'unclean-election' : 'possibly-committed'
   return await partition.truncatedRecords.save(log, { topicId, topicName, index, offset, reason, isWanted })
-}
-
-/**
- * Local records below the first uploaded segment cannot be compared. Such a record is considered expired if it may come from a backup
- * and is not newer than that segment. A diskless log is short, and its timestamps are in the object store, so all of it is saved.
- */
-async function firstUnexpiredOffset(partition: TieredPartition, first: RemoteSegment): Promise<number> {
-  const { log, rules, recoveredEndOffset } = partition
-  if (rules.isDiskless) return log.logStartOffset
-  const newer = await log.offsetForTimestamp(first.maxTimestamp + 1)
-  return Math.min(newer?.offset ?? Infinity, recoveredEndOffset)
 }
 
 /** The partition is unavailable until its records are saved, unless the topic allows unclean elections and so prefers availability. */

@@ -18,47 +18,55 @@ import {
 } from '../../testing/tiered-leader.ts'
 import type { RemoteParts } from './remote-parts.ts'
 
-test('orphaned objects of earlier leaders are quarantined for three days, and objects of later leaders are kept', async () => {
+test('an unlisted object is deleted at an age of three days, even if the leader changes', async () => {
   const objects = new MemoryObjectStore()
-  const [early, later] = [3, 9].map((leaderEpoch) =>
-    objectName({ firstOffset: 7, leaderEpoch, random: 'x', kind: 'segment' }),
-  )
-  const current = await leader(objects, { leaderEpoch: 5, segments: 2 })
-  const { fixture, remote } = current
-  await fixture.finished(remote.segments())
-  for (const name of [early!, later!]) await objects.put(`${PREFIX}${name}`, bytesSource(Buffer.from('x')))
-  for (const hours of [0, 71]) {
-    await fixture.time.run(hours * 3_600_000)
-    await current.run()
-    assert.ok((await namesIn(objects)).includes(early!))
-    assert.deepEqual([remote.stats.quarantinedObjects, remote.stats.quarantinedBytes], [1, 1])
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 5, segments: 2 })
+  await run()
+  const nameOf = (firstOffset: number, leaderEpoch: number, kind: 'segment' | 'quarantine' = 'segment') =>
+    objectName({ firstOffset, leaderEpoch, random: 'x', kind })
+  const [interrupted, beyondEnd] = [nameOf(0, 4), nameOf(7, 4)]
+  const [rejected, quarantine] = [nameOf(1, 2), nameOf(1, 3, 'quarantine')]
+  const unlisted = [interrupted, rejected, quarantine, beyondEnd]
+  for (const name of unlisted) await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
+  const { modifiedMs } = (await objects.list(PREFIX + interrupted))[0]!
+  const left: string[][] = []
+  for (const [leaderEpoch, hours] of [
+    [6, 71],
+    [7, 73],
+  ] as const) {
+    fixture.time.jumpWall(modifiedMs + hours * 3_600_000 - fixture.time.wallMs())
+    Object.assign(remote.partition, { leaderEpoch })
+    await run()
+    left.push((await namesIn(objects)).filter((name) => unlisted.includes(name)))
   }
-  const logged = fixture.logger.lines.filter(({ message }) => message.startsWith('Quarantined'))
-  assert.deepEqual(
-    logged.map(({ fields }) => fields['firstOffset']),
-    [7],
-  )
-  await fixture.time.run(3_600_000)
-  await current.run()
-  assert.equal(remote.stats.quarantinedObjects, 0)
-  const names = await namesIn(objects)
-  assert.deepEqual([names.includes(early!), names.includes(later!), names.length], [false, true, 4])
+  assert.deepEqual(left, [unlisted, [rejected, quarantine, beyondEnd]])
+  assert.deepEqual([remote.stats.quarantinedObjects, remote.stats.quarantinedBytes], [3, 3])
 })
 
-test('quarantined segments are deleted by retention.ms, but not by a start offset inherited from an earlier leader', async () => {
+test('a leader keeps the objects of later leaders', async () => {
   const objects = new MemoryObjectStore()
-  await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
-  await objects.delete([`${PREFIX}${MANIFEST_NAME}`])
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 5, segments: 2 })
+  await fixture.finished(remote.segments())
+  const later = objectName({ firstOffset: 0, leaderEpoch: 9, random: 'x', kind: 'segment' })
+  await objects.put(PREFIX + later, bytesSource(Buffer.from('x')))
+  fixture.time.jumpWall(2 ** 41)
+  await run()
+  assert.ok((await namesIn(objects)).includes(later))
+})
+
+test('unlisted segments are deleted by retention.ms, but not by a start offset inherited from an earlier leader', async () => {
   const left: number[] = []
   for (const retentionMs of [-1, 1000]) {
-    const next = await leader(objects, { leaderEpoch: 2, segments: 2 })
+    const { fixture, remote, run } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 1 })
+    await run()
+    await remote.update(() => [], 1)
     const rules = { ...RULES, retention: { ...ENDLESS, retentionMs } }
-    Object.assign(next.remote.partition, { logStartOffset: 2, knownStartOffset: 2, highWatermark: 2, rules })
-    next.fixture.time.jumpWall(2 ** 41)
-    await next.run()
-    left.push((await namesIn(objects)).filter((name) => name.endsWith('.segment')).length)
+    Object.assign(remote.partition, { leaderEpoch: 2, logStartOffset: 2, knownStartOffset: 2, rules })
+    fixture.time.jumpWall(2000)
+    await run()
+    left.push(remote.stats.quarantinedObjects)
   }
-  assert.deepEqual(left, [2, 0])
+  assert.deepEqual(left, [1, 0])
 })
 
 test('retention frees space even if the object store is too full to write a new manifest', async () => {
@@ -203,15 +211,24 @@ test('disabling tiering frees space even if the object store is too full to writ
   assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
 })
 
-test('a leader replaces a lost manifest page, without which other replicas cannot read the manifest', async () => {
+test('disabling tiering empties a full store, even if the records are still in the local log', async () => {
+  const { objects, room } = smallStore(10_000)
+  const { remote, run } = await leader(objects, { leaderEpoch: 1, segments: 3 })
+  await run()
+  assert.equal((await namesIn(objects)).length, 4)
+  room.bytesMax = (await objects.list(PREFIX)).reduce((sum, { size }) => sum + size, 0) / 2
+  Object.assign(remote.partition, { leaderEpoch: 2, rules: { ...RULES, remote: null, deletesRemote: true } })
+  await run().catch((error: Error) => assert.match(error.message, /no space/))
+  assert.deepEqual(await namesIn(objects), [MANIFEST_NAME])
+})
+
+test('a running leader stops within an hour if a manifest page is lost, which other replicas need', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, run } = await leader(objects, { leaderEpoch: 1, segments: 8 })
   await run()
-  const { segments, chapters } = await manifestIn(objects)
-  await objects.delete([PREFIX + chapters[1]!.name])
+  await objects.delete([PREFIX + (await manifestIn(objects)).chapters[1]!.name])
   await fixture.time.run(3_600_000)
-  await run()
-  assert.deepEqual((await manifestIn(objects)).segments, segments)
+  await assert.rejects(run(), /page is missing.*: run "ottla bucket rebuild/)
 })
 
 /** Makes the store reject all writes after the next `count`, as if other partitions had filled it. */

@@ -4,16 +4,18 @@
  * The partition's start offset advances durably, the segment is removed from the manifest, and then its object is deleted. So a crash
  * between two steps leaves at most an unlisted object.
  *
- * Only retention, DeleteRecords and disabling tiering delete a segment immediately. Any other unlisted object is quarantined first
- * (quarantine.ts). An object's name contains the leader epoch in which it was created, so a leader never touches the objects of a later
- * leader.
+ * Only retention, DeleteRecords and disabling tiering delete a segment immediately. Any other unlisted object is usually an interrupted
+ * upload. It is deleted once it is three days old and the manifest has passed its first offset. An object's name contains the leader epoch
+ * in which it was created, so a leader never touches the objects of a later leader.
  */
 import { assert } from '@ottla/base'
-import { hasFailed } from '@ottla/base/objects'
-import { parseObjectName, type RemoteSegment, segmentInName, segmentsFrom } from '@ottla/storage/remote'
-import { type NamedObject, offsetsOf } from './quarantine.ts'
+import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
+import { parseObjectName, type RemoteSegment, rejectedFrom, segmentInName, segmentsFrom } from '@ottla/storage/remote'
+import { placeOf } from './remote-errors.ts'
 import type { RemoteLog } from './remote-log.ts'
 
+/** The age, by the store's modification time, at which an unlisted object is deleted. */
+const UNLISTED_MS_MAX = 3 * 24 * 3_600_000
 /** A leader scans for orphaned objects when its epoch begins, after a failure, and at this interval. */
 const SCAN_INTERVAL_MS = 3_600_000
 
@@ -60,7 +62,7 @@ export class ObjectCleaner {
 
   /**
    * Removes the records below `offset` from the manifest, and deletes their objects. This is not left to the orphan scan, which deletes
-   * nothing in a full store, and quarantines the objects after a leader change.
+   * nothing in a full store, and runs only once an hour.
    */
   async deleteBelow(offset: number, leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
@@ -84,13 +86,12 @@ export class ObjectCleaner {
 
   /**
    * Writes the start offset to a manifest that lists no segments. Otherwise a recovery from the object store would serve the deleted
-   * records of a quarantined upload.
+   * records of an unlisted upload.
    */
   async #recordStart(leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
-    const { partition, knownSegments, quarantine, inheritedStartOffset, recordedEndOffset } = this.#remote
-    if (knownSegments?.length !== 0 || quarantine.size.objects === 0) return
-    if (partition.logStartOffset <= Math.max(recordedEndOffset, inheritedStartOffset)) return
+    const { partition, knownSegments, unlisted, recordedEndOffset } = this.#remote
+    if (knownSegments?.length !== 0 || unlisted.objects === 0 || partition.logStartOffset <= recordedEndOffset) return
     await this.#remote.update((segments) => segments, leaderEpoch)
   }
 
@@ -99,8 +100,11 @@ export class ObjectCleaner {
    * Only segments that no electable replica needs are deleted, which is safe regardless of which leader wrote the manifest last.
    */
   async #freeSpace(): Promise<void> {
-    const { logStartOffset, lowWatermark } = this.#remote.partition
-    await this.#delete(namesBelow(this.#remote.foundSegments ?? [], Math.min(logStartOffset, lowWatermark)))
+    const { logStartOffset, lowWatermark, rules } = this.#remote.partition
+    // No replica needs a folder in which tiering is never enabled again.
+    const isAbandoned = rules.remote === null && this.#remote.parts.hasTierIds()
+    const offset = isAbandoned ? Infinity : Math.min(logStartOffset, lowWatermark)
+    await this.#delete(namesBelow(this.#remote.foundSegments ?? [], offset))
     await this.#remote.segments()
   }
 
@@ -118,47 +122,66 @@ export class ObjectCleaner {
     }
   }
 
-  /** Finds the objects that the manifest does not list, and deletes or quarantines them. */
+  /** Finds the objects that the manifest does not list, and deletes those that are due. */
   async #scanOrphans(leaderEpoch: number): Promise<void> {
-    const { clock, probes, logger } = this.#remote.parts
-    const { quarantine, partition } = this.#remote
+    const { clock, probes } = this.#remote.parts
     const nowMs = clock.monotonicMs()
     const intervalMs = probes?.knob('remote.orphan-scan-interval-ms') ?? SCAN_INTERVAL_MS
     const isClean = this.#scanned?.leaderEpoch === leaderEpoch && nowMs - this.#scanned.atMs < intervalMs
     if (isClean && !probes?.buggify('remote.early-orphan-scan')) return
-    const isDue = ({ key }: NamedObject): boolean => this.#isDeleted(key) || quarantine.hasExpired(key)
-    const held: NamedObject[] = []
-    let isFenced = false
+    let orphans: readonly ObjectEntry[] = []
     // The leader caches the manifest pages, so only a listing shows that one is lost.
     const unseen = new Set(this.#remote.chapterNames)
     for await (const page of this.#remote.list()) {
       for (const { key } of page) unseen.delete(key)
-      if (this.#unlisted(page, leaderEpoch).some(isDue)) {
-        probes?.reach('remote.orphans-listed')
-        // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
-        if (!isFenced) await this.#remote.update((segments) => segments, leaderEpoch)
-        isFenced = true
-      }
-      const unlisted = this.#unlisted(page, leaderEpoch)
-      const due = new Set(isFenced ? unlisted.filter(isDue).map(({ key }) => key) : [])
-      held.push(...unlisted.filter(({ key }) => !due.has(key)))
-      await this.#delete([...due])
-      const expired = [...due].filter((name) => quarantine.hasExpired(name))
-      if (expired.length === 0) continue
-      const fields = { topic: partition.topicName, partition: partition.index, objects: expired.length }
-      logger.info('Deleted quarantined objects', {
-        event: 'tiering.quarantined-objects-deleted',
-        ...fields,
-        ...offsetsOf(expired),
-      })
+      orphans = orphans.concat(this.#unlisted(page, leaderEpoch))
     }
-    this.#remote.assertLeads(leaderEpoch)
-    quarantine.hold(held)
-    await this.#remote.replacePages(unseen, leaderEpoch)
+    if (unseen.size > 0) await this.#remote.takeOverAgain()
+    const quarantines = orphans.map(({ key }) => key).filter((name) => parseObjectName(name)!.kind === 'quarantine')
+    const rejected = new Set(orphans.map(({ key }) => key).filter((name) => isRejected(name, quarantines)))
+    const isDue = (object: ObjectEntry): boolean => this.#isDeleted(object.key) || this.#hasAged(object, rejected)
+    if (orphans.some(isDue)) {
+      probes?.reach('remote.orphans-listed')
+      // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
+      await this.#remote.update((segments) => segments, leaderEpoch)
+      const { due = [], kept = [] } = Object.groupBy(this.#unlisted(orphans, leaderEpoch), (one) =>
+        isDue(one) ? 'due' : 'kept',
+      )
+      await this.#deleteOrphans(due.map(({ key }) => key))
+      orphans = kept
+    }
+    const bytes = orphans.reduce((sum, { size }) => sum + size, 0)
+    this.#remote.unlisted = { leaderEpoch, objects: orphans.length, bytes }
     this.#scanned = { leaderEpoch, atMs: nowMs }
   }
 
-  #unlisted(page: readonly NamedObject[], leaderEpoch: number): readonly NamedObject[] {
+  async #deleteOrphans(names: readonly string[]): Promise<void> {
+    const aged = names.filter((name) => !this.#isDeleted(name))
+    await this.#delete(names)
+    if (aged.length === 0) return
+    this.#remote.parts.logger.info('Deleted old objects that the manifest does not list', {
+      event: 'tiering.quarantined-objects-deleted',
+      ...placeOf(this.#remote.partition),
+      objects: aged.length,
+      firstOffset: parseObjectName(aged[0]!)!.firstOffset,
+    })
+  }
+
+  /**
+   * An object beyond the manifest's end stays, because a rolled-back manifest may have listed it. The segments that a `quarantine` object
+   * has rejected were once listed, so their age says nothing, and they stay too.
+   */
+  #hasAged({ key, modifiedMs }: ObjectEntry, rejected: ReadonlySet<string>): boolean {
+    const { parts, recordedEndOffset } = this.#remote
+    const { kind, firstOffset } = parseObjectName(key)!
+    const isBeyondEnd = (segmentInName(key)?.startOffset ?? firstOffset) >= recordedEndOffset
+    if (kind === 'quarantine' ? rejected.size > 0 : isBeyondEnd || rejected.has(key)) return false
+    return (
+      parts.clock.wallMs() - modifiedMs >= (parts.probes?.knob('remote.orphan-scan-interval-ms') ?? UNLISTED_MS_MAX)
+    )
+  }
+
+  #unlisted(page: readonly ObjectEntry[], leaderEpoch: number): readonly ObjectEntry[] {
     // The segment list is authoritative only while this broker leads in the epoch in which it read the list.
     this.#remote.assertLeads(leaderEpoch)
     const known = this.#remote.knownSegments
@@ -175,16 +198,21 @@ export class ObjectCleaner {
 
   /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A manifest page has no records. */
   #isDeleted(name: string): boolean {
-    const { partition, parts } = this.#remote
+    const { partition, parts, inheritedStartOffset } = this.#remote
     const { remote, retention } = partition.rules
     if (remote === null || parseObjectName(name)?.kind === 'chapter') return true
     const segment = segmentInName(name)
     if (segment === null || segment.endOffset > partition.logStartOffset) return false
-    // Objects also expire by retention, because the quarantine restarts with each leader epoch and so may never end.
     const isExpired =
       retention.retentionMs >= 0 && parts.clock.wallMs() - segment.retentionTimeMs > retention.retentionMs
-    return isExpired || segment.endOffset > this.#remote.inheritedStartOffset
+    // The inherited start offset may come from a rebuild, and so does not prove a deletion.
+    return isExpired || segment.endOffset > inheritedStartOffset
   }
+}
+
+function isRejected(name: string, quarantines: readonly string[]): boolean {
+  const endOffset = segmentInName(name)?.endOffset ?? Infinity
+  return parseObjectName(name)!.kind === 'segment' && rejectedFrom(name, quarantines) < endOffset
 }
 
 /** An object is listed twice if a leader has truncated its entry, and a later leader has recovered the rest. */

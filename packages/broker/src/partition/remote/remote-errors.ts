@@ -25,14 +25,33 @@ const MISSING =
 const LAST_MISSING =
   'A partition is unavailable: its log is behind the object store, and the last remote segment is missing. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost"'
 
-const NEEDS_REBUILD =
-  'A partition is unavailable: its log is behind the object store, its manifest is lost or stale, and the leader cannot identify the segment objects starting at firstOffset. Run "ottla bucket verify" and "ottla bucket rebuild"'
+const PROBLEMS = {
+  missing: 'is missing',
+  corrupt: 'is corrupt',
+  outdated: 'is older than its objects',
+  conflict: "lists other records than the leader's log",
+} as const
 
 const UNSAVED =
   'A partition is unavailable: its leader cannot back up the local records that diverge from the object store before truncating them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
 
 /** Some offsets of the partition are in neither tier. */
 export class GapError extends RemoteLogError {}
+
+/** The partition's tiering has stopped until an operator acts. */
+export class StoppedError extends RemoteLogError {
+  readonly problem: keyof typeof PROBLEMS | 'last segment'
+  readonly missingOffsets: number
+
+  constructor(
+    message: string,
+    { problem, missingOffsets = 0 }: Pick<StoppedError, 'problem'> & { missingOffsets?: number },
+  ) {
+    super(message)
+    this.problem = problem
+    this.missingOffsets = missingOffsets
+  }
+}
 
 export class RemoteErrors {
   readonly #partition: TieredPartition
@@ -64,17 +83,27 @@ export class RemoteErrors {
   /** Logs that the leader cannot read the producer state that it needs to reset its log, and returns the error for the caller. */
   lastMissing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
     this.#report('error', LAST_MISSING, { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key })
-    return new RemoteLogError(
+    return new StoppedError(
       `"${nameOf(this.#partition)}" is unavailable because the remote segment for offsets ${firstOffset} to ${endOffset - 1} is missing: restore it, or run "ottla bucket rebuild --skip-lost"`,
+      { problem: 'last segment', missingOffsets: endOffset - firstOffset },
     )
   }
 
-  /** Logs that the leader cannot determine which records its log lacks, and returns the error for the caller. */
-  needsRebuild({ firstOffset }: { readonly firstOffset: number }): RemoteLogError {
-    this.#report('error', NEEDS_REBUILD, { event: 'tiering.log-restart-blocked', firstOffset })
-    return new RemoteLogError(
-      `"${nameOf(this.#partition)}" is unavailable because its manifest does not list the objects starting at offset ${firstOffset}: run "ottla bucket rebuild"`,
-    )
+  /** Logs that the leader cannot take over the manifest, with the command that resolves it, and returns the error for the caller. */
+  stopped(
+    problem: keyof typeof PROBLEMS,
+    details: { readonly firstOffset: number } | { readonly error: Error },
+  ): StoppedError {
+    const { topicName, index, isRecovering } = this.#partition
+    this.#parts.probes?.reach('manifest.stopped')
+    const discard = problem === 'conflict' && 'firstOffset' in details ? ` --discard-from ${details.firstOffset}` : ''
+    const remedy = `ottla bucket rebuild STORE --topic ${topicName} --partition ${index}${discard}`
+    const effect = isRecovering ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
+    const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy"`
+    this.#report('error', message, { event: 'tiering.stopped', problem, ...details, remedy })
+    const name = nameOf(this.#partition)
+    const cause = 'error' in details ? ` (${details.error.message})` : ''
+    return new StoppedError(`The manifest of "${name}" ${PROBLEMS[problem]}${cause}: run "${remedy}"`, { problem })
   }
 
   /** Logs that the leader cannot save the records that it must discard, and returns the error for the caller. */

@@ -53,30 +53,53 @@ test('after a lost response to a manifest write, does not retry the write and re
   assert.equal((await namesIn(objects)).length, 4)
 })
 
-test('a leader with an empty log drops manifest entries of segments that were deleted while the store was full', async () => {
+test('a leader with an empty log stays unavailable if the last listed segment is missing', async () => {
   const objects = new MemoryObjectStore()
-  const earlier = await leader(objects, { leaderEpoch: 1, segments: 3 })
-  await earlier.run()
-  const segments = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))
-  await objects.delete(segments.map((name) => `${PREFIX}${name}`))
-  const empty = await leader(objects, { leaderEpoch: 2, segments: -1 })
-  assert.equal(empty.remote.partition.log.logEndOffset, 0)
-  await empty.run()
-  assert.deepEqual((await manifestIn(objects)).segments, [])
+  await (await leader(objects, { leaderEpoch: 1, segments: 3 })).run()
+  await objects.delete((await manifestIn(objects)).segments.map(({ name }) => PREFIX + name))
+  const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: -1 })
+  await assert.rejects(run(), /offsets 2 to 2 is missing: restore it, or run "ottla bucket rebuild --skip-lost"/)
+  assert.ok(remote.partition.isRecovering)
 })
 
-for (const damage of ['lost', 'outdated'] as const) {
+async function contentOf(objects: ObjectStore): Promise<Buffer | null> {
+  const found = await objects.get(PREFIX + MANIFEST_NAME, { position: 0, bytesMax: 100_000 }).catch(() => null)
+  return found?.content ?? null
+}
+
+for (const problem of ['missing', 'outdated', 'corrupt'] as const) {
   for (const occasion of ['its next upload', 'its periodic check', 'a takeover'] as const) {
-    test(`a leader rebuilds a manifest that is ${damage} at ${occasion}`, async () => {
+    test(`a leader stops at ${occasion} if the manifest is ${problem}, changes nothing, and resumes after the repair`, async () => {
       const objects = new MemoryObjectStore()
       const current = await uploaded(objects)
-      const { segments } = await manifestIn(objects)
-      if (damage === 'lost') await objects.delete([PREFIX + MANIFEST_NAME])
-      else await objects.put(PREFIX + MANIFEST_NAME, bytesSource(current.older))
+      const { fixture, remote, run, read } = current
+      const [intact, { segments }, names] = [
+        await contentOf(objects),
+        await manifestIn(objects),
+        await namesIn(objects),
+      ]
+      const damaged = { missing: null, outdated: current.older, corrupt: Buffer.from('{\n') }[problem]
+      if (damaged === null) await objects.delete([PREFIX + MANIFEST_NAME])
+      else await objects.put(PREFIX + MANIFEST_NAME, bytesSource(damaged))
       if (occasion === 'its next upload') await appendOne(current)
-      if (occasion === 'its periodic check') await current.fixture.time.run(600_000)
-      if (occasion === 'a takeover') Object.assign(current.remote.partition, { leaderEpoch: 2 })
-      await current.run()
+      if (occasion === 'its periodic check') await fixture.time.run(600_000)
+      if (occasion === 'a takeover') Object.assign(remote.partition, { leaderEpoch: 2 })
+      for (const days of [0, 4]) {
+        await fixture.time.run(days * 86_400_000)
+        await assert.rejects(run(), /run "ottla bucket rebuild STORE --topic t --partition 0"/)
+      }
+      assert.deepEqual(await contentOf(objects), damaged)
+      assert.ok(new Set(await namesIn(objects)).isSupersetOf(new Set(names.slice(0, -1))))
+      assert.ok(
+        fixture.logger.lines.some(
+          ({ fields }) => fields['event'] === 'tiering.stopped' && fields['problem'] === problem,
+        ),
+      )
+      const lease = await fixture.finished(read(2))
+      assert.ok(lease.bytes > 0, 'The leader still serves the segments that it knew')
+      lease.release()
+      await objects.put(PREFIX + MANIFEST_NAME, bytesSource(intact!))
+      await run()
       assert.deepEqual((await manifestIn(objects)).segments.slice(0, 3), segments)
     })
   }
@@ -86,14 +109,17 @@ test('a gap between the tiers is reported to readers and operators, and suspends
   const objects = new MemoryObjectStore()
   const { fixture, remote, run, read, older } = await uploaded(objects)
   await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
-  await objects.delete([PREFIX + (await namesIn(objects))[1]])
+  await objects.delete([PREFIX + (await namesIn(objects))[2]])
   const names = await namesIn(objects)
-  Object.assign(remote.partition, { leaderEpoch: 2 })
+  Object.assign(remote.partition, { leaderEpoch: 2, isRecovering: true })
   for (const days of [0, 4]) {
     await fixture.time.run(days * 86_400_000)
     await assert.rejects(run(), /covers offsets 1 to 2/)
   }
-  assert.deepEqual([await namesIn(objects), remote.stats.missingOffsets], [names, 2])
+  assert.deepEqual(
+    [await namesIn(objects), remote.stats.missingOffsets, remote.partition.isRecovering],
+    [names, 2, false],
+  )
   assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 1))
   ;(await fixture.finished(read(0))).release()
   await assert.rejects(fixture.finished(read(1)), RemoteLogError)
@@ -102,7 +128,7 @@ test('a gap between the tiers is reported to readers and operators, and suspends
   assert.deepEqual([await namesIn(objects), remote.stats.missingOffsets], [[MANIFEST_NAME], 0])
 })
 
-test('no segment is lost when the manifest is rolled back to any earlier version', async () => {
+test('no object is deleted when the manifest is rolled back to any earlier version', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
     const objects = new MemoryObjectStore()
@@ -113,38 +139,18 @@ test('no segment is lost when the manifest is rolled back to any earlier version
     while (versions.length < count) {
       await appendOne(current)
       await current.run()
-      versions.push((await objects.get(PREFIX + MANIFEST_NAME, { position: 0, bytesMax: 100_000 })).content)
+      versions.push((await contentOf(objects))!)
     }
-    const { segments } = await manifestIn(objects)
+    const names = await namesIn(objects)
     while (partition.log.logStartOffset < count)
       await current.fixture.finished(partition.log.changes.removeOldest(count))
     await objects.put(PREFIX + MANIFEST_NAME, bytesSource(versions[random.below(count - 1)]!))
     if (random.below(2) === 0) Object.assign(partition, { leaderEpoch: 2 })
     else await current.fixture.time.run(600_000)
-    await current.run()
-    assert.deepEqual((await manifestIn(objects)).segments, segments)
+    current.fixture.time.jumpWall(2 ** 41)
+    await assert.rejects(current.run(), /ottla bucket (rebuild|verify)/)
+    assert.deepEqual(await namesIn(objects), names)
   })
-})
-
-test('re-uploads segments that were deleted when tiering was disabled, even if a stale manifest still lists them', async () => {
-  const objects = new MemoryObjectStore()
-  await (await leader(objects, { leaderEpoch: 1, segments: 3 })).run()
-  await objects.delete((await manifestIn(objects)).segments.map(({ name }) => PREFIX + name))
-  const current = await leader(objects, { leaderEpoch: 2, segments: 3 })
-  assert.equal(await current.fixture.finished(current.remote.copiedEndOffset()), 0)
-  await current.run()
-  const listed = (await manifestIn(objects)).segments.map(({ name }) => name)
-  assert.deepEqual([listed.length, await namesIn(objects)], [3, [...listed, MANIFEST_NAME]])
-})
-
-test('a leader with an unknown start offset retains an intact segment that lies between two missing segments', async () => {
-  const objects = new MemoryObjectStore()
-  await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
-  const names = (await namesIn(objects)).filter((name) => name.endsWith('.segment'))
-  await objects.delete([PREFIX + names[0], PREFIX + names[2]])
-  const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 4 })
-  Object.assign(remote.partition, { knownStartOffset: null })
-  assert.equal((await fixture.finished(remote.segments()))[0]!.startOffset, 1)
 })
 
 test('a leader needs a higher epoch than all objects, even if the manifest is lost', async () => {
@@ -171,12 +177,13 @@ for (const fault of ['an object is missing', 'the object names use a legacy form
       await objects.delete([PREFIX + names[3]])
     }
     const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 0 })
-    remote.comparison.markUnverified()
-    remote.comparison.elected()
-    await assert.rejects(run(), /starting at offset 2: run "ottla bucket rebuild"/)
+    remote.partition.beginRecovery()
+    await assert.rejects(run(), /is missing: run "ottla bucket rebuild/)
     await fixture.time.run(60_000)
-    assert.ok(remote.comparison.blocksAppends())
-    assert.ok(fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['firstOffset'] === 2))
+    assert.ok(remote.partition.isRecovering)
+    assert.ok(
+      fixture.logger.lines.some(({ level, fields }) => level === 'error' && fields['event'] === 'tiering.stopped'),
+    )
   })
 }
 
@@ -193,16 +200,46 @@ test('a takeover lists only the newest objects of a long partition, even after a
   assert.deepEqual(starts, [PREFIX + segments[19]!.name, PREFIX + MANIFEST_NAME])
 })
 
-test('a leader whose log is behind the manifest blocks appends while it cannot list the objects', async (t) => {
+for (const [request, failure, isRecovering] of [
+  ['get', 'unavailable', true],
+  ['list', 'unavailable', true],
+  ['put', 'unavailable', true],
+  ['get', 'denied', true],
+  ['put', 'denied', false],
+  ['put', 'full', false],
+] as const) {
+  test(`a leader ${isRecovering ? 'keeps recovering' : 'serves'} if ${request} fails as ${failure}`, async (t) => {
+    const objects = new MemoryObjectStore()
+    await (await leader(objects, { leaderEpoch: 1, segments: 2 })).run()
+    t.mock.method(objects, request, () => Promise.reject(new ObjectStoreError('No', failure)))
+    const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 2 })
+    remote.partition.beginRecovery()
+    await assert.rejects(run(), { failure })
+    await fixture.time.run(60_000)
+    assert.equal(remote.partition.isRecovering, isRecovering)
+  })
+}
+
+test('a recovering leader continues after a segment that the deposed leader lists during the takeover', async (t) => {
   const objects = new MemoryObjectStore()
-  await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
-  t.mock.method(objects, 'list', () => Promise.reject(new ObjectStoreError('Slow down', 'unavailable')))
-  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
-  remote.comparison.markUnverified()
-  remote.comparison.elected()
-  await assert.rejects(run(), { failure: 'unavailable' })
-  await fixture.time.run(60_000)
-  assert.ok(remote.comparison.blocksAppends())
+  const deposed = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await deposed.run()
+  await appendOne(deposed)
+  await appendOne(deposed)
+  const { remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
+  remote.partition.beginRecovery()
+  const put = objects.put.bind(objects)
+  const late = async (...parameters: Parameters<typeof put>) => {
+    await deposed.run()
+    return await put(...parameters)
+  }
+  t.mock.method(objects, 'put', late, { times: 1 })
+  const restart = t.mock.method(remote.partition, 'restartAfter', async () => {})
+  await run()
+  assert.deepEqual(
+    restart.mock.calls.map(({ arguments: [history] }) => history!.startOffset),
+    [3],
+  )
 })
 
 for (const request of ['get', 'list'] as const) {
@@ -210,9 +247,8 @@ for (const request of ['get', 'list'] as const) {
     const objects = new MemoryObjectStore()
     const earlier = await leader(objects, { leaderEpoch: 1, segments: 6 })
     await earlier.run()
-    if (request === 'list') await earlier.remote.update((all) => all.slice(0, 1), earlier.remote.partition.leaderEpoch)
-    const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 1 })
-    fixture.append(remote.partition.log, { leaderEpoch: 2 })
+    const { fixture, remote } = await leader(objects, { leaderEpoch: 2, segments: 6 })
+    remote.partition.beginRecovery()
     const [sent, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const original: (...parameters: never[]) => Promise<unknown> = objects[request].bind(objects)
     const slow = async (...parameters: never[]) => {
@@ -222,10 +258,9 @@ for (const request of ['get', 'list'] as const) {
       return response
     }
     t.mock.method(objects, request, slow, { times: 1 })
-    remote.comparison.elected()
     const stale = assert.rejects(remote.segments(), RemoteLogError)
     await sent.promise
-    // The response arrives after the next takeover has compared the log, and before it has written the manifest.
+    // The response arrives after the next takeover has read the manifest, and before it has written the manifest.
     const put = objects.put.bind(objects)
     t.mock.method(objects, 'put', async (...parameters: Parameters<typeof put>) => {
       released.resolve()
@@ -233,9 +268,8 @@ for (const request of ['get', 'list'] as const) {
       return await put(...parameters)
     })
     Object.assign(remote.partition, { leaderEpoch: 3 })
-    remote.comparison.elected()
     await fixture.finished(remote.segments())
-    assert.ok(!remote.comparison.blocksAppends())
+    assert.ok(!remote.partition.isRecovering)
   })
 }
 
@@ -272,52 +306,12 @@ test('a manifest that a follower requested before tiering was disabled does not 
   await assert.rejects(fixture.finished(copied), RemoteLogError)
 })
 
-for (const damage of ['lost', 'outdated'] as const) {
-  test(`an idle leader retries the rebuild of a manifest that is ${damage}`, async (t) => {
-    const objects = new MemoryObjectStore()
-    const { fixture, run, older } = await uploaded(objects)
-    const { segments } = await manifestIn(objects)
-    if (damage === 'lost') await objects.delete([PREFIX + MANIFEST_NAME])
-    else await objects.put(PREFIX + MANIFEST_NAME, bytesSource(older))
-    await fixture.time.run(600_000)
-    const put = t.mock.method(objects, 'put', () => Promise.reject(new ObjectStoreError('Slow down', 'unavailable')))
-    await assert.rejects(run(), { failure: 'unavailable' })
-    put.mock.restore()
-    await run()
-    assert.deepEqual((await manifestIn(objects)).segments, segments)
-  })
-}
-
-test('retries of a takeover store and log one quarantine object', async () => {
+test('a leader stops if the manifest lists other records than its log, and names the offset to discard', async () => {
   const objects = new MemoryObjectStore()
   await (await leader(objects, { leaderEpoch: 1, segments: 4 })).run()
-  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 1 })
+  const [before, names] = [await contentOf(objects), await namesIn(objects)]
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 3, segments: 1 })
   fixture.append(remote.partition.log, { leaderEpoch: 2 })
-  const put = objects.put.bind(objects)
-  objects.put = async (key, source, options) => {
-    if (key.endsWith(MANIFEST_NAME)) throw new ObjectStoreError('Access denied', 'denied')
-    return await put(key, source, options)
-  }
-  for (let count = 0; count < 5; count++) await assert.rejects(run(), { failure: 'denied' })
-  assert.equal((await namesIn(objects)).filter((name) => name.endsWith('.quarantine')).length, 1)
-  assert.equal(fixture.logger.lines.filter(({ fields }) => fields['event'] === 'manifest.diverged').length, 1)
-})
-
-test('no segment is lost if a manifest with pages is restored after a leader has uploaded some records again', async () => {
-  const objects = new MemoryObjectStore()
-  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 6 })
-  await run()
-  const backup = new Map<string, Buffer>()
-  for (const { key } of await objects.list(PREFIX)) {
-    backup.set(key, (await objects.get(key, { position: 0, bytesMax: 10_000 })).content)
-  }
-  await objects.delete([PREFIX + MANIFEST_NAME])
-  Object.assign(remote.partition, { leaderEpoch: 2, lastStableOffset: 2 })
-  await run()
-  for (const [key, content] of backup) await objects.put(key, bytesSource(content))
-  await fixture.time.run(600_000)
-  await run()
-  const { segments } = await manifestIn(objects)
-  assert.equal(segments[0]!.startOffset, 0)
-  assert.deepEqual(segments, remote.knownSegments)
+  await assert.rejects(run(), /--partition 0 --discard-from 2"/)
+  assert.deepEqual([await contentOf(objects), await namesIn(objects)], [before, names])
 })

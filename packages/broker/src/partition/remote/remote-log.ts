@@ -2,40 +2,40 @@
  * Tracks which segments of one partition are in the object store. The leader adds and removes them (remote-writer.ts), and all replicas
  * read them (remote-reader.ts).
  *
- * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each replica reads it on demand. The manifest is valid only if
- * the current leader has written it or taken it over by writing its own epoch, because an earlier leader's uploads may differ from this
- * leader's records. Each writer has its own leader epoch, so the epoch in the manifest fences all earlier writers.
+ * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each leader takes it over by writing its own epoch, which
+ * fences all earlier writers. takeover.ts decides whether it may. This class holds the resulting state, which ends with the leader epoch.
  */
-import { assert, randomUuid } from '@ottla/base'
-import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
+import { randomUuid } from '@ottla/base'
+import { hasFailed, type ObjectEntry, ObjectStoreError } from '@ottla/base/objects'
 import { RemoteLogError } from '@ottla/storage'
 import {
   coveredEndOffset,
   ManifestError,
   ManifestObjects,
   type ManifestPage,
-  MissingPageError,
+  manifestEndOffset,
+  parseObjectName,
   type RemoteSegment,
   type StoredManifest,
   segmentFrom,
+  segmentInName,
   segmentsBelow,
+  sharedEndOffset,
 } from '@ottla/storage/remote'
-import { LogComparison } from './log-comparison.ts'
-import { historyAfter } from './log-restart.ts'
-import { type Found, ManifestReconciler } from './manifest-reconciler.ts'
-import { ManifestRepair } from './manifest-repair.ts'
-import { type NamedObject, Quarantine } from './quarantine.ts'
-import { firstDifferentOffset } from './record-comparison.ts'
-import { GapError, nameOf, RemoteErrors } from './remote-errors.ts'
+import { historyAfter, restartLog } from './log-restart.ts'
+import { GapError, nameOf, RemoteErrors, StoppedError } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import { FOLLOWER_AGE_MS_MAX, RemoteReader } from './remote-reader.ts'
 import type { History, RemoteMetrics, RemoteRecords, TieredPartition } from './remote-records.ts'
 import { RemoteSizes, RemoteTraffic } from './remote-stats.ts'
-import { findUploaded } from './unlisted-segments.ts'
+import { planTakeover } from './takeover.ts'
+import { gatherFacts, summaryOf } from './takeover-facts.ts'
 
 const WRITE_ATTEMPTS_MAX = 3
+/** The minimum interval between the takeovers that requests trigger. */
+const RETRY_MS = 1000
 
-/** This replica's view of the manifest. */
+/** A manifest that this replica has read or written. */
 interface View {
   readonly segments: readonly RemoteSegment[]
   readonly chapters: readonly ManifestPage[]
@@ -43,12 +43,21 @@ interface View {
   readonly startOffset: number
   /** The version of the manifest object; null if there is none. */
   readonly version: string | null
-  /** The leader epoch in which the view is valid. */
-  readonly leaderEpoch: number
-  readonly readMs: number
-  /** Whether the leader has yet to write this view, which may differ from the stored manifest. */
-  readonly isDirty?: boolean
 }
+
+interface State {
+  /**
+   * - `current`: the leader of `leaderEpoch` has written the manifest.
+   * - `unfenced`: this leader's log agrees with the manifest, but it has not written its epoch, so an earlier leader may still add to it.
+   * - `stopped`: the manifest needs an operator. The view has the segments that this leader can still serve.
+   */
+  readonly kind: 'current' | 'unfenced' | 'stopped'
+  readonly leaderEpoch: number
+  readonly view: View
+  readonly sinceMs: number
+}
+
+const NO_MANIFEST: View = { segments: [], chapters: [], startOffset: 0, version: null }
 
 export class RemoteLog implements RemoteRecords {
   readonly partition: TieredPartition
@@ -56,86 +65,91 @@ export class RemoteLog implements RemoteRecords {
   readonly traffic = new RemoteTraffic()
   readonly reader: RemoteReader
   readonly errors: RemoteErrors
-  readonly comparison: LogComparison
-  readonly quarantine: Quarantine
-  readonly #sizes = new RemoteSizes()
-  readonly #manifests: ManifestObjects
-  readonly #repair: ManifestRepair
-  readonly #reconciler: ManifestReconciler
-  /** The prefix of the `write` field in each manifest that this instance has written. */
-  readonly #writerId: string
-  #isClosed = false
-  /** The last leader epoch in which the objects were listed because the manifest is corrupt. */
-  #searchedEpoch = -1
-  /**
-   * The start offset of the segment list when this leader took it over. An earlier leader may only have inferred this offset, so it does
-   * not prove that the records below it were deleted.
-   */
-  inheritedStartOffset = 0
-  #view: View | null = null
-  /** The view that a leader uses while it cannot write the manifest. It is sufficient for reads. */
-  #unwritten: View | null = null
   /** The writer's last error. */
   lastError: Error | null = null
+  /** The manifest's start offset when this leader read it. */
+  inheritedStartOffset = 0
+  /** The unlisted objects that the last scan has left (object-cleaner.ts). */
+  unlisted = { leaderEpoch: -1, objects: 0, bytes: 0 }
+  readonly #folder: string
+  readonly #sizes = new RemoteSizes()
+  readonly #manifests: ManifestObjects
+  /** Writes the takeover of a recovering leader. It changes no entry and adds no page, and so does not wait for the lease. */
+  readonly #claims: ManifestObjects
+  /** The prefix of the `write` field in each manifest that this instance has written. */
+  readonly #writerId: string
+  /** The last leader epoch that this instance has written to the manifest, or tried to. */
+  #claimedEpoch = -1
+  #isClosed = false
+  #state: State | null = null
   #loading: { readonly leaderEpoch: number; readonly view: Promise<View> } | null = null
+  #failed = { leaderEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
 
   constructor(partition: TieredPartition, parts: RemoteParts) {
     this.partition = partition
     this.parts = parts
-    this.#manifests = new ManifestObjects({ ...parts, keyOf: (name) => this.keyOf(name) })
-    this.#repair = new ManifestRepair(this, this.#manifests)
+    this.#folder = partition.rules.tierId ?? partition.topicId
+    const keyOf = (name: string): string => this.keyOf(name)
+    this.#manifests = new ManifestObjects({ ...parts, keyOf })
+    this.#claims = new ManifestObjects({ ...parts, keyOf, store: parts.claimStore, segmentsPerPage: () => Infinity })
     this.errors = new RemoteErrors(partition, parts)
     this.reader = new RemoteReader(this)
     this.#writerId = randomUuid(parts.random)
-    this.#reconciler = new ManifestReconciler(this, { repair: this.#repair, writerId: this.#writerId })
-    this.comparison = new LogComparison(partition, parts)
-    this.quarantine = new Quarantine(partition, parts)
   }
 
   close(): void {
     this.#isClosed = true
   }
 
-  /** The cached segment list. Null if this replica has none that is valid in this leader epoch. */
+  get #now(): State | null {
+    return this.#state?.leaderEpoch === this.partition.leaderEpoch ? this.#state : null
+  }
+
+  /** The cached segment list. Null unless the current leader has written it. */
   get knownSegments(): readonly RemoteSegment[] | null {
-    return this.#view?.leaderEpoch === this.partition.leaderEpoch ? this.#view.segments : null
+    return this.#now?.kind === 'current' ? this.#now.view.segments : null
   }
 
-  /**
-   * Like `knownSegments`, but also set on a leader while the store is too full to write its manifest. In that case an earlier leader is not
-   * fenced yet, and may still change the list.
-   */
+  /** Like `knownSegments`, but also set on a leader that has yet to write the manifest. */
   get foundSegments(): readonly RemoteSegment[] | null {
-    return this.knownSegments ?? this.#unwrittenNow?.segments ?? null
+    return this.#now === null || this.#now.kind === 'stopped' ? null : this.#now.view.segments
   }
 
-  get #unwrittenNow(): View | null {
-    return this.#unwritten?.leaderEpoch === this.partition.leaderEpoch ? this.#unwritten : null
-  }
-
-  /** The offset below which the manifest accounts for every record, as either uploaded or deleted. */
+  /** See `manifestEndOffset`. */
   get recordedEndOffset(): number {
-    return this.#view?.segments.at(-1)?.endOffset ?? this.#view?.startOffset ?? 0
+    return manifestEndOffset(this.#now?.view ?? NO_MANIFEST)
   }
 
   /** The names of the manifest's page objects. */
   get chapterNames(): readonly string[] {
-    return this.#view?.chapters.map(({ name }) => name) ?? []
+    return this.#now?.view.chapters.map(({ name }) => name) ?? []
   }
 
   get isKnown(): boolean {
     return this.knownSegments !== null
   }
 
+  /** On the leader, the offsets that are in neither the manifest nor the log. */
+  get gap(): { readonly firstOffset: number; readonly endOffset: number } | null {
+    const { log, logStartOffset, isLeader } = this.partition
+    const firstOffset = Math.max(this.recordedEndOffset, logStartOffset)
+    const hasGap = isLeader && this.#now !== null && firstOffset < log.logStartOffset
+    return hasGap ? { firstOffset, endOffset: log.logStartOffset } : null
+  }
+
   get stats(): RemoteMetrics {
-    const { partition, knownSegments, lastError } = this
-    const { objects: quarantinedObjects, bytes: quarantinedBytes } = this.quarantine.size
+    const { partition, knownSegments, lastError, unlisted, gap } = this
+    const isScanned = unlisted.leaderEpoch === partition.leaderEpoch
+    const blocking = partition.isRecovering && lastError instanceof StoppedError ? lastError.missingOffsets : 0
     return {
       ...this.traffic.counts,
       ...this.#sizes.of(partition, knownSegments),
-      ...{ quarantinedObjects, quarantinedBytes },
+      quarantinedObjects: isScanned ? unlisted.objects : 0,
+      quarantinedBytes: isScanned ? unlisted.bytes : 0,
+      recovering: partition.isRecovering ? 1 : 0,
+      stopped: partition.isLeader && lastError instanceof StoppedError ? 1 : 0,
       waitingForSpace: partition.isLeader && hasFailed(lastError, 'full') ? 1 : 0,
-      missingOffsets: partition.isLeader ? this.#reconciler.missingOffsets + (this.reader.missing?.offsets ?? 0) : 0,
+      missingOffsets: blocking + (gap ? gap.endOffset - gap.firstOffset : 0) + (this.reader.missing?.offsets ?? 0),
     }
   }
 
@@ -144,156 +158,198 @@ export class RemoteLog implements RemoteRecords {
   }
 
   get prefix(): string {
-    const { topicId, index } = this.partition
-    return `${this.parts.clusterId()}/${topicId}/${index}/`
+    return `${this.parts.clusterId()}/${this.#folder}/${this.partition.index}/`
+  }
+
+  recoverSoon(): void {
+    this.parts.runSoon(this.partition)
+  }
+
+  recover(): void {
+    const { leaderEpoch, atMs } = this.#failed
+    if (leaderEpoch === this.partition.leaderEpoch && this.parts.clock.monotonicMs() - atMs < RETRY_MS) return
+    if (this.#loading?.leaderEpoch === this.partition.leaderEpoch) return
+    // The writer's next run reports a failure.
+    this.segments().catch(() => undefined)
   }
 
   /** Returns the current segments. A leader first takes over the manifest. Rejects with ObjectStoreError or RemoteLogError. */
-  async segments({
-    ageMsMax = Number.POSITIVE_INFINITY,
-  }: {
-    readonly ageMsMax?: number
-  } = {}): Promise<readonly RemoteSegment[]> {
-    const { leaderEpoch, isLeader } = this.partition
-    const view = this.#view
-    if (isLeader) this.comparison.attempt()
-    if (isLeader && this.#loading?.leaderEpoch === leaderEpoch) return (await this.#loading.view).segments
-    const isFresh = isLeader || (view !== null && this.parts.clock.monotonicMs() - view.readMs <= ageMsMax)
-    if (view?.leaderEpoch === leaderEpoch && isFresh) return view.segments
+  async segments({ ageMsMax = Infinity }: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
+    const { leaderEpoch, isLeader, isRecovering } = this.partition
+    const state = this.#now
+    if (state?.kind === 'current' && !isRecovering && (isLeader || this.#ageMsOf(state) <= ageMsMax))
+      return state.view.segments
     if (this.#loading?.leaderEpoch !== leaderEpoch) {
       const loading = { leaderEpoch, view: isLeader ? this.#takeOver(leaderEpoch) : this.#follow(leaderEpoch) }
       this.#loading = loading
       const ended = (): void => {
         if (this.#loading === loading) this.#loading = null
       }
-      loading.view.then(ended, ended)
+      loading.view.then(ended, () => {
+        this.#failed = { leaderEpoch, atMs: this.parts.clock.monotonicMs() }
+        ended()
+      })
     }
     return (await this.#loading!.view).segments
   }
 
+  /** Like `segments`, but also works while the store rejects writes, or the manifest needs an operator. */
+  async readable(options: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
+    const state = this.#now
+    if (state !== null && state.kind !== 'current' && this.#ageMsOf(state) <= FOLLOWER_AGE_MS_MAX)
+      return state.view.segments
+    try {
+      return await this.segments(options)
+    } catch (error) {
+      if (this.#now === null || !(isRefused(error) || error instanceof StoppedError || error instanceof GapError))
+        throw error
+      return this.#now.view.segments
+    }
+  }
+
+  #ageMsOf({ sinceMs }: State): number {
+    return this.parts.clock.monotonicMs() - sinceMs
+  }
+
+  #enter(kind: State['kind'], { view, leaderEpoch }: Pick<State, 'view' | 'leaderEpoch'>): View {
+    if (leaderEpoch === this.partition.leaderEpoch)
+      this.#state = { kind, leaderEpoch, view, sinceMs: this.parts.clock.monotonicMs() }
+    return view
+  }
+
   async #follow(leaderEpoch: number): Promise<View> {
-    const stored = await this.#get()
+    const stored = await this.#read()
     if (stored !== null && stored.manifest.leaderEpoch !== leaderEpoch) {
       throw new RemoteLogError(
         `The leader of "${nameOf(this.partition)}" has not yet taken ownership of the manifest in the object store`,
       )
     }
-    const segments = stored?.manifest.segments ?? []
-    const view = this.#viewOf(stored, { segments, leaderEpoch })
-    if (this.partition.leaderEpoch !== leaderEpoch) return view
-    // A missing manifest may have been lost, so it does not prove that the log has all uploaded records.
-    if (stored !== null) this.comparison.follow(segments)
-    this.#view = view
-    return view
+    return this.#enter('current', { view: viewOf(stored), leaderEpoch })
   }
 
-  #viewOf(stored: StoredManifest | null, own: Pick<View, 'segments' | 'leaderEpoch' | 'isDirty'>): View {
-    const readMs = this.parts.clock.monotonicMs()
-    const { chapters = [], startOffset = 0 } = stored?.manifest ?? {}
-    return { ...own, chapters, startOffset, version: stored?.version ?? null, readMs }
-  }
-
-  /** The new leader writes its epoch into the manifest, which fences all earlier leaders. */
+  /**
+   * Writes this leader's epoch into the manifest. A recovering leader also resumes if the store refuses the write, or if there is a gap,
+   * because it must serve the DeleteRecords request that ends either condition.
+   */
   async #takeOver(leaderEpoch: number): Promise<View> {
-    const view = await this.#reconcile(await this.#findForTakeover(leaderEpoch), leaderEpoch)
-    try {
-      if (view.isDirty) await this.update((all) => all, leaderEpoch)
-    } catch (error) {
-      this.#suspend(view, error)
-      throw error
-    }
-    this.assertLeads(leaderEpoch)
-    this.#unwritten = null
-    this.comparison.tookOver()
-    return this.#view!
-  }
-
-  /** Handles a failed takeover, which the next call retries. If the error is persistent, readers use this view in the meantime. */
-  #suspend(view: View, error: unknown): void {
-    if (view.leaderEpoch !== this.partition.leaderEpoch) return
-    this.#view = null
-    if (isRefused(error) || error instanceof GapError) this.#unwritten = view
-  }
-
-  /** If the manifest is corrupt, the object names still show whether the log is behind. Appends then wait for a rebuild. */
-  async #findForTakeover(leaderEpoch: number): Promise<Found> {
-    try {
-      return await this.#find()
-    } catch (error) {
-      if (error instanceof ManifestError && !this.comparison.isVerified && this.#searchedEpoch !== leaderEpoch) {
-        await findUploaded(this, null, leaderEpoch)
-        this.#searchedEpoch = leaderEpoch
+    for (let attempt = 1; ; attempt++) {
+      const view = this.#enter('unfenced', { view: await this.#agree(leaderEpoch), leaderEpoch })
+      if (view.version === null && this.partition.rules.remote === null)
+        return this.#enter('current', { view, leaderEpoch })
+      try {
+        if (this.gap !== null) throw this.errors.gap(this.gap)
+        if (view.version !== null) this.parts.probes?.reach('manifest.takeover')
+        const options = { leaderEpoch, isClaim: this.partition.isRecovering, isLast: attempt === WRITE_ATTEMPTS_MAX }
+        if (await this.#write(view, options)) return await this.#resume(view, leaderEpoch)
+      } catch (error) {
+        if (isRefused(error) || error instanceof GapError) await this.#resume(view, leaderEpoch)
+        throw error
       }
-      throw error
     }
   }
 
-  async #find(): Promise<Found> {
-    try {
-      const stored = await this.#get()
-      return { stored, isWhole: stored !== null }
-    } catch (error) {
-      if (!(error instanceof MissingPageError)) throw error
-      return { stored: error.rest, isWhole: false }
-    }
-  }
-
-  /** Replaces the view with one that agrees with the log. The caller writes it. */
-  async #reconcile(found: Found, leaderEpoch: number): Promise<View> {
-    const { stored } = found
-    const { segments, conflicting } = await this.#reconciler.reconcile(found, leaderEpoch)
+  async #resume(view: View, leaderEpoch: number): Promise<View> {
     this.assertLeads(leaderEpoch)
-    const view = this.#viewOf(stored, { segments, leaderEpoch, isDirty: stored !== null || segments.length > 0 })
-    this.inheritedStartOffset = segments[0]?.startOffset ?? this.partition.logStartOffset
-    try {
-      this.#reconciler.assertNoGap(segments)
-      await this.#repair.quarantineRemoved(conflicting, { kept: segments, leaderEpoch })
-    } catch (error) {
-      this.#suspend(view, error)
-      throw error
-    }
+    if (!this.partition.isRecovering) return view
+    const startOffset = view.segments[0]?.startOffset ?? view.startOffset
+    await this.partition.commitUploaded({ startOffset, endOffset: manifestEndOffset(view) })
     this.assertLeads(leaderEpoch)
-    if (stored !== null) this.parts.probes?.reach('manifest.takeover')
-    this.#view = view
+    this.partition.endRecovery()
     return view
   }
 
-  /** Lists the partition's objects whose names come after `afterName`, one page at a time. */
-  async *list(afterName = ''): AsyncGenerator<readonly NamedObject[]> {
+  /** Reads the manifest, and makes the log agree with it. Rejects if this leader must not write it. */
+  async #agree(leaderEpoch: number): Promise<View> {
+    const { partition } = this
+    const stored = await this.#readOrStop(leaderEpoch)
+    const view = viewOf(stored)
+    const found = await gatherFacts(this, stored?.manifest ?? null)
+    this.assertLeads(leaderEpoch)
+    const isForeign = stored?.manifest.leaderEpoch === leaderEpoch && !stored.manifest.write.startsWith(this.#writerId)
+    const hasClaimed = this.#claimedEpoch === leaderEpoch && !isForeign
+    const plan = planTakeover({
+      ...found,
+      ...summaryOf(partition),
+      leaderEpoch,
+      hasClaimed,
+      mayLoseRecords: partition.rules.mayLoseRecords,
+    })
+    if (plan.kind === 'superseded') {
+      // The controller bumps the epoch if this broker is still the leader.
+      partition.needsEpochAbove(plan.epoch)
+      throw new RemoteLogError(`Another broker leads "${nameOf(partition)}"`)
+    }
+    // The manifest of a topic that is no longer tiered is only read in order to delete its segments.
+    if (partition.rules.remote === null) return view
+    if (plan.kind === 'stop') {
+      // An earlier leader may have uploaded between the read and the listing.
+      if (viewOf(await this.#read()).version !== view.version)
+        throw new RemoteLogError(`The manifest of "${nameOf(partition)}" has changed`)
+      const segments = plan.problem === 'conflict' ? segmentsBelow(view.segments, plan.offset) : view.segments
+      throw this.#stop(this.errors.stopped(plan.problem, { firstOffset: plan.offset }), {
+        view: { ...view, segments },
+        leaderEpoch,
+      })
+    }
+    if (plan.kind === 'restart') await restartLog(this, { ...plan, segments: view.segments }, leaderEpoch)
+    partition.logStart.remoteStartsAt(this.#startOffsetOf(view, found.unlisted))
+    this.inheritedStartOffset = view.segments[0]?.startOffset ?? partition.logStartOffset
+    return view
+  }
+
+  /**
+   * If neither the manifest nor this replica knows of records below the log, they were deleted before anything was uploaded. An unlisted
+   * object that extends to the log contradicts that, and the leader then reports a gap.
+   */
+  #startOffsetOf({ segments, startOffset }: View, unlisted: readonly string[]): number {
+    const { log, knownStartOffset } = this.partition
+    const extendsToLog = (name: string): boolean =>
+      parseObjectName(name)!.firstOffset < log.logStartOffset &&
+      (segmentInName(name)?.endOffset ?? Infinity) >= log.logStartOffset
+    const isUnknown = knownStartOffset === null && !unlisted.some(extendsToLog)
+    return segments[0]?.startOffset ?? (isUnknown ? Math.max(startOffset, log.logStartOffset) : startOffset)
+  }
+
+  /** Reads the pages again, because a takeover must notice that one is lost. */
+  async #readOrStop(leaderEpoch: number): Promise<StoredManifest | null> {
+    try {
+      return await this.#manifests.read([])
+    } catch (error) {
+      if (!(error instanceof ManifestError)) throw error
+      throw this.#stop(this.errors.stopped('corrupt', { error }), { view: NO_MANIFEST, leaderEpoch })
+    }
+  }
+
+  /** A segment that was once listed stays valid, so readers keep the longest list that this replica has seen. */
+  #stop(error: StoppedError, { view, leaderEpoch }: Pick<State, 'view' | 'leaderEpoch'>): StoppedError {
+    const earlier = this.#state?.view ?? NO_MANIFEST
+    const isLonger = error.problem !== 'conflict' && manifestEndOffset(earlier) > manifestEndOffset(view)
+    this.#enter('stopped', { view: isLonger ? earlier : view, leaderEpoch })
+    return error
+  }
+
+  /** Lists the partition's objects whose names come after `afterName`, one page at a time. The keys exclude the partition's prefix. */
+  async *list(afterName = ''): AsyncGenerator<readonly ObjectEntry[]> {
     const { prefix } = this
     for (let after = prefix + afterName; ; ) {
       const page = await this.parts.store.list(prefix, { after })
       if (page.length === 0) return
-      yield page.map(({ key, size }) => ({ key: key.slice(prefix.length), size }))
+      yield page.map((entry) => ({ ...entry, key: entry.key.slice(prefix.length) }))
       after = page.at(-1)!.key
     }
   }
 
-  /** On the leader, rewrites the manifest if it was deleted or replaced. Rejects like `update`. */
+  /** On the leader, repeats the takeover if the manifest was deleted or replaced. Rejects like `segments`. */
   async verify(leaderEpoch: number): Promise<void> {
-    const { stored, isWhole } = await this.#find()
+    const { version } = viewOf(await this.#read().catch(nullIfCorrupt))
     this.assertLeads(leaderEpoch)
-    const isIntact = stored === null ? this.#view?.version === null : isWhole && stored.version === this.#view?.version
-    if (!isIntact || this.#view?.isDirty) await this.update((all) => all, leaderEpoch)
+    if (version !== this.#now?.view.version) await this.takeOverAgain()
   }
 
-  /** On the leader, rewrites the manifest if it uses any of these lost pages. Rejects like `update`. */
-  async replacePages(lost: ReadonlySet<string>, leaderEpoch: number): Promise<void> {
-    this.assertLeads(leaderEpoch)
-    const view = this.#view
-    if (view === null || !view.chapters.some(({ name }) => lost.has(name))) return
-    this.#repair.reportRecovered(view.chapters.flatMap(({ name, segments }) => (lost.has(name) ? segments : [])))
-    this.#view = { ...view, chapters: view.chapters.filter(({ name }) => !lost.has(name)), isDirty: true }
-    await this.update((all) => all, leaderEpoch)
-  }
-
-  /**
-   * Called when the log references deleted shared objects. A stale manifest may not list the merged segments with their records, so the
-   * leader searches for those segments.
-   */
-  recoverMerged(): void {
-    this.#repair.neededEndOffset = this.partition.log.logEndOffset
-    this.#view = null
+  /** Rejects like `segments`. */
+  async takeOverAgain(): Promise<void> {
+    if (this.#now?.kind === 'current') this.#enter('unfenced', this.#now)
+    await this.segments()
   }
 
   /**
@@ -307,33 +363,40 @@ export class RemoteLog implements RemoteRecords {
   ): Promise<void> {
     for (let attempt = 1; ; attempt++) {
       this.assertLeads(leaderEpoch)
-      const view = this.#view
-      assert(view !== null, 'The manifest must be read before it is updated')
-      const { chapters } = view
-      const write = `${this.#writerId}.${randomUuid(this.parts.random)}`
-      const startOffset = this.partition.logStartOffset
-      const manifest = { write, leaderEpoch, startOffset, chapters, segments: change(view.segments) }
-      const condition = view.version === null ? { onlyIfAbsent: true } : { ifMatch: view.version }
-      try {
-        return this.#written(await this.#manifests.write(manifest, condition))
-      } catch (error) {
-        if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
-        this.parts.probes?.reach('manifest.write-failed')
-        const found = await this.#find()
-        const { stored } = found
-        if (found.isWhole && stored?.manifest.write === write) return this.#written(stored)
-        if ((stored?.version ?? null) !== view.version) await this.#reconcile(found, leaderEpoch)
-        if (attempt === WRITE_ATTEMPTS_MAX) throw error
-      }
+      if (!this.isKnown) await this.segments()
+      this.assertLeads(leaderEpoch)
+      const { view } = this.#now!
+      const { rules, logStartOffset } = this.partition
+      // While tiering is disabled, the manifest makes no claim about the log.
+      const startOffset = rules.remote === null ? 0 : Math.max(view.startOffset, logStartOffset)
+      const changed = { ...view, startOffset, segments: change(view.segments) }
+      if (await this.#write(changed, { leaderEpoch, isClaim: false, isLast: attempt === WRITE_ATTEMPTS_MAX })) return
+      await this.verify(leaderEpoch)
     }
   }
 
-  #written(stored: StoredManifest): void {
-    const { segments, leaderEpoch } = stored.manifest
+  /** Replaces the version that the view is based on. Returns false if the write has failed, and the caller may retry. */
+  async #write(
+    { version, ...content }: View,
+    { leaderEpoch, isClaim, isLast }: { leaderEpoch: number; isClaim: boolean; isLast: boolean },
+  ): Promise<boolean> {
+    const write = `${this.#writerId}.${randomUuid(this.parts.random)}`
+    const condition = version === null ? { onlyIfAbsent: true } : { ifMatch: version }
+    const manifests = isClaim ? this.#claims : this.#manifests
+    this.#claimedEpoch = leaderEpoch
+    const stored = await manifests.write({ ...content, write, leaderEpoch }, condition).catch(async (error) => {
+      if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
+      this.parts.probes?.reach('manifest.write-failed')
+      const found = await this.#read().catch(nullIfCorrupt)
+      if (found?.manifest.write === write) return found
+      if (isLast) throw error
+      return null
+    })
+    if (stored === null) return false
     this.assertLeads(leaderEpoch)
-    this.#view = this.#viewOf(stored, { segments, leaderEpoch })
-    this.#repair.neededEndOffset = 0
+    this.#enter('current', { view: viewOf(stored), leaderEpoch })
     this.parts.probes?.reach('manifest.written')
+    return true
   }
 
   leads(leaderEpoch: number): boolean {
@@ -347,55 +410,29 @@ export class RemoteLog implements RemoteRecords {
       throw new RemoteLogError(`This broker is no longer the leader of "${nameOf(this.partition)}"`)
   }
 
-  #get(): Promise<StoredManifest | null> {
-    return this.#manifests.read(this.#view?.chapters ?? [])
+  #read(): Promise<StoredManifest | null> {
+    return this.#manifests.read(this.#state?.view.chapters ?? [])
   }
 
-  /** Discards the cached manifest, so that the next call reads it again. */
+  /** Discards a follower's cached manifest, so that the next call reads it again. */
   forgetManifest(): void {
-    this.#view = null
-  }
-
-  /** Like `segments`, but also works while the store rejects writes. */
-  async readable(options: { readonly ageMsMax?: number } = {}): Promise<readonly RemoteSegment[]> {
-    const isRecent = (view: View): boolean => this.parts.clock.monotonicMs() - view.readMs <= FOLLOWER_AGE_MS_MAX
-    const known = this.#unwrittenNow
-    if (known !== null && isRecent(known)) return known.segments
-    try {
-      return await this.segments(options)
-    } catch (error) {
-      const found = this.#unwrittenNow
-      if (found === null || !(isRefused(error) || error instanceof GapError)) throw error
-      return found.segments
-    }
+    this.#state = null
   }
 
   copiedEndOffset(): Promise<number> {
     return this.errors.translated(async () => {
       const ageMsMax = this.parts.probes?.knob('remote.follower-manifest-age-ms') ?? FOLLOWER_AGE_MS_MAX
       const { isLeader } = this.partition
-      const listed = await this.segments({ ageMsMax })
-      const segments = isLeader ? listed : await this.#matchingLog(listed)
+      const segments = await this.segments({ ageMsMax })
       // If tiering was disabled in the meantime, the segments may have been deleted, even if it is enabled again.
       if (this.#isClosed) throw new RemoteLogError(`The tiering settings of "${nameOf(this.partition)}" have changed`)
       const { log, logStartOffset, knownStartOffset } = this.partition
       const covered = coveredEndOffset(segments, Math.max(log.logStartOffset, knownStartOffset ?? 0))
-      return Math.min(covered, segments.at(-1)?.endOffset ?? logStartOffset)
+      // A follower may have a divergent tail that it has yet to save and truncate.
+      const lineage = { epochs: log.leaderEpochs.entries, logEndOffset: log.writtenOffset }
+      const shared = isLeader || segments.length === 0 ? Infinity : sharedEndOffset(segments, lineage)
+      return Math.min(covered, shared, segments.at(-1)?.endOffset ?? logStartOffset)
     })
-  }
-
-  /**
-   * Returns the segments up to the first difference from a follower's log. After a restore, the manifest may have the current leader epoch
-   * although it predates the restore, and the leader has not compared it with its log yet.
-   */
-  async #matchingLog(segments: readonly RemoteSegment[]): Promise<readonly RemoteSegment[]> {
-    const { retainedSegments, logEndOffset, writtenOffset } = this.partition.log
-    // A log that failed on a full disk can read only the records that it has written.
-    const endOffset = this.comparison.sharedEndOffset(segments, writtenOffset)
-    // Replicas roll at different offsets, so the manifest may end inside the oldest local segment for days. No local segment can be deleted
-    // during that time.
-    if (endOffset < (retainedSegments[1]?.baseOffset ?? logEndOffset)) return segmentsBelow(segments, endOffset)
-    return segmentsBelow(segments, (await firstDifferentOffset(this, { segments, endOffset })) ?? endOffset)
   }
 
   historyBelow(offset: number): Promise<History | null> {
@@ -407,7 +444,7 @@ export class RemoteLog implements RemoteRecords {
       const history = await historyAfter(this, segments, segment)
       if (history !== null) return history
       // Retention may have deleted the segment since the manifest was read.
-      const isListed = (await this.#get())?.manifest.segments.some(({ name }) => name === segment.name)
+      const isListed = (await this.#read())?.manifest.segments.some(({ name }) => name === segment.name)
       if (isListed) throw this.errors.missing(segment, this.keyOf(segment.name))
       throw new RemoteLogError(`The manifest of "${nameOf(this.partition)}" no longer lists offset ${offset - 1}`)
     })
@@ -417,4 +454,13 @@ export class RemoteLog implements RemoteRecords {
 /** Whether the error means that the store rejects writes until an operator intervenes. Its objects are still readable. */
 function isRefused(error: unknown): boolean {
   return hasFailed(error, 'full') || hasFailed(error, 'denied')
+}
+
+function nullIfCorrupt(error: unknown): null {
+  if (error instanceof ManifestError) return null
+  throw error
+}
+
+function viewOf(stored: StoredManifest | null): View {
+  return stored === null ? NO_MANIFEST : { ...stored.manifest, version: stored.version }
 }

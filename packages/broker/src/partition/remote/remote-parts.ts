@@ -18,7 +18,11 @@ import type { TieredPartition } from './remote-records.ts'
 
 export interface RemoteParts extends WithProbes {
   readonly store: TimedStore
+  /** Like `store`, but its writes do not wait for the lease. */
+  readonly claimStore: Pick<TimedStore, 'get' | 'put'>
   readonly clusterId: () => string
+  /** Whether tiering that is enabled from now on gets a new folder: see `TopicImage.tierId`. */
+  readonly hasTierIds: () => boolean
   /** See manifest-objects.ts. */
   readonly segmentsPerPage: () => number
   readonly clock: Clock

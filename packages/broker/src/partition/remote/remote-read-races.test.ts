@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
+import { segmentsBelow } from '@ottla/storage/remote'
 import { leader } from '../../testing/tiered-leader.ts'
 
 test('a read is directed to the local log if retention advances the log start offset while the manifest is being read', async () => {
@@ -42,7 +43,7 @@ test('a download includes the aborted transactions of its records, even if their
   assert.deepEqual([await aborted(0), await aborted(1), await aborted(3)], [[], [1], [2]])
 })
 
-test('the maximum timestamp is recomputed after an unclean election truncates the newest record, and after DeleteRecords', async () => {
+test('the maximum timestamp is recomputed after a rebuild discards the newest record, and after DeleteRecords', async () => {
   const objects = new MemoryObjectStore()
   const segmentBytes = 200
   const first = await leader(objects, { leaderEpoch: 3, segments: -1, segmentBytes })
@@ -56,6 +57,7 @@ test('the maximum timestamp is recomputed after an unclean election truncates th
   }
   await append(first, [100, 500, 300, 900, 100])
   await first.run()
+  await first.remote.update((segments) => segmentsBelow(segments, 3), 3)
   await append(next, [100, 500, 300])
   await append(next, [200, 100, 100], 4)
   await next.run()

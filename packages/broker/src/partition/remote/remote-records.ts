@@ -29,8 +29,8 @@ export interface TieredPartition {
   readonly isLeader: boolean
   readonly highWatermark: number
   readonly lastStableOffset: number
-  /** The records from this offset on were appended after the log was opened, and so do not come from a backup. */
-  readonly recoveredEndOffset: number
+  /** Whether this leader may lack committed records, and so serves nobody until it has taken over the manifest. */
+  readonly isRecovering: boolean
   /** The partition's start offset, in either tier. */
   readonly logStartOffset: number
   /** The partition's start offset; null if this broker has lost it, in which case it is recovered from the object store. */
@@ -43,6 +43,8 @@ export interface TieredPartition {
     readonly isDiskless: boolean
     /** `remote.log.delete.on.disable` of a topic without `remote.storage.enable`. */
     readonly deletesRemote: boolean
+    /** See `TopicImage`. */
+    readonly tierId?: string | undefined
     /** `unclean.leader.election.enable` */
     readonly mayLoseRecords: boolean
     readonly retention: RetentionRules
@@ -62,7 +64,12 @@ export interface TieredPartition {
    */
   needsEpochAbove(epoch: number): void
   /** Null while another broker leads. */
-  readonly leaderRole: { readonly producersWaiting: number; advance(): void } | null
+  readonly leaderRole: { readonly producersWaiting: number } | null
+  /** Called when the manifest shows that this leader lacks committed records. */
+  beginRecovery(): void
+  /** Commits the records that the manifest lists, and durably deletes the earlier ones. Rejects with ProtocolError. */
+  commitUploaded(range: { readonly startOffset: number; readonly endOffset: number }): Promise<void>
+  endRecovery(): void
   /**
    * Resets a leader's log to the end of the uploaded records, because the log is older than the object store. No producer may be waiting
    * for an acknowledgement.
@@ -91,36 +98,17 @@ export interface RemoteMetrics {
   /** The size of the closed segments that are not uploaded yet. */
   readonly waitingBytes: number
   readonly waitingSegments: number
+  /** 1 if the leader is recovering. */
+  readonly recovering: number
+  /** 1 if the leader waits for `ottla bucket rebuild`. */
+  readonly stopped: number
   /** 1 if the object store was full at this partition's last upload. */
   readonly waitingForSpace: number
-  /** See quarantine.ts. */
+  /** The objects that the manifest does not list: see object-cleaner.ts. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
   /** The number of offsets that are in neither the manifest nor the leader's log. */
   readonly missingOffsets: number
-}
-
-/** Tracks whether the log may be older than the object store: see log-comparison.ts. */
-export interface LogVerification {
-  /** Whether appends and the high watermark must wait for the comparison. Called only on the leader. */
-  blocksAppends(): boolean
-  /** Whether a comparison has been pending for at most a few seconds. */
-  readonly isRecent: boolean
-  /** Whether the log is known to contain all records that the manifest lists. */
-  readonly isVerified: boolean
-  /** Whether this replica was elected with a possibly stale log, and has not yet verified that log or taken over the manifest. */
-  readonly isUnproven: boolean
-  /** Marks the log as possibly lacking committed records. */
-  markUnverified(): void
-  /**
-   * Called when this replica has become the leader, or its log was truncated after that. Records below `highWatermark` take precedence over
-   * different records in the manifest. Default: the partition's high watermark.
-   */
-  elected(highWatermark?: number): void
-  /**
-   * Called when this replica leads in a new epoch. If producers would have to wait for the manifest, starts reading it before they arrive.
-   */
-  compareSoon(): void
 }
 
 /** Reads from the object store. The methods reject in the same cases as those of `RemoteRecords`. */
@@ -145,10 +133,13 @@ export interface RemoteRecords {
   readonly lastError: Error | null
   /** Whether this replica has loaded the list of remote segments in this leader epoch. */
   readonly isKnown: boolean
-  readonly comparison: LogVerification
   readonly reader: RemoteReads
   /** Called when tiering is enabled or disabled. Operations that are still in flight have no further effect. */
   close(): void
+  /** Starts the takeover of a recovering leader, unless an attempt is running or has just failed. */
+  recover(): void
+  /** Like `recover`, but queues behind the takeovers of other partitions. */
+  recoverSoon(): void
   /** Returns the offset below which all records of the local log are in the object store. */
   copiedEndOffset(): Promise<number>
   /**

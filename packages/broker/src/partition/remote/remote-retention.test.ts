@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { ENDLESS, leader, manifestIn, PREFIX, RULES } from '../../testing/tiered-leader.ts'
 import type { RemoteParts } from './remote-parts.ts'
 
@@ -59,7 +58,8 @@ test('retention does not expire the records after a gap together with the last s
   Object.assign(partition, { lastStableOffset: 5, highWatermark: 5 })
   await run()
   while (log.logStartOffset < 4) await fixture.finished(log.changes.removeOldest(4))
-  await objects.delete([PREFIX + MANIFEST_NAME, PREFIX + (await manifestIn(objects)).segments[1]!.name])
+  await objects.delete((await manifestIn(objects)).segments.slice(1).map(({ name }) => PREFIX + name))
+  await remote.update((segments) => segments.slice(0, 1), 1)
   const advanceLogStart: RemoteParts['advanceLogStart'] = async (_, offset) => {
     Object.assign(partition, { logStartOffset: offset, knownStartOffset: offset })
   }

@@ -80,17 +80,7 @@ test('no uploaded record is lost in any event sequence if tiering was enabled wh
   assert.deepEqual(await explore(['stale', 'follows', 'tier', 'upload'], { isTiered: false }), [])
 })
 
-test('a restored follower that finds no manifest does not reuse uploaded offsets after a clean election', async () => {
-  const pair = await ReplicaPair.open({ isTiered: true })
-  assert.ok(await pair.upload())
-  await pair.restoreCluster()
-  pair.elect(2)
-  await pair.loseManifest()
-  await pair.readManifest(1)
-  await pair.check()
-})
-
-test('a follower that truncates uploaded records for a restored leader does not reuse their offsets after a clean election', async () => {
+test('a follower does not truncate uploaded records for a restored leader', async () => {
   const pair = await ReplicaPair.open({ isTiered: true })
   pair.elect(1)
   pair.elect(2)

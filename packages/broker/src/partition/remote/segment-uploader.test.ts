@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
-import { ObjectSourceError, ObjectStoreError } from '@ottla/base/objects'
+import { ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -11,7 +11,8 @@ import { appendOne, leader, manifestIn, namesIn, smallStore } from '../../testin
 
 test('retries a failed manifest write with backoff, without uploading the segment again', async () => {
   const objects = new MemoryObjectStore()
-  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await fixture.finished(remote.segments())
   const put = objects.put.bind(objects)
   const puts = { segments: 0, manifests: 0 }
   let isDenied = true
@@ -30,14 +31,15 @@ test('retries a failed manifest write with backoff, without uploading the segmen
 
 test('reuses the same object key when it retries an upload that timed out but succeeded', async () => {
   const objects = new MemoryObjectStore()
-  const { run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
+  await fixture.finished(remote.segments())
   const put = objects.put.bind(objects)
   objects.put = async (key, source) => {
     await put(key, source)
     throw new ObjectStoreError('No response', 'unavailable')
   }
   for (let count = 0; count < 3; count++) await assert.rejects(run(), ObjectStoreError)
-  assert.equal((await namesIn(objects)).length, 1)
+  assert.deepEqual((await namesIn(objects)).slice(1), [MANIFEST_NAME])
 })
 
 test('an upload after DeleteRecords leaves no gap in the manifest', async () => {
@@ -92,14 +94,13 @@ test('does not add a segment uploaded in an earlier epoch to the manifest, becau
   Object.assign(other.remote.partition, { lastStableOffset: 0, highWatermark: 0 })
   const running = first.run()
   await first.fixture.time.run(10)
-  assert.equal((await namesIn(objects)).length, 1)
+  assert.equal((await namesIn(objects)).length, 2)
   await other.run()
   Object.assign(first.remote.partition, { leaderEpoch: 7 })
   await first.fixture.finished(first.remote.segments())
   answer.resolve()
   await assert.rejects(running, RemoteLogError)
-  const names = await namesIn(objects)
-  assert.ok(!names.includes(MANIFEST_NAME), 'no manifest lists the uploaded segment')
+  assert.deepEqual((await manifestIn(objects)).segments, [])
 })
 
 test('a segment that is corrupt on the leader’s disk is not uploaded in place of the intact replicas', async () => {
@@ -137,22 +138,4 @@ test('a full object store stays readable, even for a new leader, and uploads res
   await run()
   const { leaderEpoch, segments } = await manifestIn(objects)
   assert.deepEqual([leaderEpoch, segments.length], [2, 6])
-})
-
-test('a leader searches for merged copies of missing records again in each leader epoch', async (t) => {
-  const objects = new MemoryObjectStore()
-  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 1 })
-  const cause = new ObjectStoreError('The shared object does not exist', 'absent')
-  t.mock.method(remote.partition.log, 'usingSegment', () =>
-    Promise.reject(new ObjectSourceError('Cannot read', { cause })),
-  )
-  const search = t.mock.method(remote, 'recoverMerged')
-  const searches: number[] = []
-  for (const leaderEpoch of [1, 1, 3]) {
-    Object.assign(remote.partition, { leaderEpoch })
-    await fixture.finished(remote.segments())
-    await assert.rejects(run(), ObjectSourceError)
-    searches.push(search.mock.callCount())
-  }
-  assert.deepEqual(searches, [1, 1, 2])
 })

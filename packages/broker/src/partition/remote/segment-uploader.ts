@@ -9,9 +9,17 @@ import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
 import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records'
 import { CorruptLogError, datedByClosing, RemoteLogError, type Segment } from '@ottla/storage'
 import { type MergedSegment, mergeSegment } from '@ottla/storage/diskless'
-import { copySegment, epochsBetween, type RemoteSegment, segmentName, segmentsFrom } from '@ottla/storage/remote'
+import {
+  copySegment,
+  epochsBetween,
+  type RemoteSegment,
+  segmentInName,
+  segmentName,
+  segmentsFrom,
+} from '@ottla/storage/remote'
 import type { ObjectCleaner } from './object-cleaner.ts'
 import type { RemoteLog } from './remote-log.ts'
+import { unlistedNames } from './takeover-facts.ts'
 
 /** The maximum number of uploads per run, so that other partitions and retention are not starved. */
 const UPLOADS_PER_RUN_MAX = 10
@@ -45,10 +53,7 @@ export class SegmentUploader {
   readonly #remote: RemoteLog
   readonly #cleaner: ObjectCleaner
   #upload: Upload | null = null
-  /**
-   * The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. Records are
-   * given up only after a search for merged copies in the same epoch, because another leader may have merged them in between.
-   */
+  /** The leader epoch of the last upload if it failed because the object store lacks records of a diskless partition, or else −1. */
   #lacksRecordsIn = -1
 
   constructor(remote: RemoteLog, cleaner: ObjectCleaner) {
@@ -129,7 +134,6 @@ export class SegmentUploader {
       return true
     } catch (error) {
       const cause = error instanceof ObjectSourceError ? error.cause : null
-      if (hasFailed(cause, 'absent') && this.#lacksRecordsIn !== leaderEpoch) this.#remote.recoverMerged()
       this.#lacksRecordsIn = hasFailed(cause, 'absent') ? leaderEpoch : -1
       if (cause instanceof CorruptLogError) parts.distrustShared()
       traffic.failedCopies.add()
@@ -205,6 +209,7 @@ export class SegmentUploader {
     const left = await parts.deletedShared.emptied(batches)
     const lost = batches.filter((batch, at) => batch !== left[at])
     if (lost.length > 0) {
+      await this.#assertNotMerged(batchBaseOffset(lost[0]!, 0))
       // Rewrite the manifest as a fence. This fails if another broker has become the leader, and that broker may have merged these records.
       await this.#remote.update((segments) => segments, leaderEpoch)
       const { topicName: topic, index } = partition
@@ -218,6 +223,19 @@ export class SegmentUploader {
       })
     }
     return left
+  }
+
+  /** Records are not given up while an unlisted segment has them, because the manifest may have been rolled back. */
+  async #assertNotMerged(offset: number): Promise<void> {
+    const { partition, errors, knownSegments } = this.#remote
+    const { leaderEpochs, logEndOffset } = partition.log
+    const firstOffset = this.#copiedEndOffset
+    for (const name of await unlistedNames(this.#remote, knownSegments ?? [])) {
+      const segment = segmentInName(name)
+      if (segment === null || segment.startOffset > firstOffset || segment.endOffset <= offset) continue
+      const epoch = leaderEpochs.epochAt(Math.min(segment.endOffset, logEndOffset) - 1)
+      if (epoch === segment.epochs[0]?.epoch) throw errors.stopped('outdated', { firstOffset })
+    }
   }
 
   get #copiedEndOffset(): number {

@@ -82,20 +82,6 @@ export class Tiers {
     this.#startOffset ??= offset
   }
 
-  /**
-   * Whether the object store may have records beyond the log end, because the disk was replaced or restored, or the election was unclean.
-   * Nothing may be appended until the leader has checked the manifest. Reading this property starts that check.
-   */
-  get isEndUnknown(): boolean {
-    const { remote } = this
-    if (remote === null) return false
-    // A new topic has nothing in the object store. Any other empty log waits for the manifest without a timeout.
-    const isLost = this.#log.logEndOffset === 0 && this.#partition.leaderEpoch > 0 && !remote.isKnown
-    if (!isLost && !remote.comparison.blocksAppends()) return false
-    remote.copiedEndOffset().catch(() => undefined)
-    return true
-  }
-
   /** Whether only the object store has the record. */
   isRemote(offset: number): boolean {
     return offset < this.#log.logStartOffset

@@ -10,7 +10,7 @@ import { type Logger, taskFields } from '@ottla/base/logging'
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Clock } from '@ottla/base/time'
 import { type BrokerConfig, isTieringWanted, TopicConfig } from '@ottla/config'
-import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
+import { folderOf, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
 import {
   DESCRIPTOR_NAME,
   formatDescriptor,
@@ -19,6 +19,7 @@ import {
   type TopicDescriptor,
   topicIdsIn,
 } from '@ottla/storage/remote'
+import { TopicFolders } from './topic-folders.ts'
 
 export interface TopicCatalogOptions {
   readonly store: Pick<TimedStore, 'list' | 'get' | 'put' | 'isEnding'>
@@ -27,8 +28,8 @@ export interface TopicCatalogOptions {
   readonly image: () => Pick<MetadataImage, 'clusterId' | 'topicsById' | 'controllerEpoch'>
   readonly config: () => BrokerConfig
   readonly isController: () => boolean
-  /** Whether the topic exists in the cluster, or did until very recently. Rejects if that cannot be determined. */
-  readonly hasTopic: (topicId: Uuid) => Promise<boolean>
+  /** Whether a topic uses the folder, or did until very recently. Rejects if that cannot be determined. */
+  readonly hasTopic: (folder: Uuid) => Promise<boolean>
   /** Whether this broker may write. The check is performed after the call begins, so the result is not stale. */
   readonly mayWrite: () => Promise<boolean>
 }
@@ -49,11 +50,12 @@ const REMOVED = 'removed'
 
 export class TopicCatalog {
   readonly #options: TopicCatalogOptions
-  /** The fingerprint (`#stampOf`) of each stored descriptor, by topic id. Null if the descriptor must be read first. */
+  /** The fingerprint (`#stampOf`) of each stored descriptor, by folder. Null if the descriptor must be read first. */
   readonly #stored = new Map<Uuid, string | null>()
   #audited = { controllerEpoch: -1, atMs: Number.NEGATIVE_INFINITY }
   /** The inputs of the last complete run. */
   #synced: { readonly topics: MetadataImage['topicsById']; readonly config: BrokerConfig } | null = null
+  readonly #folders = new TopicFolders()
   #defaults: TopicDescriptor['defaults'] = {}
   #notBeforeMs = Number.NEGATIVE_INFINITY
 
@@ -99,7 +101,7 @@ export class TopicCatalog {
     const { image, config, isController } = this.#options
     this.#defaults = defaultsOf(config())
     const defaults = JSON.stringify(this.#defaults)
-    const tiered = image().topicsById.values().filter(isTiered).map(idOf)
+    const tiered = image().topicsById.values().filter(isTiered).map(folderOf)
     let isComplete = true
     let denial: unknown = null
     // One inaccessible descriptor must not block the others.
@@ -124,7 +126,7 @@ export class TopicCatalog {
 
   /** Returns a fingerprint that changes whenever the topic's descriptor changes. */
   #stampOf(topicId: Uuid, defaults: string): string {
-    const topic = this.#options.image().topicsById.get(topicId)
+    const topic = this.#folders.topicIn(this.#options.image(), topicId)
     return topic === undefined || !isTiered(topic) ? REMOVED : `${topic.revision} ${replicasOf(topic)} ${defaults}`
   }
 
@@ -133,7 +135,7 @@ export class TopicCatalog {
     const folder = `${image().clusterId}/${topicId}/`
     const found = await readDescriptor(store, folder)
     const before = found?.descriptor ?? null
-    const topic = image().topicsById.get(topicId)
+    const topic = this.#folders.topicIn(image(), topicId)
     const wanted = this.#wanted(topic, before)
     if (wanted === null || (before !== null && formatDescriptor(wanted).equals(formatDescriptor(before)))) return true
     // The image may not contain a newly created topic yet.
@@ -155,6 +157,7 @@ export class TopicCatalog {
     if (topic === undefined || !isTiered(topic)) return before && { ...before, state: REMOVED }
     return {
       name: topic.name,
+      ...(topic.tierId !== undefined && { topicId: topic.id }),
       state: 'active',
       partitions: topic.partitions.length,
       replicationFactor: replicasOf(topic),
@@ -174,10 +177,6 @@ function defaultsOf(config: BrokerConfig): TopicDescriptor['defaults'] {
 
 function isTiered({ configs }: TopicImage): boolean {
   return isTieringWanted(configs)
-}
-
-function idOf({ id }: TopicImage): Uuid {
-  return id
 }
 
 /** Returns the replication factor. During a reassignment, only the target replicas are counted. */

@@ -8,9 +8,15 @@
  * - A segment of an earlier writer follows one of a later writer only without a gap, and only if the records' epochs do not decrease.
  *   Otherwise it is the late upload of a leader that an unclean election has replaced.
  */
-import type { Manifest } from './manifest.ts'
-import { parseObjectName } from './object-names.ts'
-import { type RemoteSegment, segmentsBelow, segmentsFrom } from './remote-segments.ts'
+import {
+  latestWriter,
+  type Manifest,
+  type RemoteSegment,
+  rejectedFrom,
+  segmentsBelow,
+  segmentsFrom,
+  writerOf,
+} from '@ottla/storage/remote'
 
 export interface UnlistedObjects {
   /** The segments that the manifest does not list. Their `epochs` may contain only the epoch of the last record. */
@@ -32,18 +38,6 @@ interface Candidate {
   readonly segment: RemoteSegment
   readonly writer: number
   readonly lastEpoch: number
-}
-
-/** The epoch of the leader that wrote the object, or −1 if no leader wrote it. */
-export function writerOf(name: string): number {
-  // A takeover calls this for each of tens of thousands of segments, so only the start of the name is parsed.
-  return Number(/^\d{20}-(\d+)-/.exec(name)?.[1] ?? -1)
-}
-
-/** The offset from which a later leader has rejected the records of this object, or Infinity. */
-export function rejectedFrom(name: string, quarantines: readonly string[]): number {
-  const later = quarantines.filter((one) => writerOf(one) > writerOf(name))
-  return Math.min(...later.map((one) => parseObjectName(one)!.firstOffset))
 }
 
 /** After a restore or an unclean election, a later leader may have reused the offsets that a stale manifest records as deleted. */
@@ -78,10 +72,6 @@ export function uploadedHistory(listed: readonly RemoteSegment[], unlisted: Unli
 
 function candidateOf(segment: RemoteSegment): Candidate {
   return { segment, writer: writerOf(segment.name), lastEpoch: segment.epochs.at(-1)?.epoch ?? -1 }
-}
-
-export function latestWriter(segments: readonly Pick<RemoteSegment, 'name'>[]): number {
-  return segments.reduce((max, { name }) => Math.max(max, writerOf(name)), -1)
 }
 
 /** Returns the segments that continue `kept` at `offset`. Each object is used at most once. */

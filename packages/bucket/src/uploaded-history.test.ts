@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { objectName, segmentInName, segmentName } from './object-names.ts'
-import type { RemoteSegment } from './remote-segments.ts'
-import { uploadedHistory, writerOf } from './uploaded-history.ts'
+import type { RemoteSegment } from '@ottla/storage/remote'
+import { objectName, segmentInName, segmentName, writerOf } from '@ottla/storage/remote'
+import { uploadedHistory } from './uploaded-history.ts'
 
 const SIZES = { log: 100, offsetIndex: 8, timeIndex: 12, aborted: 0, producers: 40 }
 
