@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
+import { passQuarantine } from '@ottla/broker/testing/internals.ts'
 import { electLeaders } from '@ottla/client/admin'
 import { endOffsetOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -17,9 +17,9 @@ test('a diskless partition survives two consecutive unclean elections, but loses
     await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
     await cluster.time.untilTrue(() => fixture.state().leader === id)
   }
-  const passQuarantine = async (): Promise<void> => {
+  const endQuarantine = async (): Promise<void> => {
     await cluster.time.run(40_000)
-    cluster.time.jumpWall(QUARANTINE_MS)
+    await cluster.time.until(passQuarantine(cluster.objects))
     await cluster.time.run(20_000)
   }
   await fixture.put(4)
@@ -29,7 +29,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   await leadAlone(2)
   // The broker deletes the objects for all records that it stored during its first term as leader.
   await cluster.startBroker(3)
-  await passQuarantine()
+  await endQuarantine()
   for (const id of [3, 2]) await cluster.stopBroker(id)
   await leadAlone(1)
   assert.deepEqual([fixture.held(1).log.logStartOffset, fixture.held(1).logEndOffset], [0, 10])
@@ -43,7 +43,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   )
   for (const id of [2, 3]) await cluster.startBroker(id)
   await cluster.time.untilTrue(() => fixture.state().isr.length === 3)
-  await passQuarantine()
+  await endQuarantine()
   assert.deepEqual(await cluster.time.until(cluster.objects.list('diskless/')), [])
 })
 

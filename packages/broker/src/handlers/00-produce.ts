@@ -168,7 +168,10 @@ function append(producing: Producing, partition: Partition, batch: ReadyBatch): 
   const timeoutMs = Math.max(request.timeoutMs, TIMEOUT_MS_MIN)
   const waiter = new PendingBatch(pending, partition)
   const result = partition.append({ buffer, at, end, acks, timeoutMs, waiter, inspection, guard })
-  if (result.kind === 'storing') producing.whenDrained = result.whenWritable ?? producing.whenDrained
+  if (result.kind === 'storing') {
+    producing.whenDrained = result.whenWritable ?? producing.whenDrained
+    producing.context.pauseFor(result.throttleMs)
+  }
   waiter.row = result.kind === 'storing' ? rowWhenStored(waiter, result.result) : rowOf(partition, result)
   return waiter.row
 }

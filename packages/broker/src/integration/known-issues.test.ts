@@ -90,7 +90,7 @@ test('a share consumer of remote records receives at least half of the fetch quo
   assert.ok(bytes / 25 >= quota / 2, `${bytes / 25} bytes per second`)
 })
 
-test('the unmerged records of diskless partitions stop growing if the cache is too small', async (t) => {
+test('the unmerged records of diskless partitions stop growing if the cache is too small', async () => {
   const settings = { ...SHORT_MERGES, 'diskless.cache.bytes': '0', 'remote.log.reader.threads': '1' }
   await using opened = await openTieredBroker({ settings, allowsDelay: true })
   const { fixture, client } = opened
@@ -112,11 +112,10 @@ test('the unmerged records of diskless partitions stop growing if the cache is t
     partitionsOf(fixture, 'many').some(({ log }) => log.logStartOffset > 0),
     'Merges are running',
   )
-  t.todo('Diskless merges can fall behind without limit')
   assert.ok(backlogs[2]! <= 1.5 * backlogs[0]!, `Unmerged records after each minute: ${backlogs}`)
 })
 
-test('a jump of the clock does not end the quarantine of diskless objects', async (t) => {
+test('a jump of the clock does not end the quarantine of diskless objects', async () => {
   const opened = await openTieredBroker({ configs: DISKLESS, settings: SHORT_MERGES, allowsDelay: true })
   const { time } = opened.fixture
   await time.until(produceError(opened.client, batchOf()))
@@ -125,11 +124,10 @@ test('a jump of the clock does not end the quarantine of diskless objects', asyn
   assert.ok(fixture.logger.lines.some(({ fields }) => fields['event'] === 'diskless.previous-objects-quarantined'))
   time.jumpWall(QUARANTINE_MS)
   await time.run(60_000)
-  t.todo('A clock jump ends the quarantine of diskless objects')
   assert.equal(await sharedObjects(fixture), 1)
 })
 
-test('a partition that cannot be merged keeps only the shared objects that it references', async (t) => {
+test('a partition that cannot be merged keeps only the shared objects that it references', async () => {
   await using opened = await openTieredBroker({ configs: DISKLESS, settings: SHORT_MERGES, allowsDelay: true })
   const { fixture, client } = opened
   const { time, objects } = fixture
@@ -145,6 +143,5 @@ test('a partition that cannot be merged keeps only the shared objects that it re
     ['blocked', 't'].map((topic) => partitionsOf(fixture, topic)[0]!.log.logStartOffset),
     [0, 3],
   )
-  t.todo('One diskless partition can block the deletion of all shared objects')
   assert.equal(await sharedObjects(fixture), 1)
 })

@@ -235,15 +235,17 @@ const OBJECT_STORE = {
   }),
   ottla_diskless_bytes_total: counter('Bytes uploaded for diskless topics.'),
   ottla_diskless_waiting_bytes: gauge('Size of the records of diskless topics that await upload.'),
+  ottla_diskless_throttled_batches_total: counter(
+    'Batches of diskless topics whose producer was throttled because the merges are overdue.',
+    { outcome: 'delayed, rejected' },
+  ),
   ottla_diskless_quarantined_objects: gauge(
     'Quarantined objects from other broker processes that are pending deletion.',
   ),
   ottla_diskless_quarantined_bytes: gauge(
     'Size of the quarantined objects from other broker processes that are pending deletion.',
   ),
-  ottla_diskless_sweep_blocking_partitions: gauge(
-    'Partitions whose overdue merge blocks the deletion of shared objects.',
-  ),
+  ottla_diskless_sweep_blocking_partitions: gauge('Partitions whose overdue merge keeps shared objects from deletion.'),
 }
 
 const LINKS = {

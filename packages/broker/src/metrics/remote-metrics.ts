@@ -21,7 +21,7 @@ export function disklessMetrics(objects: SharedObjects | null): string {
   if (objects === null) return ''
   const { quarantinedObjects, quarantinedBytes, blockingPartitions } = objects.sweep
   return [
-    writerMetrics(objects.writer),
+    writerMetrics(objects),
     metric('ottla_diskless_quarantined_objects', quarantinedObjects),
     metric('ottla_diskless_quarantined_bytes', quarantinedBytes),
     metric('ottla_diskless_sweep_blocking_partitions', blockingPartitions),
@@ -29,7 +29,7 @@ export function disklessMetrics(objects: SharedObjects | null): string {
 }
 
 /** Formats the metrics of diskless writes. Returns an empty string if the broker has no diskless partitions. */
-function writerMetrics(writer: SharedObjects['writer']): string {
+function writerMetrics({ writer, throttled }: SharedObjects): string {
   if (writer === null) return ''
   const { traffic, heldBytes } = writer
   return [
@@ -39,6 +39,10 @@ function writerMetrics(writer: SharedObjects['writer']): string {
     ]),
     metric('ottla_diskless_bytes_total', traffic.bytes.value),
     metric('ottla_diskless_waiting_bytes', heldBytes),
+    metric('ottla_diskless_throttled_batches_total', [
+      [{ outcome: 'delayed' }, throttled.delayed.value],
+      [{ outcome: 'rejected' }, throttled.rejected.value],
+    ]),
   ].join('')
 }
 

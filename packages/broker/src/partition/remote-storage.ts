@@ -140,7 +140,11 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {
     const remote = new RemoteLog(partition, this.#parts)
     const diskless = partition.rules.isDiskless
-      ? new DisklessLog(partition, { ...this.#parts, writer: this.#shared.writer }, { remote })
+      ? new DisklessLog(
+          partition,
+          { ...this.#parts, writer: this.#shared.writer, throttle: this.#shared.throttle },
+          { remote },
+        )
       : null
     const writer = new RemoteWriter(remote)
     const neverRan = { dueMs: -Infinity, beganMs: -Infinity, leaderEpoch: -1, takeoverEpoch: -1, uploadTurn: 0 }

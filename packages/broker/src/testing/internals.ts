@@ -6,7 +6,6 @@ export { decodeTransactionRecord, isPrepared } from '../coordinator/transaction/
 export { TRANSACTION_TOPIC } from '../coordinator/transaction/transaction-coordinator.ts'
 export type { ServedApi } from '../handlers/request/served-api.ts'
 export { Links } from '../link/links.ts'
-export { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 export type { FollowedPartition } from '../partition/follower/followed-partition.ts'
 export { ReplicaFetcher } from '../partition/follower/replica-fetcher.ts'
 export { CONFIRMATION_MS_MAX } from '../partition/maintenance/deletion-gate.ts'
@@ -21,3 +20,4 @@ export { type AclOperation, operationBit, type Requester } from '../security/aut
 export { subjectName } from '../security/distinguished-name.ts'
 export type { DeadRange } from '../share-partition/delivery-types.ts'
 export { DELIVER_AT_HEADER } from '../share-partition/due-times.ts'
+export { passQuarantine } from './diskless-quarantine.ts'

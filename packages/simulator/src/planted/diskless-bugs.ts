@@ -3,7 +3,7 @@ import type { Edit, PlantedBug } from './plant.ts'
 
 const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
 
-const NO_QUARANTINE: Edit = { file: SWEEP, from: 'nowMs - entry.sinceMs >= this.#quarantineMs', to: 'true' }
+const NO_QUARANTINE: Edit = { file: SWEEP, from: 'entry.elapsedSeconds * 1000 >= this.#quarantineMs', to: 'true' }
 
 export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
@@ -61,6 +61,12 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     focus: 'packages/broker/src/integration/diskless-deletion.test.ts',
     what: 'A sweep round that began before a metadata reload deletes the unmerged records of topics that the restored metadata lacks',
     edits: [{ file: SWEEP, from: 'own.id !== this.#options.writer()?.id', to: 'false' }],
+  },
+  {
+    name: 'overdue-sweep-deletes-unmerged',
+    focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
+    what: 'An overdue sweep round deletes the objects of the partitions that it was still waiting for',
+    edits: [{ file: SWEEP, from: 'waiting.has(key) ? 0 : ', to: '' }],
   },
   {
     name: 'merge-never-ends',

@@ -67,7 +67,7 @@ test('a full ledger has a format and size that earlier releases can read', async
   const objects = new DeletedObjects({ store, clusterId: () => 'c' })
   const writers = Array.from({ length: 1000 }, (_, at) => String(at).padStart(22, 'A'))
   const deleted = new Map(writers.map((writer) => [writer, 2 ** 32]))
-  const entry = { belowNumber: 2 ** 32, sinceMs: 1_700_000_000_000 }
+  const entry = { belowNumber: 2 ** 32, sinceMs: 1_700_000_000_000, elapsedSeconds: 259_200 }
   const quarantined = new Map(writers.slice(0, QUARANTINED_MAX).map((writer) => [writer, entry]))
   await objects.update(1, () => ({ deleted, quarantined }))
   const { content } = await store.get(deletedKey('c', 1), { position: 0, bytesMax: 64 * 1024 })

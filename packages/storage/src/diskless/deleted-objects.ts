@@ -6,11 +6,12 @@
  *
  * The object store holds one ledger per broker. The broker updates its own ledger, and the controller takes over once the broker is
  * removed:
- * `{ "version": 1, "writers": [["writer", 17], …], "quarantined": [["writer", 40, 1700000000000], …] }`.
+ * `{ "version": 1, "writers": [["writer", 17], …], "quarantined": [["writer", 40, 1700000000000, 600], …] }`.
  *
  * - `writers`: the writer's objects with a lower number were deleted, or are about to be. New writers are appended.
- * - `quarantined`: the writer's objects with a lower number have been quarantined since the given time (object-sweep.ts). Earlier releases
- *   ignore the field and drop it when they write, which restarts the quarantine.
+ * - `quarantined`: the writer's objects with a lower number have been quarantined since the given time, and brokers have been running for
+ *   the given number of seconds since then (object-sweep.ts). Earlier releases drop the field or the seconds when they write, which
+ *   restarts the quarantine.
  */
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Uuid } from '@ottla/protocol'
@@ -32,8 +33,9 @@ export interface DeletedObjectsOptions {
 
 export interface Quarantine {
   readonly belowNumber: number
-  /** Wall-clock time. */
+  /** Wall-clock time, by which earlier releases end the quarantine. */
   readonly sinceMs: number
+  readonly elapsedSeconds: number
 }
 
 /** Both maps are keyed by writer. */
@@ -51,7 +53,7 @@ interface StoredLedger extends Ledger {
 interface LedgerDocument {
   readonly version: number
   readonly writers: readonly (readonly [Uuid, number])[]
-  readonly quarantined?: readonly (readonly [Uuid, number, number])[]
+  readonly quarantined?: readonly (readonly [Uuid, number, number, number?])[]
 }
 
 const EMPTY: Ledger = { deleted: new Map(), quarantined: new Map() }
@@ -117,7 +119,7 @@ function format({ deleted, quarantined }: Ledger): string {
   return JSON.stringify({
     version: VERSION,
     writers: [...deleted],
-    quarantined: Array.from(quarantined, ([writer, { belowNumber, sinceMs }]) => [writer, belowNumber, sinceMs]),
+    quarantined: Array.from(quarantined, ([writer, one]) => [writer, one.belowNumber, one.sinceMs, one.elapsedSeconds]),
   } satisfies LedgerDocument)
 }
 
@@ -128,7 +130,12 @@ function parse(text: string): Ledger {
     if (version !== VERSION) return EMPTY
     return {
       deleted: new Map(writers),
-      quarantined: new Map(quarantined.map(([writer, belowNumber, sinceMs]) => [writer, { belowNumber, sinceMs }])),
+      quarantined: new Map(
+        quarantined.map(([writer, belowNumber, sinceMs, elapsedSeconds = 0]) => [
+          writer,
+          { belowNumber, sinceMs, elapsedSeconds },
+        ]),
+      ),
     }
   } catch (error) {
     if (error instanceof SyntaxError) return EMPTY

@@ -4,5 +4,5 @@ export { DeletedObjects, type Ledger, QUARANTINED_MAX, type Quarantine } from '.
 export { type PrefetchOptions, STREAMED_BYTES_MIN } from './merge-prefetch.ts'
 export { type MergedSegment, mergeSegment } from './merged-segment.ts'
 export { type FoundWriter, ObjectListing } from './object-listing.ts'
-export { ObjectWriter } from './object-writer.ts'
+export { type ObjectNumbers, ObjectWriter } from './object-writer.ts'
 export { type ReadObject, ReferencedBatches } from './referenced-batches.ts'

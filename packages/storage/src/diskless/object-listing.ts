@@ -3,6 +3,7 @@ import type { Uuid } from '@ottla/protocol'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
 import { type ObjectName, objectPrefix, parseObjectKey, writerPrefix } from '../segment/diskless-reference.ts'
+import type { ObjectNumbers } from './object-writer.ts'
 
 export interface ObjectListingOptions {
   readonly store: Pick<TimedStore, 'list'>
@@ -66,17 +67,19 @@ export class ObjectListing {
     }
   }
 
-  /** The keys of the writer's objects with a lower number than `end`, page by page. */
-  async *keysBelow(end: ObjectName): AsyncGenerator<readonly string[]> {
+  /** The keys of the writer's objects with a lower number than `end`, apart from the `retained` ones, page by page. */
+  async *keysBelow(end: ObjectName, retained: readonly ObjectNumbers[] = []): AsyncGenerator<readonly string[]> {
     const { store, clusterId } = this.#options
     const prefix = writerPrefix(clusterId(), end)
+    const isWanted = (number: number): boolean =>
+      number < end.number && !retained.some(({ from, to }) => from <= number && number < to)
     for (let after = prefix, isLast = end.number === 0; !isLast; ) {
       const page = await store.list(prefix, { after })
       const numbered = page.flatMap(({ key }) => {
         const name = parseObjectKey(clusterId(), key)
         return name === null ? [] : [{ key, number: name.number }]
       })
-      const keys = numbered.filter(({ number }) => number < end.number).map(({ key }) => key)
+      const keys = numbered.filter(({ number }) => isWanted(number)).map(({ key }) => key)
       if (keys.length > 0) yield keys
       isLast = page.length === 0 || numbered.some(({ number }) => number >= end.number - 1)
       after = page.at(-1)?.key ?? after

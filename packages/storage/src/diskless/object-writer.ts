@@ -58,6 +58,12 @@ interface Queue {
 /** The batches of one object, by partition. */
 type Collection = Map<Queue, Waiting[]>
 
+/** The objects of one writer from number `from` up to, but excluding, `to`. */
+export interface ObjectNumbers {
+  readonly from: number
+  readonly to: number
+}
+
 export class ObjectWriter implements AsyncDisposable {
   /** The writer id in the keys of new objects. If the owner replaces it, the object numbers continue. */
   id: Uuid
@@ -75,6 +81,8 @@ export class ObjectWriter implements AsyncDisposable {
   #heldBytes = 0
   /** The numbers of the objects that still have pending batches, in ascending order. */
   readonly #open = new Set<number>()
+  /** For each partition, the objects that its log may reference. */
+  readonly #referenced = new Map<string, ObjectNumbers>()
   #uploads = 0
   #nextNumber = 0
   #capacity: Deferred<void> | null = null
@@ -104,6 +112,19 @@ export class ObjectWriter implements AsyncDisposable {
   get completedNumber(): number {
     const [first = this.#nextNumber] = this.#open
     return first
+  }
+
+  /**
+   * Returns the objects that logs may still reference. `mergedBelow` gives the number below which a partition is now known to reference
+   * none, which is remembered for later calls.
+   */
+  stillReferenced(mergedBelow: (partition: string) => number): ObjectNumbers[] {
+    for (const [partition, { from, to }] of this.#referenced) {
+      const rest = { from: Math.max(from, mergedBelow(partition)), to }
+      if (rest.from < to) this.#referenced.set(partition, rest)
+      else this.#referenced.delete(partition)
+    }
+    return [...this.#referenced.values()]
   }
 
   /** Returns false, and does not store the batch, if the buffer is full. A single batch always fits. */
@@ -158,6 +179,8 @@ export class ObjectWriter implements AsyncDisposable {
     const key = objectKey(clusterId(), object)
     this.#uploads++
     this.#open.add(number)
+    for (const { partition } of collection.keys())
+      this.#referenced.set(partition, { from: this.#referenced.get(partition)?.from ?? number, to: number + 1 })
     const put = (signal: AbortSignal): Promise<string> => store.put(key, sourceOf(chunks), { signal, isUrgent: true })
     const failure = await this.#uploading.run(bytes, put).then(
       () => null,

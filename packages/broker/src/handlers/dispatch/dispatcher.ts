@@ -343,7 +343,7 @@ export class RequestDispatcher {
     if (route.isChange) this.#changes.note(route.api.name, client, { request: call.request, reply })
     try {
       const parts = this.#partsOf(call, reply)
-      if (!this.#quotas?.areAny) return { parts, release }
+      if (!this.#quotas?.areAny && context.pauseMs === 0) return { parts, release }
       const encodedMs = this.#clock.monotonicMs()
       client.uncountedMs += encodedMs - nowMs
       const throttleTimeMs = this.#chargeCompleted(call, { replyBytes: bytesOf({ parts }), nowMs })
@@ -379,7 +379,7 @@ export class RequestDispatcher {
     { route, context, client, request, throttledUntilMs, busyMs }: Call,
     { replyBytes, nowMs }: { replyBytes: number; nowMs: number },
   ): number {
-    if (!this.#quotas?.areAny) return 0
+    if (this.#quotas === null || (!this.#quotas.areAny && context.pauseMs === 0)) return 0
     const { uncountedMs } = client
     client.uncountedMs = 0
     const completed = {

@@ -20,15 +20,17 @@ import { type Downloaded, DownloadSource, selectBatches, type Wanted } from '../
 import type { RemoteLog } from '../remote/remote-log.ts'
 import type { RemoteParts } from '../remote/remote-parts.ts'
 import type { DisklessPartition, DisklessRecords, StoringBatch } from '../storage/diskless-records.ts'
+import type { MergeThrottle } from './merge-throttle.ts'
 
 /** The maximum number of bytes per read from the local log, which is enough for a few hundred object references. */
 const REFERENCES_BYTES_MAX = 32 * 1024
 
 export interface DisklessParts extends RemoteParts {
   readonly writer: ObjectWriter
+  readonly throttle: MergeThrottle
 }
 
-type MergedLog = Pick<RemoteLog, 'reader' | 'errors'>
+type MergedLog = Pick<RemoteLog, 'reader' | 'errors' | 'knownSegments'>
 
 export class DisklessLog implements DisklessRecords {
   readonly #partition: DisklessPartition
@@ -53,6 +55,10 @@ export class DisklessLog implements DisklessRecords {
 
   get whenWritable(): Promise<void> | null {
     return this.#parts.writer.whenWritable
+  }
+
+  admit(): number | null {
+    return this.#parts.throttle.admit(this.#partition, this.#remote.knownSegments?.at(-1)?.endOffset ?? 0)
   }
 
   store({ bytes, onResult }: StoringBatch): boolean {

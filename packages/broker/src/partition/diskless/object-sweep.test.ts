@@ -8,7 +8,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import type { MetadataImage } from '@ottla/metadata'
 import { objectKey } from '@ottla/storage'
-import { DeletedObjects } from '@ottla/storage/diskless'
+import { DeletedObjects, type ObjectWriter } from '@ottla/storage/diskless'
 import { ObjectSweep, QUARANTINE_MS, type QueryLeaders } from './object-sweep.ts'
 
 const OWN = 1
@@ -30,7 +30,7 @@ async function fixture() {
   const image = { clusterId: 'c', brokers, topicsById } as unknown as MetadataImage
   const ends: (number | null)[] = [0, 0]
   const starts: (number | null)[] = [0, 0]
-  const writer = { id: WRITER, completedNumber: 0 }
+  const writer = { id: WRITER, completedNumber: 0, stillReferenced: (() => []) as ObjectWriter['stillReferenced'] }
   const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true }
   const queryLeaders: QueryLeaders = async (places, which) => {
     assert.ok(places.every(({ topicId }) => topicId === 'diskless'))
@@ -130,8 +130,9 @@ test('the next process records the deletions that a full store had no space to r
   full.mock.restore()
   w.now.hasWriter = false
   await w.start().run()
-  w.time.jumpWall(QUARANTINE_MS)
-  await w.start().run()
+  const next = w.start()
+  w.time.stall(QUARANTINE_MS)
+  await next.run()
   const { deleted } = await new DeletedObjects({ store: w.store, clusterId: () => 'c' }).read(OWN)
   assert.deepEqual([...deleted], [[WRITER, 3]])
 })
@@ -224,7 +225,8 @@ test('deletes objects of other processes and removed brokers after a quarantine 
   await w.store.put('diskless/c/1/notes', bytesSource(Buffer.alloc(1)))
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual(w.sweep.stats, { quarantinedObjects: 3, quarantinedBytes: 3, blockingPartitions: 0 })
-  w.time.jumpWall(QUARANTINE_MS - 1)
+  w.time.stall(QUARANTINE_MS - 1000)
+  await w.sweep.run()
   const restarted = w.start()
   assert.equal(await restarted.run(), true)
   assert.equal((await w.left()).length, 6)
@@ -236,7 +238,7 @@ test('deletes objects of other processes and removed brokers after a quarantine 
     objects: 1,
     bytes: 1,
   })
-  w.time.jumpWall(1)
+  w.time.stall(1000)
   assert.equal(await restarted.run(), true)
   assert.deepEqual(await w.left(), [OBJECT(0), '1/notes', `10/${registered.id}/0000000000`])
   assert.equal(restarted.stats.quarantinedObjects, 0)
@@ -247,7 +249,7 @@ test('keeps objects in quarantine while their writer is still running, such as i
   for (const number of [0, 1, 2]) {
     await w.put(number, { id: OTHER })
     assert.equal(await w.sweep.run(), true)
-    w.time.jumpWall(QUARANTINE_MS)
+    w.time.stall(QUARANTINE_MS)
   }
   assert.equal((await w.left()).length, 3)
 })
@@ -256,7 +258,7 @@ test('retains objects that a log may still reference after their quarantine, and
   const w = await fixture()
   await w.put(0, { id: OTHER })
   await w.sweep.run()
-  w.time.jumpWall(QUARANTINE_MS)
+  w.time.stall(QUARANTINE_MS)
   w.ends[0] = 5
   assert.equal(await w.sweep.run(), false)
   await w.put(1, { id: OTHER })
@@ -331,6 +333,36 @@ test('logs a partition that blocks the sweep, and counts it in the statistics', 
   assert.equal(w.sweep.stats.blockingPartitions, 0)
 })
 
+test('an overdue round retains only the objects of its unmerged partitions, and the next round continues their wait', async () => {
+  const w = await fixture()
+  let from = 1
+  w.writer.stillReferenced = (mergedBelow) => {
+    from = Math.max(from, mergedBelow('diskless 1'))
+    return from < 4 ? [{ from, to: 4 }] : []
+  }
+  const ledger = () => new DeletedObjects({ store: w.store, clusterId: () => 'c' }).read(OWN)
+  for (const number of [0, 1, 2, 3, 4]) await w.put(number)
+  await w.put(0, { id: OTHER })
+  w.writer.completedNumber = 3
+  w.ends[1] = 5
+  assert.equal(await w.sweep.run(), false)
+  w.time.stall(ROUND_MS_MAX)
+  assert.equal(await w.sweep.run(), true)
+  const own = async () => (await w.left()).filter((key) => key.includes(WRITER))
+  assert.deepEqual(await own(), [1, 2, 3, 4].map(OBJECT))
+  // The partition is slow: it never reaches its current log end, but it does reach that of the first round.
+  w.writer.completedNumber = 5
+  w.ends[1] = 10
+  w.starts[1] = 5
+  assert.equal(await w.sweep.run(), true)
+  assert.deepEqual(await own(), [OBJECT(3)])
+  const { deleted, quarantined } = await ledger()
+  assert.deepEqual([[...deleted], quarantined.size], [[[WRITER, 3]], 0])
+  w.starts[1] = 10
+  assert.equal(await w.sweep.run(), true)
+  assert.deepEqual([await own(), (await ledger()).quarantined.size], [[], 1])
+})
+
 test('retains an unknown object for the full quarantine period across sweeps and restarts', async () => {
   await eachSeed({ file: import.meta.url, count: 10 }, async (seed) => {
     const random = seededRandom(seed)
@@ -340,9 +372,13 @@ test('retains an unknown object for the full quarantine period across sweeps and
     for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS; ) {
       await sweep.run()
       assert.equal((await w.left()).length, 1)
-      if (random.below(2) === 0) sweep = w.start()
-      const stepMs = 1 + random.below(QUARANTINE_MS / 2)
-      w.time.jumpWall(stepMs)
+      if (random.below(2) === 0) {
+        // The time during which the broker is stopped does not count.
+        w.time.stall(QUARANTINE_MS)
+        sweep = w.start()
+      }
+      const stepMs = 1000 * (1 + random.below(QUARANTINE_MS / 2000))
+      w.time.stall(stepMs)
       elapsedMs += stepMs
     }
     await sweep.run()

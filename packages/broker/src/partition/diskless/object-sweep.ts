@@ -11,6 +11,9 @@
  * The controller does the same for brokers that were removed from the cluster. After a metadata reload, this process also treats its own
  * earlier objects this way (shared-objects.ts).
  *
+ * An overdue round ends without the partitions that it is still waiting for. It deletes only this process's objects, and retains those from
+ * such a partition's first unmerged batch to its last. The next round continues the wait for these partitions.
+ *
  * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
 
@@ -26,6 +29,8 @@ import {
   type FoundWriter,
   type Ledger,
   ObjectListing,
+  type ObjectNumbers,
+  type ObjectWriter,
   QUARANTINED_MAX,
   type Quarantine,
 } from '@ottla/storage/diskless'
@@ -65,14 +70,14 @@ export interface ObjectSweepOptions extends WithProbes {
   readonly logger: Logger
   readonly brokerId: number
   /** This process's object writer; null if it has written nothing yet. */
-  readonly writer: () => { readonly id: Uuid; readonly completedNumber: number } | null
+  readonly writer: () => Pick<ObjectWriter, 'id' | 'completedNumber' | 'stillReferenced'> | null
   /** The writer id of this broker's previous incarnation, which may have left objects behind at the restart. */
   readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
   readonly session: SweepSession
   readonly queryLeaders: QueryLeaders
-  /** The duration after which a round is reported as blocked. */
+  /** The duration after which a round is overdue. */
   readonly roundMsMax: () => number
 }
 
@@ -80,25 +85,40 @@ export interface SweepStats {
   /** The number of quarantined objects as of the last round. */
   readonly quarantinedObjects: number
   readonly quarantinedBytes: number
-  /** The number of partitions that block an overdue round. */
+  /** The number of partitions that an overdue round has left behind, and that are still not merged. */
   readonly blockingPartitions: number
 }
+
+/** The objects of a writer with a number below `belowNumber`. */
+type Below = Pick<FoundWriter, 'id' | 'belowNumber'>
 
 /** The deletion candidates of a sweep round that were written under one broker id. */
 interface Candidates {
   readonly brokerId: number
-  /** This process's object writer. Its objects with a number below `belowNumber` are candidates for deletion. */
-  readonly own: Pick<FoundWriter, 'id' | 'belowNumber'> | null
+  /** The objects of this process. */
+  readonly own: Below | null
   readonly others: readonly FoundWriter[]
+}
+
+interface Deletion extends Omit<Candidates, 'others'> {
+  /** Null if logs may still reference the objects of other writers. */
+  readonly others: readonly FoundWriter[] | null
+  /** The objects of this process that logs may still reference. */
+  readonly retained: readonly ObjectNumbers[]
+  readonly passedSeconds: number
+}
+
+/** A diskless partition. Once its log starts at `endOffset`, it references none of this process's objects below `belowNumber`. */
+interface Awaited extends Place {
+  readonly belowNumber: number
+  endOffset: number | null
 }
 
 interface Round {
   readonly candidates: readonly Candidates[]
-  /** Diskless partitions whose logs may still reference a candidate. */
-  readonly waiting: Map<string, Place & { endOffset: number | null }>
+  /** The partitions whose logs may still reference a candidate. */
+  readonly waiting: Map<string, Awaited>
   readonly beganMs: number
-  /** When the round was last reported as blocked. */
-  reportedMs: number | null
   /** The first failed deletion. It is reported at the end of the round, so that it does not block the deletion of other objects. */
   failure?: unknown
 }
@@ -107,12 +127,17 @@ export class ObjectSweep {
   readonly #options: ObjectSweepOptions
   readonly #listing: ObjectListing
   #round: Round | null = null
+  /** The partitions that the previous round was still waiting for when it ended. */
+  #overdue: ReadonlyMap<string, Awaited> = new Map()
+  /** The monotonic time up to which the quarantines in the ledger have been advanced. */
+  #countedMs: number
   #quarantined: readonly FoundWriter[] = []
   /** The objects that were deleted from a full store, and that the ledger may not list yet. */
-  #unrecorded: Candidates['own'] = null
+  #unrecorded: Below | null = null
 
   constructor(options: ObjectSweepOptions) {
     this.#options = options
+    this.#countedMs = options.clock.monotonicMs()
     this.#listing = new ObjectListing({ store: options.store, clusterId: () => options.image().clusterId })
   }
 
@@ -120,7 +145,7 @@ export class ObjectSweep {
     return {
       quarantinedObjects: this.#quarantined.reduce((sum, { objects }) => sum + objects, 0),
       quarantinedBytes: this.#quarantined.reduce((sum, { bytes }) => sum + bytes, 0),
-      blockingPartitions: this.#round?.reportedMs == null ? 0 : this.#round.waiting.size,
+      blockingPartitions: [...this.#overdue.keys()].filter((key) => this.#round?.waiting.has(key) ?? true).length,
     }
   }
 
@@ -139,15 +164,13 @@ export class ObjectSweep {
     const { waiting, candidates } = round
     await this.#learnEnds(waiting)
     await this.#dropDone(waiting)
-    this.#reportIfBlocked(round)
-    if (waiting.size > 0) return false
+    if (waiting.size > 0 && !this.#reportIfOverdue(round)) return false
     if (candidates.length > 0 && !(await session.confirm())) return this.#abandon()
     // The writer id changes when the metadata is reloaded.
     if (candidates.some(({ own }) => own !== null && own.id !== this.#options.writer()?.id)) return this.#abandon()
     probes?.reach('diskless.sweep-begun')
-    const quarantined: FoundWriter[] = []
-    for (const one of candidates) quarantined.push(...(await this.#sweep(one, round)))
-    this.#quarantined = quarantined
+    await this.#sweepAll(round)
+    this.#overdue = waiting
     this.#round = null
     if (round.failure !== undefined) throw round.failure
     return true
@@ -155,6 +178,7 @@ export class ObjectSweep {
 
   /** Abandons the round, because without a session this broker may have reported offsets for partitions that it no longer leads. */
   #abandon(): false {
+    this.#overdue = new Map()
     this.#round = null
     return false
   }
@@ -177,11 +201,15 @@ export class ObjectSweep {
   #roundFor(candidates: readonly Candidates[]): Round {
     const { image, clock } = this.#options
     const waiting: Round['waiting'] = new Map()
+    const belowNumber = candidates.find(({ own }) => own !== null)?.own?.belowNumber ?? 0
     for (const { id: topicId, partitions, configs } of candidates.length > 0 ? image().topicsById.values() : []) {
       if (!isDiskless(configs)) continue
-      for (const { index } of partitions) waiting.set(`${topicId} ${index}`, { topicId, index, endOffset: null })
+      for (const { index } of partitions) {
+        const key = `${topicId} ${index}`
+        waiting.set(key, this.#overdue.get(key) ?? { topicId, index, belowNumber, endOffset: null })
+      }
     }
-    return { candidates, waiting, beganMs: clock.monotonicMs(), reportedMs: null }
+    return { candidates, waiting, beganMs: clock.monotonicMs() }
   }
 
   async #learnEnds(waiting: Round['waiting']): Promise<void> {
@@ -219,18 +247,16 @@ export class ObjectSweep {
     return partition?.replicas.includes(brokerId) === true && !partition.isr.includes(brokerId)
   }
 
-  #reportIfBlocked(round: Round): void {
+  #reportIfOverdue({ waiting, beganMs }: Round): boolean {
     const { clock, logger, image, roundMsMax } = this.#options
-    const { waiting, beganMs, reportedMs } = round
     const nowMs = clock.monotonicMs()
-    if (waiting.size === 0 || nowMs - (reportedMs ?? beganMs) < roundMsMax()) return
-    round.reportedMs = nowMs
+    if (nowMs - beganMs < roundMsMax()) return false
     const { topicsById } = image()
     const partitions = [...waiting.values()]
       .slice(0, NAMED_PARTITIONS_MAX)
       .map(({ topicId, index }) => `${topicsById.get(topicId)?.name ?? topicId}-${index}`)
     logger.warn(
-      'Cannot delete shared objects of any diskless topic until these partitions are merged. Check that they have a leader, no open transaction and no copy errors, and that the replica on this broker is in sync (ottla topic describe). If merges are falling behind, raise diskless.cache.bytes',
+      'Cannot delete the shared objects that these diskless partitions may reference until they are merged. Check that they have a leader, no open transaction and no copy errors, and that the replica on this broker is in sync (ottla topic describe). If merges are falling behind, raise diskless.cache.bytes',
       {
         event: 'diskless.sweep-blocked',
         ...taskFields('object-deletion'),
@@ -239,28 +265,55 @@ export class ObjectSweep {
         waitedMs: Math.round(nowMs - beganMs),
       },
     )
+    return true
+  }
+
+  async #sweepAll(round: Round): Promise<void> {
+    const { clock, writer } = this.#options
+    const { candidates, waiting } = round
+    // Only running time counts, so that neither a jump of the clock nor a stopped cluster shortens a quarantine.
+    const passedSeconds = Math.floor((clock.monotonicMs() - this.#countedMs) / 1000)
+    this.#countedMs += passedSeconds * 1000
+    // Which objects of other writers a partition references is unknown, so all partitions must have been merged since their listing.
+    const isWhole = waiting.size === 0 && this.#overdue.size === 0
+    const quarantined: FoundWriter[] = []
+    for (const one of candidates) {
+      const mergedBelow = (key: string): number =>
+        waiting.has(key) ? 0 : (this.#overdue.get(key) ?? one.own!).belowNumber
+      const retained = one.own === null ? [] : writer()!.stillReferenced(mergedBelow)
+      const others = isWhole ? one.others : null
+      if (isWhole || one.own !== null)
+        quarantined.push(...(await this.#sweep({ ...one, others, retained, passedSeconds }, round)))
+    }
+    if (isWhole) this.#quarantined = quarantined
   }
 
   /** Resolves to the quarantined writers. */
-  async #sweep(candidates: Candidates, round: Round): Promise<readonly FoundWriter[]> {
+  async #sweep(deletion: Deletion, round: Round): Promise<readonly FoundWriter[]> {
     const { deleted, image, probes } = this.#options
-    const { brokerId, own, others } = candidates
+    const { brokerId, own, retained } = deletion
+    const others = deletion.others ?? []
     // A removed broker may have registered again.
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
-    const update = () => deleted.update(brokerId, (ledger) => this.#decide(ledger, candidates))
+    const keysBelow = ({ id, belowNumber: number }: Below) =>
+      this.#listing.keysBelow({ brokerId, writer: id, number }, id === own?.id ? retained : [])
+    const update = () => deleted.update(brokerId, (ledger) => this.#decide(ledger, deletion))
     const { before, after } = await update().catch(async (error: unknown) => {
       if (!hasFailed(error, 'full')) throw error
       // This round's objects may not free enough space, so the next attempt must include newer objects.
       this.#round = null
       if (own === null) throw error
-      this.#unrecorded = own
-      await this.#freeSpace(this.#listing.keysBelow({ brokerId, writer: own.id, number: own.belowNumber }), round)
+      this.#unrecorded = allDeleted(own, retained)
+      await this.#freeSpace(keysBelow(own), round)
       return await update().catch((full: unknown) => Promise.reject(round.failure ?? full))
     })
     for (const writer of others) this.#logChange(writer, { brokerId, before, after })
-    for (const { id, belowNumber } of own === null ? others : [own, ...others]) {
-      const number = Math.min(belowNumber, after.deleted.get(id) ?? 0)
-      for await (const keys of this.#listing.keysBelow({ brokerId, writer: id, number })) {
+    const expired = others.map(({ id, belowNumber }) => ({
+      id,
+      belowNumber: Math.min(belowNumber, after.deleted.get(id) ?? 0),
+    }))
+    for (const writer of own === null ? expired : [own, ...expired]) {
+      for await (const keys of keysBelow(writer)) {
         probes?.reach('diskless.sweep-listed')
         await this.#delete(keys, round)
       }
@@ -288,7 +341,7 @@ export class ObjectSweep {
   }
 
   /** Does not wait for the next round, which a leader that references the deleted objects would block until the ledger lists them. */
-  async #record({ id, belowNumber }: NonNullable<Candidates['own']>): Promise<void> {
+  async #record({ id, belowNumber }: Below): Promise<void> {
     const { deleted, brokerId } = this.#options
     try {
       await deleted.update(brokerId, ({ quarantined }) => ({ deleted: new Map([[id, belowNumber]]), quarantined }))
@@ -298,17 +351,20 @@ export class ObjectSweep {
     }
   }
 
-  #decide(ledger: Ledger, { own, others }: Candidates): Ledger {
-    const nowMs = this.#options.clock.wallMs()
-    const deleted = new Map(own === null ? [] : [[own.id, own.belowNumber]])
+  #decide(ledger: Ledger, { own, others, retained, passedSeconds }: Deletion): Ledger {
+    const deleted = new Map(own === null ? [] : [[own.id, allDeleted(own, retained).belowNumber]])
+    if (others === null) return { deleted, quarantined: ledger.quarantined }
     const quarantined = new Map<Uuid, Quarantine>()
     for (const { id, belowNumber } of others) {
       // These objects were left behind by an interrupted deletion or a delayed upload.
       if (belowNumber <= (ledger.deleted.get(id) ?? 0)) continue
       const known = ledger.quarantined.get(id)
       // A writer with new objects is alive, so its quarantine restarts.
-      const entry = known !== undefined && known.belowNumber >= belowNumber ? known : { belowNumber, sinceMs: nowMs }
-      if (nowMs - entry.sinceMs >= this.#quarantineMs) deleted.set(id, belowNumber)
+      const entry =
+        known !== undefined && known.belowNumber >= belowNumber
+          ? { ...known, elapsedSeconds: known.elapsedSeconds + passedSeconds }
+          : { belowNumber, sinceMs: this.#options.clock.wallMs(), elapsedSeconds: 0 }
+      if (entry.elapsedSeconds * 1000 >= this.#quarantineMs) deleted.set(id, belowNumber)
       else if (quarantined.size < QUARANTINED_MAX) quarantined.set(id, entry)
     }
     return { deleted, quarantined }
@@ -337,4 +393,9 @@ export class ObjectSweep {
       })
     }
   }
+}
+
+/** The objects that the ledger may list. A reference to one of them counts as lost, so they end before the first retained object. */
+function allDeleted({ id, belowNumber }: Below, retained: readonly ObjectNumbers[]): Below {
+  return { id, belowNumber: retained.reduce((lowest, { from }) => Math.min(lowest, from), belowNumber) }
 }

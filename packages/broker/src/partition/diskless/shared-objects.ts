@@ -14,6 +14,7 @@ import { type BatchPlace, objectKey, objectPrefix } from '@ottla/storage'
 import { ChunkCache, DeletedObjects, ObjectWriter, STREAMED_BYTES_MIN } from '@ottla/storage/diskless'
 import { CHUNK_BYTES, type TimedStore } from '@ottla/storage/remote'
 import { processIdOf } from '../remote/store-lease.ts'
+import { MergeThrottle } from './merge-throttle.ts'
 import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
 
 export interface SharedObjectsOptions
@@ -32,6 +33,13 @@ export interface SharedObjectsOptions
   readonly config: () => BrokerConfig
   /** Called with the content of each object that this broker has uploaded. */
   readonly stored: (key: string, chunks: readonly Buffer[]) => void
+}
+
+export interface SharedObjectStats {
+  /** Null if this broker has no diskless partitions. */
+  readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null
+  readonly sweep: SweepStats
+  readonly throttled: MergeThrottle['batches']
 }
 
 interface SizedObject {
@@ -60,6 +68,7 @@ export class SharedObjects implements AsyncDisposable {
   /** The chunks that merges are downloading into the cache, by `chunkId`. */
   readonly #downloads = new Map<string, Promise<void>>()
   readonly deleted: DeletedObjects
+  readonly throttle: MergeThrottle
   #writer: ObjectWriter | null = null
   #isSweeping = false
   #sweepDueMs = Number.NEGATIVE_INFINITY
@@ -68,6 +77,7 @@ export class SharedObjects implements AsyncDisposable {
     this.#options = options
     this.#cache = new ChunkCache({ ...options, bytesMax: () => options.config().int('diskless.cache.bytes') })
     this.deleted = new DeletedObjects({ ...options, clusterId: () => options.image().clusterId })
+    this.throttle = new MergeThrottle({ ...options, lagMsMax: () => this.#mergeMs })
     // A round waits for the next merge, and then for retention to delete the references. It is overdue once it has taken twice the expected
     // time.
     const roundMsMax = (): number =>
@@ -80,9 +90,14 @@ export class SharedObjects implements AsyncDisposable {
     this.#sweep = new ObjectSweep({ ...options, ...writers, deleted: this.deleted, roundMsMax })
   }
 
-  /** The statistics for the metrics. `writer` is null if this broker has no diskless partitions. */
-  get stats(): { readonly writer: Pick<ObjectWriter, 'traffic' | 'heldBytes'> | null; readonly sweep: SweepStats } {
-    return { writer: this.#writer, sweep: this.#sweep.stats }
+  get stats(): SharedObjectStats {
+    return { writer: this.#writer, sweep: this.#sweep.stats, throttled: this.throttle.batches }
+  }
+
+  /** The time within which records are normally merged. */
+  get #mergeMs(): number {
+    const config = this.#options.config()
+    return config.int('diskless.merge.interval.ms') + MERGE_RUNS * config.int('remote.log.manager.task.interval.ms')
   }
 
   /** The writer is created lazily, because most brokers have no diskless topic. */
@@ -143,7 +158,8 @@ export class SharedObjects implements AsyncDisposable {
     const range = { position: number * CHUNK_BYTES, bytesMax: Math.min(CHUNK_BYTES, bytes - number * CHUNK_BYTES) }
     const isInside = position + size <= range.position + range.bytesMax
     if (size >= STREAMED_BYTES_MIN || !isInside || this.#cache.has(id)) return
-    if (!this.#downloads.has(id) && this.#hasSpaceFor(range.bytesMax)) {
+    // A download must not evict chunks whose merge is still to come. A small cache would otherwise download each chunk repeatedly.
+    if (!this.#downloads.has(id) && this.#cache.hasSpaceFor(range.bytesMax, { retainedMs: this.#mergeMs })) {
       const download = this.#getForMerge(key, range).then(({ content }) => this.#cache.keep(id, content))
       this.#downloads.set(
         id,
@@ -151,14 +167,6 @@ export class SharedObjects implements AsyncDisposable {
       )
     }
     await this.#downloads.get(id)
-  }
-
-  /** A download must not evict chunks whose merge is still to come. A small cache would otherwise download each chunk repeatedly. */
-  #hasSpaceFor(bytes: number): boolean {
-    const config = this.#options.config()
-    const retainedMs =
-      config.int('diskless.merge.interval.ms') + MERGE_RUNS * config.int('remote.log.manager.task.interval.ms')
-    return this.#cache.hasSpaceFor(bytes, { retainedMs })
   }
 
   async #getForMerge(key: string, range: Omit<ObjectRange, 'signal'>): Promise<ObjectPart> {

@@ -184,6 +184,12 @@ export class LeaderAppends {
    */
   #store(objects: DisklessRecords, request: AppendRequest, { buffer, at, logAppendTimeMs }: ValidBatch): AppendOutcome {
     const { acks, timeoutMs, waiter, guard } = request
+    const throttleMs = objects.admit()
+    if (throttleMs === null)
+      return rejectBatch(
+        'KAFKA_STORAGE_ERROR',
+        'The merges of this diskless partition into segments are too far behind',
+      )
     const { promise: result, resolve } = deferred<AppendResult>()
     const append = (reference: Buffer): AppendResult => {
       const error = this.#leader.isOver ? 'NOT_LEADER_OR_FOLLOWER' : this.#appendError()
@@ -209,7 +215,7 @@ export class LeaderAppends {
     })
     if (!isTaken)
       return rejectBatch('KAFKA_STORAGE_ERROR', 'Too many records are waiting for upload to the object store')
-    return { kind: 'storing', result, whenWritable: objects.whenWritable }
+    return { kind: 'storing', result, whenWritable: objects.whenWritable, throttleMs }
   }
 
   /**

@@ -56,6 +56,8 @@ export type AppendOutcome =
       readonly result: Promise<AppendResult>
       /** Backpressure: the producer should pause until this promise resolves. */
       readonly whenWritable: Promise<void> | null
+      /** Positive while the partition's merges are overdue. */
+      readonly throttleMs: number
     }
 
 export interface Appended {

@@ -14,7 +14,9 @@ export interface DisklessPartition {
   readonly index: number
   readonly log: Log
   readonly leaderEpoch: number
+  readonly logStartOffset: number
   readonly highWatermark: number
+  readonly lastStableOffset: number
   readonly waiters: { wake(): void }
 }
 
@@ -29,6 +31,8 @@ export interface StoringBatch {
 }
 
 export interface DisklessRecords {
+  /** Called before `store`. Returns the producer's throttle time in ms, or null if the merges are too far behind to accept a batch. */
+  admit(): number | null
   /**
    * Queues the batch for upload. Returns false without queuing the batch if too much data is already waiting for upload. When that limit is
    * near, `whenWritable` signals when the producer may continue.
