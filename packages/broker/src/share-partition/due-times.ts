@@ -1,10 +1,7 @@
 /**
- * Determines when records are due for share groups. The `ottla-deliver-at` header gives the time as text, in ms since the Unix epoch; if
- * there are several, the last one applies, as in Kafka's clients. Without the header, a record is due at its timestamp plus the topic's
- * `share.delivery.delay.ms`. An invalid header is ignored.
- *
- * Brokers do not index these times on produce, so each batch is scanned before it is delivered to a share group. The scan skips keys and
- * values, which is faster than searching all bytes for the header name. A compressed batch must be decompressed first.
+ * Finds the delayed records among those that a share fetch has read. Brokers do not index due times on produce, so each batch is scanned
+ * before it is delivered to a share group. The scan skips keys and values, but a compressed batch must be decompressed first, so a large
+ * batch is scanned in a worker thread.
  */
 import {
   batchAttributes,
@@ -13,17 +10,10 @@ import {
   DecompressionError,
   MissingModuleError,
   RecordFormatError,
-  RecordReader,
   Scratch,
 } from '@ottla/protocol/records'
-import { type DelayedRange, RANGE_OFFSETS_MIN } from './due-index.ts'
-
-export const DELIVER_AT_HEADER = 'ottla-deliver-at'
-/** The latest valid due time: the end of the year 9999. A larger value is a mistake, such as a time in microseconds or nanoseconds. */
-const LATEST_MS = 253_402_300_799_999
-/** The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded up. */
-const DECIMAL = /^\d{1,15}(\.\d*)?$/
-const NAME = Buffer.from(DELIVER_AT_HEADER)
+import { type BatchDecoder, type DueTimeRules, delayedRanges, smallBatchReader } from '@ottla/storage'
+import type { DelayedRange } from './due-index.ts'
 
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
 const WORK_MAX = 10_000
@@ -33,48 +23,41 @@ const WORK_MAX = 10_000
  */
 const DECOMPRESSED_BYTES_PER_RECORD = 50
 
-export interface DueTimeRules {
-  readonly nowMs: number
-  /** `share.delivery.delay.ms` of the topic. */
-  readonly delayMs: number
-}
-
 /**
  * Returns the records of a batch that are not due yet, or null if the scan has reached its limit and the batch is deferred to the next
- * read.
+ * read. A promise means that the batch is scanned in a worker thread, and must be the last one of this read.
  */
-export type BatchScan = (batch: Buffer) => readonly DelayedRange[] | null
+export type BatchScan = (batch: Buffer) => readonly DelayedRange[] | Promise<readonly DelayedRange[]> | null
 
 export class DueTimes {
   readonly #scratch = new Scratch()
-  #work = 0
 
   /** Scans the batches of one read until `recordsMax` records are due or the work limit is reached. */
-  dueScanner(rules: DueTimeRules, recordsMax: number): BatchScan {
-    let [left, isFirst] = [recordsMax, true]
-    this.#work = 0
+  dueScanner(rules: DueTimeRules, { recordsMax, decoder }: { recordsMax: number; decoder: BatchDecoder }): BatchScan {
+    let [left, work] = [recordsMax, 0]
     return (batch) => {
-      if (!isFirst && (left <= 0 || this.#work >= WORK_MAX)) return null
-      isFirst = false
-      const delayed = this.#delayedIn(batch, rules)
-      left -= batchRecordCount(batch, 0) - delayed.reduce((sum, { first, last }) => sum + last - first + 1, 0)
-      return delayed
+      if (work > 0 && (left <= 0 || work >= WORK_MAX)) return null
+      work += batchRecordCount(batch, 0)
+      left -= batchRecordCount(batch, 0)
+      try {
+        const reader = smallBatchReader(batch, this.#scratch)
+        // Copy the batch, because its memory is released if the connection closes in the meantime.
+        if (reader === null) return decoder.delayed(Buffer.from(batch), rules).catch(noneIfUndecodable)
+        if (compressionOf(batchAttributes(batch, 0)) !== 0) work += reader.sizeBytes / DECOMPRESSED_BYTES_PER_RECORD
+        const delayed = delayedRanges(reader, rules)
+        left += delayed.reduce((sum, { first, last }) => sum + last - first + 1, 0)
+        return delayed
+      } catch (error) {
+        return noneIfUndecodable(error)
+      }
     }
   }
+}
 
-  #delayedIn(batch: Buffer, rules: DueTimeRules): readonly DelayedRange[] {
-    this.#work += batchRecordCount(batch, 0)
-    try {
-      const reader = new RecordReader(batch, { scratch: this.#scratch })
-      if (compressionOf(batchAttributes(batch, 0)) !== 0)
-        this.#work += reader.cursor.buffer.length / DECOMPRESSED_BYTES_PER_RECORD
-      return delayedRanges(reader, rules)
-    } catch (error) {
-      // Treat the records of an undecodable batch as due. The consumer detects and reports the corruption itself.
-      if (isUndecodable(error)) return []
-      throw error
-    }
-  }
+/** Treats the records of an undecodable batch as due. The consumer detects and reports the corruption itself. */
+function noneIfUndecodable(error: unknown): readonly DelayedRange[] {
+  if (isUndecodable(error)) return []
+  throw error
 }
 
 /** Whether the error indicates that this broker cannot decode the records of a batch. */
@@ -82,39 +65,4 @@ export function isUndecodable(error: unknown): boolean {
   return (
     error instanceof DecompressionError || error instanceof RecordFormatError || error instanceof MissingModuleError
   )
-}
-
-function delayedRanges(reader: RecordReader, { nowMs, delayMs }: DueTimeRules): readonly DelayedRange[] {
-  const ranges: DelayedRange[] = []
-  let isNext = false
-  while (reader.next()) {
-    const { offset, timestamp } = reader
-    // Without a delay the record is due immediately, even if the producer's clock is ahead.
-    const dueMs = deliverAt(reader) ?? (delayMs === 0 ? nowMs : timestamp + delayMs)
-    if (dueMs <= nowMs || dueMs > LATEST_MS) {
-      isNext = false
-      continue
-    }
-    const before = isNext ? ranges.at(-1) : undefined
-    const isJoined = before !== undefined && offset - before.first < RANGE_OFFSETS_MIN
-    if (isJoined) ranges[ranges.length - 1] = { ...before, last: offset, dueMs: Math.min(before.dueMs, dueMs) }
-    else ranges.push({ first: offset, last: offset, dueMs })
-    isNext = true
-  }
-  return ranges
-}
-
-/** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
-function deliverAt(reader: RecordReader): number | null {
-  const { buffer, headerCount, headersAt, position } = reader.cursor
-  // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than
-  // decoding them into objects.
-  if (headerCount === 0 || buffer.subarray(headersAt, position).indexOf(NAME) < 0) return null
-  const text =
-    reader.headers
-      .findLast(({ key }) => key === DELIVER_AT_HEADER)
-      ?.value?.toString('latin1')
-      .trim() ?? ''
-  const atMs = DECIMAL.test(text) ? Math.ceil(Number(text)) : Infinity
-  return atMs <= LATEST_MS ? atMs : null
 }

@@ -14,12 +14,12 @@ import type { LogBatch } from './delivery-types.ts'
 import type { BatchScan } from './due-times.ts'
 import type { AcquiredRange } from './record-acquirer.ts'
 
-/** Describes the batches in `parts`, which must be whole batches in offset order. Stops when `scan` returns null. */
+/** Describes the batches in `parts`, which must be whole batches in offset order. Stops when `scan` returns null or a promise. */
 export function logBatches(
   parts: readonly Buffer[],
   aborted: readonly AbortedTransaction[],
   scan: BatchScan = () => [],
-): LogBatch[] {
+): LogBatch[] | Promise<LogBatch[]> {
   const abortedOf = Map.groupBy(aborted, ({ producerId }) => producerId)
   const batches: LogBatch[] = []
   for (const part of parts) {
@@ -37,6 +37,8 @@ export function logBatches(
       const hasRecords = !isControl(attributes) && !isAborted && batchRecordCount(part, at) > 0
       const delayed = hasRecords ? scan(part.subarray(at, end)) : []
       if (delayed === null) return batches
+      if (delayed instanceof Promise)
+        return delayed.then((found) => [...batches, { first, last, hasRecords, delayed: found }])
       batches.push({ first, last, hasRecords, delayed })
     }
   }

@@ -257,7 +257,7 @@ export class ShareFetchOperation {
       if (aborted === null) await this.#nextTurn()
       const nowMs = this.#parts.clock.wallMs()
       const scan = from.dueScanner(nowMs, this.#request.recordsMax)
-      return aborted && { ...started, lease, nowMs, batches: logBatches(lease.parts, aborted, scan) }
+      return aborted && { ...started, lease, nowMs, batches: await logBatches(lease.parts, aborted, scan) }
     } catch (error) {
       this.#failed.set(from, this.#parts.readError(from.partition, error))
       return null

@@ -21,7 +21,7 @@ import { clientError, errorOf, FINAL_ERRORS } from './coordinator-errors.ts'
 import { DeadLetterWrites } from './dead-letter-writes.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import type { BatchesRead, RecordCounts } from './delivery-types.ts'
-import { encodeDueIndex } from './due-index.ts'
+import { encodeDueIndex, RANGE_OFFSETS_MIN } from './due-index.ts'
 import type { BatchScan, DueTimes } from './due-times.ts'
 import { FetchTurns } from './fetch-turns.ts'
 import type { InFlightRecords } from './in-flight-records.ts'
@@ -228,7 +228,8 @@ export class SharePartition implements PartitionListener {
 
   /** Returns a scanner that finds which of the fetched records are due at this wall-clock time. */
   dueScanner(nowMs: number, recordsMax: number): BatchScan {
-    return this.#options.dueTimes.dueScanner({ nowMs, delayMs: this.#delayMs }, recordsMax)
+    const rules = { nowMs, delayMs: this.#delayMs, rangeOffsetsMax: RANGE_OFFSETS_MIN }
+    return this.#options.dueTimes.dueScanner(rules, { recordsMax, decoder: this.partition.log.decoder })
   }
 
   endRead(): void {

@@ -1,4 +1,6 @@
 /** Internals of this package that the simulator and the tests of other packages use. Product code cannot import them. */
+
+export { DELIVER_AT_HEADER } from '@ottla/storage'
 export { possibleLeaders } from '../cluster/controller/partition-change.ts'
 export { PLAIN_RUNS_MAX } from '../coordinator/share/share-partition-state.ts'
 export { HANGING_ABORTED } from '../coordinator/transaction/hanging-transactions.ts'
@@ -19,5 +21,4 @@ export { AclRules } from '../security/acl-rules.ts'
 export { type AclOperation, operationBit, type Requester } from '../security/authorizer.ts'
 export { subjectName } from '../security/distinguished-name.ts'
 export type { DeadRange } from '../share-partition/delivery-types.ts'
-export { DELIVER_AT_HEADER } from '../share-partition/due-times.ts'
 export { passQuarantine } from './diskless-quarantine.ts'

@@ -1,6 +1,7 @@
 /**
- * Decodes the records of stored batches for the broker's own use: timestamp lookups and dead letters. A batch may decompress to tens of
- * megabytes, so only a small batch is decoded on the event loop. Any other batch is decoded in a worker thread.
+ * Decodes the records of stored batches for the broker's own use: timestamp lookups, delayed records and dead letters. A batch may
+ * decompress to tens of megabytes, so only a small batch is decoded on the event loop. Any other batch is decoded in a worker
+ * thread.
  */
 import type { JobStep, ThreadJob, Threads } from '@ottla/base/threads'
 import {
@@ -15,8 +16,10 @@ import {
   RecordFormatError,
   RecordReader,
   recordsSection,
+  type Scratch,
   writeBatchHeader,
 } from '@ottla/protocol/records'
+import { type DelayedRecords, type DueTimeRules, delayedRanges } from './delayed-records.ts'
 
 /** The limits for a batch that is decoded on the event loop. Each corresponds to about a millisecond. */
 const SMALL_BYTES_MAX = 256 * 1024
@@ -33,7 +36,8 @@ export interface TimestampOffset {
 type Query =
   | { readonly kind: 'first'; readonly startOffset: number; readonly timestamp: number }
   | { readonly kind: 'largest' | 'excerpt'; readonly startOffset: number }
-type Answer = TimestampOffset | Uint8Array | null
+  | { readonly kind: 'delayed'; readonly rules: DueTimeRules }
+type Answer = TimestampOffset | DelayedRecords[] | Uint8Array | null
 
 interface DecodingInput {
   readonly batch: Uint8Array
@@ -76,18 +80,41 @@ export class BatchDecoder {
     return excerpt && asBuffer(excerpt)
   }
 
+  /** The records that are not due yet, for a batch that is too large for `smallBatchReader`. */
+  async delayed(batch: Buffer, rules: DueTimeRules): Promise<DelayedRecords[]> {
+    return (await this.#decodeLarge(batch, { kind: 'delayed', rules })) as DelayedRecords[]
+  }
+
   async #decode(batch: Buffer, query: Query): Promise<Answer> {
-    if (this.#threads === null) return answerOf(batch, query, DECOMPRESSED_BYTES_MAX)
     try {
       if (batchRecordCount(batch, 0) <= SMALL_RECORDS_MAX) return answerOf(batch, query, SMALL_BYTES_MAX)
     } catch (error) {
-      if (!(error instanceof DecompressionError && error.kind === 'too-large')) throw error
+      if (!isTooLarge(error)) throw error
     }
-    const result = await inThread(this.#threads, { batch, query })
+    return await this.#decodeLarge(batch, query)
+  }
+
+  async #decodeLarge(batch: Buffer, query: Query): Promise<Answer> {
+    const result = this.#threads && (await inThread(this.#threads, { batch, query }))
     if (result === null) return answerOf(batch, query, DECOMPRESSED_BYTES_MAX)
     if ('corruption' in result) throw new RecordFormatError(result.corruption)
     return result.answer
   }
+}
+
+/** Returns null if the batch is too large to decode on the event loop. Throws like the methods of `BatchDecoder`. */
+export function smallBatchReader(batch: Buffer, scratch: Scratch): RecordReader | null {
+  if (batchRecordCount(batch, 0) > SMALL_RECORDS_MAX) return null
+  try {
+    return new RecordReader(batch, { scratch, decompressedBytesMax: SMALL_BYTES_MAX })
+  } catch (error) {
+    if (isTooLarge(error)) return null
+    throw error
+  }
+}
+
+function isTooLarge(error: unknown): boolean {
+  return error instanceof DecompressionError && error.kind === 'too-large'
 }
 
 /** Resolves to null if there is no thread, because the broker is stopping or an application's bundler has omitted the worker's file. */
@@ -112,6 +139,7 @@ export function* decodeBatch({ batch, query }: DecodingInput): Generator<JobStep
 
 function answerOf(batch: Buffer, query: Query, decompressedBytesMax: number): Answer {
   if (query.kind === 'excerpt') return excerptOf(batch, { ...query, decompressedBytesMax })
+  if (query.kind === 'delayed') return delayedRanges(new RecordReader(batch, { decompressedBytesMax }), query.rules)
   let largest: TimestampOffset | null = null
   for (const reader = new RecordReader(batch, { decompressedBytesMax }); reader.next(); ) {
     const { offset, timestamp } = reader

@@ -1,0 +1,66 @@
+/**
+ * Determines when records are due for share groups. The `ottla-deliver-at` header gives the time as text, in ms since the Unix epoch; if
+ * there are several, the last one applies, as in Kafka's clients. Without the header, a record is due at its timestamp plus the topic's
+ * `share.delivery.delay.ms`. An invalid header is ignored.
+ */
+import type { RecordReader } from '@ottla/protocol/records'
+
+export const DELIVER_AT_HEADER = 'ottla-deliver-at'
+/** The latest valid due time: the end of the year 9999. A larger value is a mistake, such as a time in microseconds or nanoseconds. */
+const LATEST_MS = 253_402_300_799_999
+/** The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded up. */
+const DECIMAL = /^\d{1,15}(\.\d*)?$/
+const NAME = Buffer.from(DELIVER_AT_HEADER)
+
+export interface DueTimeRules {
+  readonly nowMs: number
+  /** `share.delivery.delay.ms` of the topic. */
+  readonly delayMs: number
+  /** Consecutive delayed records are joined into ranges of up to this many offsets. */
+  readonly rangeOffsetsMax: number
+}
+
+export interface DelayedRecords {
+  readonly first: number
+  readonly last: number
+  /** The earliest due time in the range. */
+  readonly dueMs: number
+}
+
+export function delayedRanges(
+  reader: RecordReader,
+  { nowMs, delayMs, rangeOffsetsMax }: DueTimeRules,
+): DelayedRecords[] {
+  const ranges: DelayedRecords[] = []
+  let isNext = false
+  while (reader.next()) {
+    const { offset, timestamp } = reader
+    // Without a delay the record is due immediately, even if the producer's clock is ahead.
+    const dueMs = deliverAt(reader) ?? (delayMs === 0 ? nowMs : timestamp + delayMs)
+    if (dueMs <= nowMs || dueMs > LATEST_MS) {
+      isNext = false
+      continue
+    }
+    const before = isNext ? ranges.at(-1) : undefined
+    const isJoined = before !== undefined && offset - before.first < rangeOffsetsMax
+    if (isJoined) ranges[ranges.length - 1] = { ...before, last: offset, dueMs: Math.min(before.dueMs, dueMs) }
+    else ranges.push({ first: offset, last: offset, dueMs })
+    isNext = true
+  }
+  return ranges
+}
+
+/** Returns the time in the `ottla-deliver-at` header, or null if the header is missing or invalid. */
+function deliverAt(reader: RecordReader): number | null {
+  const { buffer, headerCount, headersAt, position } = reader.cursor
+  // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than
+  // decoding them into objects.
+  if (headerCount === 0 || buffer.subarray(headersAt, position).indexOf(NAME) < 0) return null
+  const text =
+    reader.headers
+      .findLast(({ key }) => key === DELIVER_AT_HEADER)
+      ?.value?.toString('latin1')
+      .trim() ?? ''
+  const atMs = DECIMAL.test(text) ? Math.ceil(Number(text)) : Infinity
+  return atMs <= LATEST_MS ? atMs : null
+}
