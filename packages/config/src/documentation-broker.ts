@@ -163,7 +163,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The size of the memory pool for requests, at least socket.request.max.bytes. With -1 it is 128 MiB, or less in a process with little memory.',
   'quota.window.num': 'The number of sample windows for client quotas.',
   'quota.window.size.seconds': 'The duration of a sample window for client quotas.',
-  'remote.fetch.max.wait.ms': 'How long a fetch waits for a read from the object store.',
+  'remote.fetch.max.wait.ms':
+    'How long a fetch without records waits for a download, if its own maximum wait is shorter.',
   'remote.log.manager.copier.thread.pool.size':
     'The number of tiered partitions whose uploads and deletions run concurrently.',
   'remote.log.manager.copy.max.bytes.per.second': 'The maximum rate at which a broker uploads segments.',
