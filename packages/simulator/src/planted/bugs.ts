@@ -928,8 +928,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: OBJECT_SWEEP,
-        from: 'this.#sweep(one,',
-        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber } },',
+        from: 'this.#sweep({ ...one,',
+        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber },',
       },
     ],
   },
@@ -938,7 +938,11 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     focus: 'diskless',
     what: 'Shared objects are deleted while the log of one partition still refers to them',
     edits: [
-      { file: OBJECT_SWEEP, from: 'if (waiting.size > 0) return false', to: 'if (waiting.size > 1) return false' },
+      {
+        file: OBJECT_SWEEP,
+        from: 'if (waiting.size > 0 &&',
+        to: 'if (waiting.size === 1) waiting.clear()\n    if (waiting.size > 0 &&',
+      },
     ],
   },
   {
