@@ -296,3 +296,8 @@ export interface Queryable<Reader> {
   /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): Reader
 }
+
+/** The stores of these kinds hold only the watermarks of a repartition topic, so they cannot become stale. */
+export const WATERMARK_KINDS = ['repartition', 'stream-table join']
+/** The store of this kind holds only records in flight, whose input offsets are already committed. */
+export const UNORDERED_KIND = 'unordered handler'

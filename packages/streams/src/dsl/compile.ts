@@ -5,7 +5,14 @@ import type { Receiver } from '../operators/item.ts'
 import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
-import type { RepartitionReader, Subtopology, TaskContext, Topology } from '../topology.ts'
+import {
+  type RepartitionReader,
+  type Subtopology,
+  type TaskContext,
+  type Topology,
+  UNORDERED_KIND,
+  WATERMARK_KINDS,
+} from '../topology.ts'
 import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode, Port } from './graph.ts'
 
 export function compile(graph: Graph): Topology {
@@ -127,7 +134,10 @@ function feedsState({ node, index }: Port, nodes: readonly Node[]): boolean {
       'reads' in one ? 'parents' in from && from.writes === one.reads : parentsOf(one).includes(from)
     for (const one of nodes.filter(follows)) reached.add(one)
   }
-  return operatorsOf([...reached]).some(({ store }) => store !== undefined)
+  const passingKinds = [...WATERMARK_KINDS, UNORDERED_KIND]
+  return operatorsOf([...reached]).some(
+    ({ store }) => store !== undefined && !passingKinds.includes(store.descriptor.kind),
+  )
 }
 
 interface TaskPlan {

@@ -23,7 +23,7 @@ import type { InputOptions } from '../task/input.ts'
 import { encodeKey, isSameKeyFormat, type KeyFormat } from '../task/key-formats.ts'
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
-import type { StoreDefinition } from '../topology.ts'
+import { type StoreDefinition, UNORDERED_KIND } from '../topology.ts'
 import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
 import {
   checkedConcurrency,
@@ -146,7 +146,7 @@ export function handled(
 }
 
 function storeOfCalls({ graph }: Flow, name: unknown): StoreDefinition {
-  if (typeof name === 'string') return graph.store(name, { kind: 'unordered handler' })
+  if (typeof name === 'string') return graph.store(name, { kind: UNORDERED_KIND })
   throw new TypeError(`The option "unordered" takes a name for the state of the calls in flight, such as 'lookups'`)
 }
 

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
 import { MemoryCluster } from '../driver/memory-cluster.ts'
 import {
+  calendar,
   hopping,
   type Stream,
   StreamsApp,
@@ -20,9 +21,13 @@ type Source = Stream<string | null, string>
 type Define = (left: Source, right: Source) => Source
 
 const MINUTE_MS = 60_000
+const HOUR_MS = 60 * MINUTE_MS
 const LATE = textTopic('late')
 
-function counted(stream: Source, windows: Windows<'tumbling' | 'hopping' | 'sliding' | 'session'>): Source {
+function counted(
+  stream: Source,
+  windows: Windows<'tumbling' | 'hopping' | 'sliding' | 'session' | 'calendar'>,
+): Source {
   const counts = stream
     .groupBy((value) => value[0]!)
     .window(windows)
@@ -59,6 +64,10 @@ const SHAPES: Record<string, Define> = {
         .process<never, string>('passed', { onRecord: async (value, { emit }) => emit(value) }),
       tumbling('10s', { grace: 0 }),
     ),
+  'windows before a repartition and an unordered call': (left) =>
+    counted(left, tumbling('10s', { grace: 0 }))
+      .repartition('moved')
+      .map(async (value) => value, { concurrency: 4, unordered: 'calls' }),
   'an inner join': (left, right) => joined('join', left, right).map((value) => `${value}=`),
   'windows after an inner join': (left, right) => counted(joined('join', left, right), tumbling('10s', { grace: 0 })),
 }
@@ -81,7 +90,13 @@ async function uploadInTurns(app: StreamsApp, { random, emptyCount }: { random: 
       const [key, timestampMs] = ['abc'[random.below(3)]!, producer.nextMs]
       cluster.append(topic, { partition, key, value: `${key}${partition}@${timestampMs}`, timestampMs })
     }
-    if (random.below(3) === 0) for (const task of cluster.tasks) cluster.close(task)
+    if (random.below(3) > 0) continue
+    // Each task commits a part of its input, and crashes while the corrections and calls of the next part are pending.
+    for (const task of cluster.tasks) {
+      await cluster.step(task, 2)
+      cluster.process(task, 2)
+      cluster.close(task)
+    }
   }
   await wait(2 * MINUTE_MS)
   for (const { topic, partition } of producers)
@@ -147,6 +162,39 @@ test('a left join emits the match of a record that it has emitted as unmatched',
     after: ['a1000+a2000'],
     lateCount: 0,
   })
+})
+
+const BERLIN_DAYS = calendar('day', { timeZone: 'Europe/Berlin', grace: 0 })
+/** The start of 29 March 2026 in Berlin, a day of 23 hours. */
+const SHORT_DAY_MS = 1_774_738_800_000
+
+test('a returning partition corrects calendar windows across a change of the clocks', async () => {
+  const driver = application((left) => counted(left, BERLIN_DAYS)).test({ partitions: 2 })
+  const upload = async (partition: number, records: [value: string, hour: number][]) => {
+    const timed = records.map(([value, hour]) => ({ partition, value, timestampMs: SHORT_DAY_MS + hour * HOUR_MS }))
+    await driver.send(LEFT, timed)
+    for (let minute = 0; minute < 2; minute++) await driver.advance('1m')
+    await driver.restart()
+    return (await driver.read(OUT)).map(({ value }) => value).sort()
+  }
+  const day = `${SHORT_DAY_MS}-${SHORT_DAY_MS + 23 * HOUR_MS}`
+  assert.deepEqual(
+    await upload(0, [
+      ['a', 1],
+      ['a', 40],
+      ['b', 40],
+    ]),
+    [`a ${day}=1`],
+  )
+  assert.deepEqual(
+    await upload(1, [
+      ['a', 2],
+      ['b', 22],
+      ['a', 23],
+    ]),
+    [`a ${day}=2`, `b ${day}=1`],
+  )
+  assert.deepEqual(driver.events, [])
 })
 
 const rowsOf = (stream: Source) => stream.groupBy(String).count('rows').updates().map(String)
