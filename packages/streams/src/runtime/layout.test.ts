@@ -64,6 +64,16 @@ test('renamed state is rejected until the old name is retired, and is then repor
     )
   }))
 
+test('removing the option "unordered" needs a confirmation, because its store may have unfinished calls', () =>
+  RuntimeFixture.run(async (fixture) => {
+    const calling = (options = {}) => passing((words) => words.map(async (word) => word, options))
+    await run(fixture, calling({ unordered: 'calls' }))
+    const message = await run(fixture, calling()).then(() => '', String)
+    const [, confirmChange] = /unordered: 'calls'.* confirmChange: '(\w{8})'/.exec(message) ?? assert.fail(message)
+    await run(fixture, calling(), { confirmChange })
+    await run(fixture, calling())
+  }))
+
 test('fails to start after a changelog topic was deleted or recreated, until the state is reset', () =>
   afterFirstRun(async (fixture) => {
     await deleteTopics(fixture.client, [CHANGELOG])

@@ -1,13 +1,17 @@
 /** Compares a topology with what its application has stored, and throws if a start would lose or misread state. Pure. */
 import { createHash } from 'node:crypto'
 import { isConfirmedByName, type NamedConfirmations } from '../legacy/deprecated-options.ts'
-import type { RepartitionReader, StateDescriptor, StoreDefinition, Topology } from '../topology.ts'
+import {
+  type RepartitionReader,
+  type StateDescriptor,
+  type StoreDefinition,
+  type Topology,
+  UNORDERED_KIND,
+  WATERMARK_KINDS,
+} from '../topology.ts'
 import type { Catalog, CatalogEntry, StateEntry } from './catalog.ts'
 import { StreamsError } from './errors.ts'
 import type { ChangedKey } from './key-samples.ts'
-
-/** The stores of these operators hold only the watermarks of a repartition topic, so they cannot become stale. */
-const WATERMARK_KINDS = ['repartition', 'stream-table join']
 
 interface Stored {
   readonly catalog: Catalog
@@ -62,6 +66,7 @@ export function checkTakeover(
   const risks = [
     ...possibleRenames(topology, { catalog, topics }),
     ...changedRepartitions(topology, catalog),
+    ...removedCalls(topology, catalog),
     ...changedPartitionings(topology, catalog),
     ...changedKeyBytes(topology, rekeyed),
     ...staleStates(topology, catalog),
@@ -108,8 +113,8 @@ function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
     'Unprocessed records could be lost or processed twice, so pause the producers, let the previous version process all records, and ' +
     'resume the producers after the deployment. Windows and timers before a repartition emit records without input, so also wait until ' +
     "they have finished. Alternatively, stop all instances and run the previous version with until: 'end', which fires the timers early " +
-    'and closes all windows, so that later records for those windows are late. The stored state remains valid only if every key stays in ' +
-    'its partition'
+    'and closes all windows, so that later records for those windows are late or cause corrections. The stored state remains valid ' +
+    'only if every key stays in its partition'
   return Array.from(catalog).flatMap(([topic, entry]) => {
     if (entry.type !== 'repartition' || entry.reader === undefined) return []
     const after = topology.repartitionReaders.get(topic)
@@ -121,6 +126,19 @@ function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
       advice,
       detail: [entry.reader, after],
     }
+  })
+}
+
+/** No other operator would resume the stored calls of an unordered handler. */
+function removedCalls({ stores }: Topology, catalog: Catalog): Risk[] {
+  const advice =
+    'Records whose calls were unfinished when the previous version stopped would be lost, so pause the producers, let that version ' +
+    'process all records and finish its calls, and resume the producers after the deployment'
+  return Array.from(catalog).flatMap(([topic, entry]) => {
+    if (entry.type !== 'state' || entry.descriptor.kind !== UNORDERED_KIND || entry.status !== 'active') return []
+    if (stores.some(({ changelogTopic }) => changelogTopic === topic)) return []
+    const change = `The topology no longer has a handler with unordered: '${entry.name}'`
+    return { name: entry.name, change, advice, detail: [entry.id, entry.gapCount] }
   })
 }
 
