@@ -98,7 +98,6 @@ const UNDOCUMENTED = {
 
 const TWICE: readonly IntendedDifference[] = [
   { api: 'Produce', scenario: /twice in one request/ },
-  { api: 'Fetch', scenario: /twice in one request/ },
   { api: 'ListOffsets', scenario: /twice in one request/ },
   { api: 'DeleteRecords', scenario: /twice in one request/ },
   { api: 'DescribeConfigs', scenario: /one twice/ },
