@@ -13,7 +13,7 @@ const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordS
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'restored-leader-serves-at-once',
-    focus: 'tiered',
+    focus: 'packages/simulator/src/tiered-stale-leader.test.ts',
     what: 'A leader restored from a backup is not recovering, and reuses the offsets of uploaded records',
     edits: [{ file: COMPLETENESS, from: 'this.#isComplete = isNew', to: 'this.#isComplete = true' }],
   },
