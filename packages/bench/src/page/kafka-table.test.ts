@@ -37,7 +37,7 @@ test('shows a dash for a broker without samples, and omits empty columns', () =>
 test('prints no factor if the spread exceeds the difference, or if a broker was saturated', () => {
   const noisy = [200, 400].map((rate) => sampleOf('ottla', { 'MB/s': rate }))
   const samples = [...noisy, sampleOf('kafka', { 'MB/s': 150 })]
-  assert.match(kafkaTable([{ row, samples, failures: [], skipped: null }]), /\| 150 \| ≈ \|\n$/)
+  assert.match(kafkaTable([{ row, samples, failures: [], skipped: null }]), /\| 150 \| noisy \|\n$/)
   const latency = rowOf('latency', [{ name: 'p50 ms' }], 'synced')
   const queued = [sampleOf('ottla', { 'p50 ms': 1 }), sampleOf('kafka', { 'p50 ms': 2600 })]
   assert.match(kafkaTable([{ row: latency, samples: queued, failures: [], skipped: null }]), /\| saturated \|\n$/)

@@ -56,7 +56,7 @@ export function verdictText(line: MetricLine): string {
   const verdict = judge(line, 'kafka')
   if (verdict === null) return '–'
   const [ours, theirs] = [line.summaries.get('ottla')!, line.summaries.get('kafka')!]
-  if (Math.max(ours.max - ours.min, theirs.max - theirs.min) > Math.abs(ours.median - theirs.median)) return '≈'
+  if (Math.max(ours.max - ours.min, theirs.max - theirs.min) > Math.abs(ours.median - theirs.median)) return 'noisy'
   const { ratio, isMet } = verdict
   const text = Number.isFinite(ratio) ? ratio.toFixed(ratio < WHOLE_RATIO_FROM ? 2 : 0) : '∞'
   return isMet === false ? `**${text}** of ${line.required}` : text

@@ -54,7 +54,7 @@ test('the production table has no factor where the brokers differ less than two 
   const samples = [sampleOf('ottla', metricsWith([150, 400, 100])), sampleOf('kafka', metricsWith([450, 420, 100]))]
   const page = renderPage(reportWith({ production: { samples } }))
   assert.match(page, /^\| bursts of 1 \| 150 \| 450 \| 3\.00 \| 100 \| 1\.50 \| 1\.1, 1\.1 \|$/m)
-  assert.match(page, /^\| bursts of 60 \| 400 \| 420 \| ≈ \| 100 \| \*\*4\.00\*\*, target 3 \|/m)
+  assert.match(page, /^\| bursts of 60 \| 400 \| 420 \| noisy \| 100 \| \*\*4\.00\*\*, target 3 \|/m)
 })
 
 test('results.md lists workloads that failed or did not run, without local file paths', () => {

@@ -29,7 +29,7 @@ distance between the lowest and the highest run, relative to the median.
 - **Synced**: a write with \`acks=all\` is acknowledged after fsync. This is Ottla's default, and Kafka with \`flush.messages=1\`.
 - **Cached**: it is acknowledged from the page cache. This is Kafka's default, and Ottla with \`write.caching=true\`.
 - **×** is the factor by which Ottla is better than Kafka. A bold value misses the project's target, which follows it. There is no factor
-  where the spread exceeds the difference (≈), or where a broker did not keep up with a fixed rate (saturated).
+  where the spread exceeds the difference (noisy), or where a broker did not keep up with a fixed rate (saturated).
 `
 
 const SECTIONS: readonly Section[] = [
@@ -122,7 +122,7 @@ function productionTable(result: RowResult): string {
     const isNoise = Math.abs(Math.log(judge(cpu, 'kafka')?.ratio ?? Number.POSITIVE_INFINITY)) < Math.log(noiseRatio)
     return [
       `bursts of ${requests}`,
-      ...[summaryText(cpu, 'ottla'), summaryText(cpu, 'kafka'), isNoise ? '≈' : verdictText(cpu)],
+      ...[summaryText(cpu, 'ottla'), summaryText(cpu, 'kafka'), isNoise ? 'noisy' : verdictText(cpu)],
       ...[summaryText(lines.get(names.floor)!, 'ottla'), ratioText(lines.get(names.ratio)!)],
       `${medianText(noise, 'ottla')}, ${medianText(noise, 'kafka')}`,
     ]
