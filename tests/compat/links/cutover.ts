@@ -81,7 +81,8 @@ using ca = await CertificateAuthority.make()
 using shell = new OperatorShell(ca)
 await using kafka = await SecuredKafka.make(ca)
 await kafka.start({ ...idle, 'allow.everyone.if.no.acl.found': 'true' })
-const settings = [`connections.max.idle.ms=${IDLE_MS}`, 'offsets.topic.num.partitions=3']
+const replication = ['default.replication.factor=3', 'min.insync.replicas=2']
+const settings = [`connections.max.idle.ms=${IDLE_MS}`, 'offsets.topic.num.partitions=3', ...replication]
 await using ottla = await SecurityFixture.start(ca, [ca], { settings })
 await using there = await openClient({ bootstrap: kafka.plaintext })
 await using here = await ottla.openClient([ca])
