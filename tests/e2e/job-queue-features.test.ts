@@ -250,9 +250,10 @@ describe('a job queue', { concurrency: 4 }, () => {
     const queue = kafka.queue('mails', { value: formats.text })
     queue.work(() => Promise.reject(new Error('No')), { backoff }).catch(() => {})
     await crashed.promise
+    // The clock advances before the next worker starts, because it would also end that worker's locks.
+    await it.cluster.advanceClock(1.2 * HOUR_MS)
     const attempts: number[] = []
     void it.queue.work(({ attempt }) => void attempts.push(attempt))
-    await it.cluster.advanceClock(1.2 * HOUR_MS)
     await it.cluster.caughtUp('mails')
     assert.ok(['2', '2,2'].includes(attempts.join()), `The job ran as the attempts [${attempts}]`)
   })
