@@ -33,7 +33,7 @@ export function bootId(system: BootSystem = thisSystem()): string | null {
 
 /**
  * Windows counts its boots in the registry. A power failure can undo the last increment, and a machine without a working clock can compute
- * the same boot time twice, so the id has both. The host name tells machines apart.
+ * the same boot time twice, so the id has both. The host name distinguishes machines.
  */
 function windowsBootId(system: BootSystem): string | null {
   const program = `${process.env['SystemRoot'] ?? 'C:\\Windows'}\\System32\\reg.exe`

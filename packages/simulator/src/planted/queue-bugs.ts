@@ -274,7 +274,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'dead-job-has-no-result',
     focus: 'queues',
-    what: 'A caller who awaits a result is not told that the job is dead',
+    what: 'A caller who awaits a result is not notified that the job is dead',
     edits: [
       {
         file: 'client/src/queue/job-results.ts',

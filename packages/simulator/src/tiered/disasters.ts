@@ -137,7 +137,7 @@ export class Disasters {
     // If the newest segment is lost together with its manifest entry, nothing shows that its offsets were used.
     const isErased = (): boolean =>
       topic.damagedTo > backupEndOffset && topic.damagedTo >= copiedEndOffset && MANIFEST_LOSSES.some(happened)
-    // Without the manifest, a rebuild cannot tell the late upload of a replaced process from the records that followed it.
+    // Without the manifest, a rebuild cannot distinguish the late upload of a replaced process from the records that followed it.
     const isMistaken = (): boolean => happened('process replaced') && MANIFEST_LOSSES.some(happened)
     const isHindered = (): boolean => isUntiered() || isErased() || isMistaken() || happened('bucket rolled back')
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
