@@ -29,9 +29,9 @@ export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
 export { Log } from './log.ts'
 export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
-export type { LogOptions } from './log-options.ts'
+export type { LogOptions } from './log-opening.ts'
 export type { CompactionSources } from './log-segments.ts'
-export type { LogHistory } from './log-truncation.ts'
+export type { LogHistory } from './log-changes.ts'
 export {
   type DescribedProducer,
   isSnapshot,

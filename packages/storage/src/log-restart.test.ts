@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import type { LogHistory } from './log-truncation.ts'
+import type { LogHistory } from './log-changes.ts'
 import { DIRECTORY, LogFixture } from './testing/log-fixture.ts'
 
 const START_OFFSET = 10

@@ -1,7 +1,7 @@
 /**
  * The log of one partition replica. Handles appends, and ties these components together: tail/ (the newest batches in memory),
  * log-writer.ts (writes and fsyncs), log-segments.ts (the files), producers/ and leader epochs (the state derived from the batches),
- * log-changes.ts (truncation, deletion and replacement of segments), log-opening.ts and log-closing.ts. It is independent of topics,
+ * log-changes.ts (truncation, deletion and replacement of segments) and log-opening.ts. It is independent of topics,
  * clients and other replicas.
  *
  * Invariants: flushedOffset ≤ syncedOffset ≤ writtenOffset ≤ logEndOffset, and logStartOffset ≤ logEndOffset.
@@ -28,14 +28,14 @@ import {
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { JournaledRounds } from './journaled-rounds.ts'
 import { LogChanges } from './log-changes.ts'
-import { finishLog, summarizeLog } from './log-closing.ts'
 import { CorruptLogError } from './log-errors.ts'
 import { type OpenedLog, openLog } from './log-opening.ts'
-import type { LogOptions } from './log-options.ts'
+import type { LogOptions } from './log-opening.ts'
 import { type CompactionSources, LogSegments } from './log-segments.ts'
 import { type LogObserver, LogState } from './log-state.ts'
 import { LogWriter } from './log-writer.ts'
 import { LogProducers } from './producers/log-producers.ts'
+import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
 import { noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
@@ -538,11 +538,47 @@ export class Log {
     this.#state.enter('closing')
     await this.changes.ended()
     if (this.#state.stage !== 'closing') return
-    const parts = { writer: this.#writer, segments: this.#segments, producers: this.#producers, marks: this.#marks }
-    if (!this.isOffline && this.#state.isTouched) await finishLog(parts, this.logEndOffset)
+    if (!this.isOffline && this.#state.isTouched) await this.#completeFiles()
     const isLeft = this.isOffline || !this.#segments.removeOverdue()
-    if (!isLeft) this.#summary = summarizeLog(parts, this)
+    if (!isLeft) this.#summary = this.#summarize()
     await this.#close()
+  }
+
+  /** Completes the indexes, writes a producer snapshot and fsyncs all files. An error takes the log offline. */
+  async #completeFiles(): Promise<void> {
+    const [writer, segments, producers] = [this.#writer, this.#segments, this.#producers]
+    try {
+      for (const file of segments.active.seal()) writer.syncWithNextRound(file, () => file.close())
+      const isStored = producers.areAny || segments.active.bytes > UNSTORED_BYTES_MAX
+      if (isStored) {
+        const snapshot = producers.store(this.logEndOffset)
+        writer.syncWithNextRound(snapshot, () => snapshot.close())
+      }
+      writer.afterNextRound(segments.active.takeChecksums())
+      writer.unsynced.namesChanged()
+      writer.unsynced.requireLeaderEpochs()
+      await writer.whenSynced()
+      // This deletion is not fsynced. Deleted snapshots may reappear after a crash, which is harmless because they are still correct.
+      if (isStored) await producers.snapshots.pruneLast((base) => segments.beginsAt(base))
+      this.#marks.writeAtClose()
+    } catch (error) {
+      writer.fail('close', error)
+    }
+  }
+
+  /** Returns a summary that lets the next startup open the log without reading its files. */
+  #summarize(): LogSummary {
+    const { logStartOffset, logEndOffset, leaderEpochs } = this
+    const { active, summaries } = this.#segments
+    return {
+      logStartOffset,
+      logEndOffset,
+      hasProducers: this.#producers.areAny,
+      leaderEpochs: { entries: leaderEpochs.entries, isDirty: leaderEpochs.isDirty },
+      segments: summaries,
+      activeIndexes: active.activeIndexes.end,
+      ...this.#writer.journaling?.summary(active),
+    }
   }
 
   async #close(): Promise<void> {

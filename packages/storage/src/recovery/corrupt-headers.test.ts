@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { assignOffset } from '@ottla/protocol/records'
 import { verifyPath } from '../inspection/verify.ts'
 import type { Log } from '../log.ts'
-import type { LogOptions } from '../log-options.ts'
+import type { LogOptions } from '../log-opening.ts'
 import { RANGE_BYTES } from '../segment/header-checksums.ts'
 import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing/log-fixture.ts'
 

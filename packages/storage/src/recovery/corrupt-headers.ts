@@ -4,8 +4,15 @@
  * offsets and epochs of an imported or formerly compacted log continue in the following batches.
  */
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
-import type { ExpectedBatches } from '../log-options.ts'
 import { ChecksumCheck, type ChecksumRange } from '../segment/header-checksums.ts'
+
+/** What the owner knows about the batches of a log. */
+export interface ExpectedBatches {
+  /** The partition's current leader epoch. */
+  readonly leaderEpochMax: number
+  /** Whether offsets may be missing, as in a compacted topic. */
+  readonly hasGaps: boolean
+}
 
 interface CorruptHeadersOptions {
   readonly stored: readonly ChecksumRange[]

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
 import type { Log } from '../log.ts'
 import { CorruptLogError } from '../log-errors.ts'
-import type { LogOptions } from '../log-options.ts'
+import type { LogOptions } from '../log-opening.ts'
 import { SCAN_BYTES_MAX } from '../segment/batch-scan.ts'
 import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing/log-fixture.ts'
 

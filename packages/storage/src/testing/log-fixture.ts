@@ -9,7 +9,7 @@ import { beginPartitionMetadata, PARTITION_METADATA_NAME } from '../files/partit
 // Load eagerly, because simulated time does not wait for lazy imports.
 import '../journal/journal.ts'
 import { Log } from '../log.ts'
-import type { LogOptions } from '../log-options.ts'
+import type { LogOptions } from '../log-opening.ts'
 import type { LogObserver } from '../log-state.ts'
 import { OpenSegments } from '../segment/open-segments.ts'
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from '../settings.ts'
