@@ -25,7 +25,7 @@ test('a produce frame contains one batch with the requested records', () => {
     timestampMs: 1_700_000_000_000,
   })
   const { reader, header } = headerOf(frame)
-  const request = decodeRequestBody(Produce, header.apiVersion, reader, { trailing: 'refused' })
+  const request = decodeRequestBody(Produce, header.apiVersion, reader, { trailing: 'rejected' })
   assert.equal(request.acks, -1)
   assert.equal(request.topicData[0]!.name, topic)
   assert.equal(request.topicData[0]!.partitionData[0]!.index, 3)
@@ -53,7 +53,7 @@ test('the fetch offset of a prebuilt frame can be patched in place', () => {
   const frame = fetchFrame(topic)
   frame.writeBigInt64BE(123_456_789n, fetchOffsetAt(topic))
   const { reader, header } = headerOf(frame)
-  const request = decodeRequestBody(Fetch, header.apiVersion, reader, { trailing: 'refused' })
+  const request = decodeRequestBody(Fetch, header.apiVersion, reader, { trailing: 'rejected' })
   assert.equal(request.topics[0]!.topic, topic)
   assert.equal(request.topics[0]!.partitions[0]!.fetchOffset, 123_456_789)
 })

@@ -98,7 +98,7 @@ export class Broker implements AsyncDisposable {
   }
 
   /** For `ottla/testing`, which uses it to encode the error responses that a test injects. @internal */
-  get requests(): Pick<Serving['requests'], 'refuse'> {
+  get requests(): Pick<Serving['requests'], 'reject'> {
     return this.#serving.requests
   }
 

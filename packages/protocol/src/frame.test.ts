@@ -35,7 +35,7 @@ test('a request round-trips through its frame, in classic and flexible versions'
     const reader = new Reader(frame, 4)
     const read = readRequestHeader(reader, () => Metadata.flexible)
     assert.deepEqual(read, { apiKey: 3, apiVersion: version, ...header })
-    const body = decodeRequestBody(Metadata, version, reader, { trailing: 'refused' })
+    const body = decodeRequestBody(Metadata, version, reader, { trailing: 'rejected' })
     assert.equal(body.topics![0]!.name, 'orders')
   }
 })
@@ -82,7 +82,7 @@ test('an unsupported API key causes a DecodeError', () => {
 
 test('trailing bytes are accepted after a request by default, but rejected after a response', () => {
   const request = Buffer.concat([...encodeRequest(SaslHandshake, 1, header, { mechanism: 'PLAIN' }), Buffer.from([1])])
-  for (const trailing of ['accepted', 'refused'] as const) {
+  for (const trailing of ['accepted', 'rejected'] as const) {
     const reader = new Reader(request, 4)
     readRequestHeader(reader, () => SaslHandshake.flexible)
     const read = () => decodeRequestBody(SaslHandshake, 1, reader, { trailing })

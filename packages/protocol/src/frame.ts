@@ -111,7 +111,7 @@ export function encodeResponse<A extends AnyApi>(
 
 export type BodyOptions = {
   /** Whether trailing bytes after the body are tolerated. Kafka's broker tolerates them in requests. */
-  readonly trailing: 'accepted' | 'refused'
+  readonly trailing: 'accepted' | 'rejected'
 }
 
 /** Reads the body of a request after `readRequestHeader`. */
@@ -122,7 +122,7 @@ export function decodeRequestBody<A extends AnyApi>(
   options: BodyOptions = { trailing: 'accepted' },
 ): RequestOf<A> {
   const value = api.request.at(apiVersion).read(reader)
-  if (options.trailing === 'refused') reader.finish()
+  if (options.trailing === 'rejected') reader.finish()
   return value
 }
 

@@ -51,12 +51,12 @@ test('every version of every message round-trips through both the compiled and t
   })
 })
 
-function attempt(write: () => Buffer): Buffer | 'refused' {
+function attempt(write: () => Buffer): Buffer | 'rejected' {
   try {
     return write()
   } catch (error) {
     assert.ok(error instanceof EncodeError)
-    return 'refused'
+    return 'rejected'
   }
 }
 
@@ -73,7 +73,7 @@ test('compiled and interpreted codecs behave identically when encoding values ge
         compiled,
         `${message.name} v${version}`,
       )
-      if (compiled === 'refused') rejected++
+      if (compiled === 'rejected') rejected++
     }
   })
   assert.ok(rejected > 100 * samplesPerVersion, `${rejected} values were rejected`)

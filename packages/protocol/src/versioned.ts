@@ -23,14 +23,14 @@ export function encodeVersioned<T extends Table>(message: DataMessage<T>, versio
 
 export type VersionedOptions = {
   /** Whether an unknown newer version is rejected, or read as the newest known version. */
-  readonly newer: 'refused' | 'clamped'
+  readonly newer: 'rejected' | 'clamped'
 }
 
 /** Throws DecodeError for malformed bytes, and for an unknown version unless `newer` is 'clamped'. */
 export function decodeVersioned<T extends Table>(
   message: DataMessage<T>,
   buffer: Buffer,
-  options: VersionedOptions = { newer: 'refused' },
+  options: VersionedOptions = { newer: 'rejected' },
 ): Output<T> {
   const reader = new Reader(buffer)
   const version = reader.int16()

@@ -150,7 +150,7 @@ export class TestBroker implements AsyncDisposable {
     const broker = await this.#running
     if (broker === null) throw new Error(`Broker ${this.id} is stopping`)
     const frame = { buffer: request, start: SIZE_BYTES, end: request.length }
-    const response = await broker.requests.refuse(frame, new ProtocolError(error)).reply
+    const response = await broker.requests.reject(frame, new ProtocolError(error)).reply
     return response!.parts
   }
 }

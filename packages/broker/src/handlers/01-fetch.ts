@@ -43,7 +43,7 @@ export function fetch(
   const handle: Handler<Request, FetchResponse> = (context, request) => {
     const requested = sessionRequest(context, request)
     const session = parts.fetchSessions.start(requested)
-    if (session.kind === 'refused') {
+    if (session.kind === 'rejected') {
       return { errorCode: errorCode(session.error), sessionId: 0, responses: [] }
     }
     const follower = followerOf(request)

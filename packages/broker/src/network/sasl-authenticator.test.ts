@@ -129,7 +129,7 @@ for (const [what, next] of [
     const logger = new MemoryLogger()
     const time = new FakeTime()
     const authenticator = new SaslAuthenticator({
-      requests: { handle: () => assert.fail(), refuse: () => ({ reply: null }) },
+      requests: { handle: () => assert.fail(), reject: () => ({ reply: null }) },
       mechanisms: new Map([[TWO_STEPS.name, TWO_STEPS]]),
       sessionMsMax: () => 0,
       failureDelayMs: DELAY_MS,

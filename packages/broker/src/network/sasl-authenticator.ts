@@ -36,7 +36,7 @@ const REAUTH_INTERVAL_MS_MIN = 1_000
 const LOGGED_NAME_MAX = 100
 
 export interface SaslAuthenticatorOptions {
-  readonly requests: Pick<RequestDispatcher, 'handle' | 'refuse'>
+  readonly requests: Pick<RequestDispatcher, 'handle' | 'reject'>
   readonly mechanisms: ReadonlyMap<string, SaslMechanism>
   /** The maximum session lifetime for this mechanism. Unlimited if not positive. */
   readonly sessionMsMax: (mechanism: string) => number
@@ -243,7 +243,7 @@ export class SaslAuthenticator {
       'ILLEGAL_SASL_STATE',
       'Unexpected request during SASL authentication: the client must complete authentication first',
     )
-    const rejection = this.#options.requests.refuse(frame, error)
+    const rejection = this.#options.requests.reject(frame, error)
     // Avoid logging twice, because KafkaJS continues to send other requests after its token has been rejected.
     if (!exchange.isFailureLogged) {
       const what = `unexpected request with API key ${frame.buffer.readInt16BE(frame.start)} during authentication`

@@ -515,7 +515,7 @@ export class Partition implements FollowedPartition, TieredPartition {
       return rejectBatch(appendError, NO_OBJECT_STORE_MESSAGE)
     const rejection = appendError === null ? this.checkSpace(request.end - request.at) : rejectBatch(appendError)
     const result = rejection ?? this.#leader!.appends.append(request)
-    if (result.kind === 'refused')
+    if (result.kind === 'rejected')
       this.noteRejected(sequenceOf(request.buffer, request.at), result.error, request.inspection)
     else this.traffic.inBytes += request.end - request.at
     return result
@@ -536,7 +536,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** See rejected-batches.ts. Called for every rejected producer batch, even if it is rejected before `append`. */
   noteRejected(batch: BatchSequence, error: ErrorName, inspection?: AppendRequest['inspection']): void {
     // Schema id validation may have been disabled while the inspection waited for the registry.
-    const isTracked = this.isTiered || this.#rules.schemas !== undefined || inspection?.kind === 'refused'
+    const isTracked = this.isTiered || this.#rules.schemas !== undefined || inspection?.kind === 'rejected'
     if (isTracked || this.#reserve?.isLow === true) this.#leader?.appends.rejected.add(batch, error)
   }
 

@@ -66,7 +66,7 @@ export async function call<A extends AnyApi>(
   const sent = Buffer.concat(encodeRequest(api, version, { correlationId: 7, clientId: 'test' }, request))
   const reader = new Reader(sent.subarray(LENGTH_BYTES))
   readRequestHeader(reader, () => api.flexible)
-  const decoded = decodeRequestBody(api, version, reader, { trailing: 'refused' })
+  const decoded = decodeRequestBody(api, version, reader, { trailing: 'rejected' })
   const reply = await handle({ ...contextOf(version, denied), ...client }, decoded)
   assert.notEqual(reply, null)
   const encoded = Buffer.concat(encodeResponse(api, version, 7, reply as ResponseInputOf<A>))

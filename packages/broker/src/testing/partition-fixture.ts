@@ -98,7 +98,7 @@ export class PartitionFixture {
 
   rejection(acks: Acks, batch: TestBatch = {}): string {
     const result = this.append(acks, batch)
-    return result.kind === 'refused' ? result.error : result.kind
+    return result.kind === 'rejected' ? result.error : result.kind
   }
 
   settle(): Promise<void> {

@@ -157,7 +157,7 @@ export class PartitionsFixture {
     const buffer = testBatch(batch)
     const waiter = new PromiseWaiter()
     const result = partition.append({ buffer, at: 0, end: buffer.length, acks: -1, timeoutMs: 1000, waiter })
-    if (result.kind === 'refused') assert.equal(result.error, 'KAFKA_STORAGE_ERROR')
+    if (result.kind === 'rejected') assert.equal(result.error, 'KAFKA_STORAGE_ERROR')
     else if (result.kind === 'appended')
       await assert.rejects(this.until(waiter.whenAcknowledged!), { error: 'KAFKA_STORAGE_ERROR' })
   }

@@ -258,12 +258,12 @@ test('executes the state machine’s fallback step if the log rejects the record
       records: [recordOf('a', RANDOM_TEXT)],
       responses: [respond(ticket, 'dropped')],
       timers: [{ key: 'dropped', afterMs: 1, fire: () => fail('A rejected step starts no timer') }],
-      rejected: (error) => step({ records: [recordOf('refused', error)], responses: [respond(ticket, error)] }),
+      rejected: (error) => step({ records: [recordOf('rejected', error)], responses: [respond(ticket, error)] }),
     }),
   )
   await fixture.time.run(10)
   assert.equal(pending.outcome, 'UNKNOWN_SERVER_ERROR')
-  assert.equal(textOf(fixture.machine()), 'refused=UNKNOWN_SERVER_ERROR')
+  assert.equal(textOf(fixture.machine()), 'rejected=UNKNOWN_SERVER_ERROR')
 })
 
 test('a request fails if its records are not committed in time, although they may still be committed later', async () => {
@@ -557,12 +557,12 @@ test('at the limit on parked responses, a request that needs no commit succeeds,
   const written = fixture.submit<string>((_machine, ticket) => {
     const onRejection = (error: string): ReturnType<typeof step> => {
       rejected.push(error)
-      return step({ responses: [respond(ticket, 'refused')], requiredHighWatermark: 0 })
+      return step({ responses: [respond(ticket, 'rejected')], requiredHighWatermark: 0 })
     }
     return step({ records: [recordOf('a', '2')], responses: [respond(ticket, 'written')], rejected: onRejection })
   })
   await fixture.settle()
-  assert.deepEqual([alive.outcome, written.outcome, rejected], ['alive', 'refused', ['COORDINATOR_NOT_AVAILABLE']])
+  assert.deepEqual([alive.outcome, written.outcome, rejected], ['alive', 'rejected', ['COORDINATOR_NOT_AVAILABLE']])
   assert.equal(fixture.partition().logEndOffset, logEndOffset)
 })
 

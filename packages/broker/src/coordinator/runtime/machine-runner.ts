@@ -177,7 +177,7 @@ export class MachineRunner<M extends Machine> {
 
   #mark(marker: TransactionMarker): ErrorName | null {
     const result = this.#partition.transactions.end(marker, 'internal')
-    if (result.kind === 'refused') return result.error
+    if (result.kind === 'rejected') return result.error
     const { producerId, outcome } = marker
     this.#appended(result.baseOffset + 1)
     this.machine.markerAppended({ producerId, outcome, endOffset: this.#stateEndOffset })
@@ -243,7 +243,7 @@ export class MachineRunner<M extends Machine> {
     // `internal` requests an fsync, as `acks=all` does, but does not wait for it: `wake` is called when the records are committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
     const result = this.#partition.append({ ...place, acks, timeoutMs: Infinity, ...guard })
-    if (result.kind === 'refused') {
+    if (result.kind === 'rejected') {
       const mayFit = result.error === 'MESSAGE_TOO_LARGE' && codec !== CODEC_OF_LARGE
       return mayFit ? this.#write(step, CODEC_OF_LARGE) : result.error
     }

@@ -27,7 +27,7 @@ export interface ProducerIdAndEpoch {
 }
 
 export type Decision<Reply> =
-  | { readonly kind: 'refused'; readonly error: ErrorName }
+  | { readonly kind: 'rejected'; readonly error: ErrorName }
   /** The caller must obtain a new producer id from the controller, and retry. */
   | { readonly kind: 'needs producer id' }
   /** The markers of the previous transaction are being written. The caller must wait for them, and retry. */
@@ -413,6 +413,6 @@ function union(left: TransactionPartitions, right: TransactionPartitions): Trans
   return all
 }
 
-function rejected(error: ErrorName): { readonly kind: 'refused'; readonly error: ErrorName } {
-  return { kind: 'refused', error }
+function rejected(error: ErrorName): { readonly kind: 'rejected'; readonly error: ErrorName } {
+  return { kind: 'rejected', error }
 }

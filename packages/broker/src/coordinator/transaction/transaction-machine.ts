@@ -201,7 +201,7 @@ export class TransactionMachine implements Machine {
 
   #applyDecision<Reply>(decision: Decision<Reply>, ticket: Ticket<Reply | RetryReason>): Step {
     switch (decision.kind) {
-      case 'refused':
+      case 'rejected':
         return step({ responses: [rejection(ticket, decision.error)] })
       case 'needs producer id':
       case 'markers in flight':

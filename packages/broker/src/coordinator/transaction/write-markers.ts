@@ -67,7 +67,7 @@ async function mark({ groups }: MarkingParts, partition: Partition, requested: T
   if (partition.topicName === OFFSETS_TOPIC) return await groups.endTransaction(partition.index, marker)
   const waiter = new PromiseWaiter()
   const result = partition.transactions.end(marker, -1, { waiter })
-  if (result.kind !== 'refused') return await waiter.whenAcknowledged
+  if (result.kind !== 'rejected') return await waiter.whenAcknowledged
   if (result.error === 'INVALID_PRODUCER_EPOCH') await partition.transactions.whenAcknowledged()
   throw new ProtocolError(result.error)
 }

@@ -210,11 +210,11 @@ export class RequestDispatcher {
   }
 
   /** Responds to a request with an error instead of handling it. Throws in the same cases as `handle`. */
-  refuse(frame: Frame, error: ProtocolError): Dispatched {
+  reject(frame: Frame, error: ProtocolError): Dispatched {
     const reader = new Reader(frame.buffer, frame.start, frame.end)
     const { apiVersion: version, correlationId, ...header } = readRequestHeader(reader, this.#flexibleOf)
     const route = this.#route({ ...header, apiVersion: version, correlationId })
-    if (!isLoaded(route)) return this.#onceLoaded(route, frame, (copy) => this.refuse(copy, error))
+    if (!isLoaded(route)) return this.#onceLoaded(route, frame, (copy) => this.reject(copy, error))
     const { api, served } = route
     const failure = { code: errorCode(error.error), message: error.message, version }
     const reply = served.failedReply(api.request.at(version).read(reader), failure)

@@ -34,13 +34,13 @@ function fixture(slotsMax = 2) {
 }
 
 function started(start: SessionStart) {
-  assert.equal(start.kind, 'started', start.kind === 'refused' ? start.error : '')
+  assert.equal(start.kind, 'started', start.kind === 'rejected' ? start.error : '')
   if (start.kind !== 'started') throw new Error('unreachable')
   return start
 }
 
 function rejection(start: SessionStart): string {
-  return start.kind === 'refused' ? start.error : 'started'
+  return start.kind === 'rejected' ? start.error : 'started'
 }
 
 function indexesOf(start: SessionStart): number[] {

@@ -29,7 +29,7 @@ export interface FetchSessionRequest {
 }
 
 export type SessionStart =
-  | { readonly kind: 'refused'; readonly error: ErrorName }
+  | { readonly kind: 'rejected'; readonly error: ErrorName }
   | {
       readonly kind: 'started'
       /** The session id, or 0 if there is no session. */
@@ -132,9 +132,9 @@ export class FetchSessions {
 
   #continue(request: FetchSessionRequest): SessionStart {
     const session = this.#sessions.get(request.sessionId)
-    if (session === undefined) return { kind: 'refused', error: 'FETCH_SESSION_ID_NOT_FOUND' }
-    if (session.epoch !== request.sessionEpoch) return { kind: 'refused', error: 'INVALID_FETCH_SESSION_EPOCH' }
-    if (session.usesTopicIds !== request.usesTopicIds) return { kind: 'refused', error: 'FETCH_SESSION_TOPIC_ID_ERROR' }
+    if (session === undefined) return { kind: 'rejected', error: 'FETCH_SESSION_ID_NOT_FOUND' }
+    if (session.epoch !== request.sessionEpoch) return { kind: 'rejected', error: 'INVALID_FETCH_SESSION_EPOCH' }
+    if (session.usesTopicIds !== request.usesTopicIds) return { kind: 'rejected', error: 'FETCH_SESSION_TOPIC_ID_ERROR' }
     this.#touch(session)
     const before = session.partitions.count
     for (const partition of request.partitions) session.partitions.addOrUpdate(partition)
@@ -142,7 +142,7 @@ export class FetchSessions {
     this.#capacity.change(session.partitions.count - before)
     if (this.#capacity.isTooLarge(session.partitions.count) || this.#capacity.isFull()) {
       this.#end(session)
-      return { kind: 'refused', error: 'FETCH_SESSION_ID_NOT_FOUND' }
+      return { kind: 'rejected', error: 'FETCH_SESSION_ID_NOT_FOUND' }
     }
     if (session.partitions.count > 0) return started(session, { incremental: true })
     this.#end(session)

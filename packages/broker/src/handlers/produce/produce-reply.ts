@@ -34,7 +34,7 @@ export function failedRow(index: number, error: ErrorName, message: string | nul
 }
 
 export function rowOf(partition: Partition, result: AppendResult): Row {
-  if (result.kind === 'refused') {
+  if (result.kind === 'rejected') {
     const { error, message, recordErrors } = result
     return {
       ...failedRow(partition.index, error, message),

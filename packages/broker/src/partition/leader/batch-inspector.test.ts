@@ -86,7 +86,7 @@ test('the worker returns the same result as the event loop, for valid and invali
     const expected = inspectBatch({ ...whole(buffer), nowMs: NOW_MS }, rules)
     const result = begin().inspect(whole(buffer), { rules })
     assert.deepEqual(result instanceof Promise ? (await time.until(result)).inspection : result, expected, `batch ${i}`)
-    kinds.add(expected.kind === 'refused' ? expected.error : `rewritten: ${expected.rewritten !== null}`)
+    kinds.add(expected.kind === 'rejected' ? expected.error : `rewritten: ${expected.rewritten !== null}`)
   }
   assert.equal(kinds.size, 5, [...kinds].join())
 })
@@ -136,7 +136,7 @@ test('the decompression limit of a request applies across all its worker jobs', 
   const [request, batch] = [begin(), zeros('zstd', 60 * 1024 * 1024)]
   const waiting = Array.from({ length: 10 }, () => later(request.inspect(batch, { rules: RULES })))
   const kinds = (await time.until(Promise.all(waiting))).map(({ inspection }) => inspection.kind)
-  assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'refused', 'refused'])
+  assert.deepEqual(kinds, [...Array(8).fill('inspected'), 'rejected', 'rejected'])
 })
 
 test('inspecting batches with a corrupt trailer is charged to the quota, and does not starve other requests', async () => {
@@ -180,7 +180,7 @@ test('fails queued batches on shutdown, so that producers retry on another leade
   const waiting = later(begin().inspect(zeros('lz4', 5_000_000), { rules: RULES }))
   await time.until(inspector[Symbol.asyncDispose]())
   const { inspection } = await time.until(waiting)
-  assert.equal(inspection.kind === 'refused' && inspection.error, 'NOT_LEADER_OR_FOLLOWER')
+  assert.equal(inspection.kind === 'rejected' && inspection.error, 'NOT_LEADER_OR_FOLLOWER')
   assert.deepEqual([frames.usedBytes, logger.lines], [0, []])
 })
 
@@ -196,7 +196,7 @@ test('a batch with a cached schema id does not overtake a batch that is waiting 
   const waiting = [2, 1].map((id) => later(request.inspect(withId(id), VALIDATED)))
   const results = (await time.until(Promise.all(waiting))).map(({ inspection }) => inspection)
   assert.deepEqual(
-    results.map((one) => (one.kind === 'refused' ? one.error : one.kind)),
+    results.map((one) => (one.kind === 'rejected' ? one.error : one.kind)),
     ['KAFKA_STORAGE_ERROR', 'inspected'],
   )
 })
@@ -204,5 +204,5 @@ test('a batch with a cached schema id does not overtake a batch that is waiting 
 test('a broker without a schema registry rejects batches for a topic that requires schema ids', async () => {
   const { time, begin } = open()
   const { inspection } = await time.until(later(begin().inspect(withId(1), VALIDATED)))
-  assert.equal(inspection.kind === 'refused' && inspection.error, 'POLICY_VIOLATION')
+  assert.equal(inspection.kind === 'rejected' && inspection.error, 'POLICY_VIOLATION')
 })

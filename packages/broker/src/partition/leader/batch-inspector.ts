@@ -107,7 +107,7 @@ export class BatchInspector implements AsyncDisposable {
     this.#turnMs += bytes * byteMs
     // The event loop uses a lower decompression limit, so the batch may still be valid. Pass it to the worker, which applies the full
     // limits.
-    if (inspection.kind === 'refused') return inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
+    if (inspection.kind === 'rejected') return inspection.error === 'MESSAGE_TOO_LARGE' ? null : inspection
     for (const use of inspection.schemaUses ?? []) {
       if (this.#options.schemaIds?.check(use, rules.schemas!) !== null) return null
     }
@@ -117,7 +117,7 @@ export class BatchInspector implements AsyncDisposable {
   /** Returns the inspection if all its schema ids are valid, and otherwise a rejection. */
   async checkSchemaIds(inspection: Inspection, { schemas }: AppendRules): Promise<Inspection> {
     const { schemaIds } = this.#options
-    if (inspection.kind === 'refused') return inspection
+    if (inspection.kind === 'rejected') return inspection
     for (const use of inspection.schemaUses ?? []) {
       if (schemaIds === undefined) return rejectBatch('POLICY_VIOLATION', NO_REGISTRY)
       try {
@@ -248,7 +248,7 @@ export class RequestInspections {
     this.#unpacked = result.unpacked
     this.#requester.charge(result.estimatedMs)
     const inspections = result.inspections.map((one) =>
-      one.kind === 'refused' || one.rewritten === null ? one : { ...one, rewritten: asBuffer(one.rewritten) },
+      one.kind === 'rejected' || one.rewritten === null ? one : { ...one, rewritten: asBuffer(one.rewritten) },
     )
     if (batches.every(({ rules }) => rules.schemas === undefined)) return inspections
     return await Promise.all(inspections.map((one, at) => this.#inspector.checkSchemaIds(one, batches[at]!.rules)))

@@ -46,7 +46,7 @@ function validate(batch: Buffer, rules: Partial<AppendRules> = {}): ValidationRe
 /** The stored form of a batch that must be valid. */
 function stored(batch: Buffer, rules: Partial<AppendRules> = {}): Buffer {
   const result = validate(batch, rules)
-  assert.equal(result.kind, 'valid', result.kind === 'refused' ? `${result.error} ${result.message}` : '')
+  assert.equal(result.kind, 'valid', result.kind === 'rejected' ? `${result.error} ${result.message}` : '')
   if (result.kind !== 'valid') throw new Error('unreachable')
   const bytes = result.buffer.subarray(result.at, result.at + batchSize(result.buffer, result.at))
   assert.equal(checkCrc(bytes, 0), true)
@@ -55,7 +55,7 @@ function stored(batch: Buffer, rules: Partial<AppendRules> = {}): Buffer {
 
 function errorOf(batch: Buffer, rules: Partial<AppendRules> = {}): string {
   const result = validate(batch, rules)
-  return result.kind === 'refused' ? result.error : 'valid'
+  return result.kind === 'rejected' ? result.error : 'valid'
 }
 
 type Bad = (batch: Buffer) => void
@@ -105,8 +105,8 @@ test('an invalid batch is rejected with the same error code as in Kafka, and wit
     const batch = batchOf({ records: [{}, {}] })
     change(batch)
     const result = validate(batch, rules)
-    assert.equal(result.kind, 'refused', name)
-    if (result.kind !== 'refused') continue
+    assert.equal(result.kind, 'rejected', name)
+    if (result.kind !== 'rejected') continue
     assert.equal(result.error, error, name)
     assert.match(result.message!, messages[name] ?? /./, name)
   }
@@ -122,8 +122,8 @@ test('a batch with two errors is rejected with the error that Kafka checks first
       secondChange(batch)
       firstChange(batch)
       const result = validate(batch, { ...firstRules, ...secondRules })
-      assert.equal(result.kind, 'refused')
-      if (result.kind !== 'refused') continue
+      assert.equal(result.kind, 'rejected')
+      if (result.kind !== 'rejected') continue
       const names = `${firstName}, then ${secondName}`
       assert.equal(result.error, firstError, names)
       assert.match(result.message!, messages[firstName] ?? /./, names)
@@ -170,7 +170,7 @@ test('a record that decompresses to more than max.decompressed.message.bytes is 
   const records = [{ value: 'v' }, { value: 'v'.repeat(1000) }]
   const rules = { maxDecompressedMessageBytes: 500 }
   const result = validate(batchOf({ codec: 'gzip', records }), rules)
-  assert.ok(result.kind === 'refused' && result.error === 'INVALID_RECORD')
+  assert.ok(result.kind === 'rejected' && result.error === 'INVALID_RECORD')
   assert.deepEqual(
     result.recordErrors.map(({ batchIndex }) => batchIndex),
     [1],
@@ -305,7 +305,7 @@ test('the batches of a request share a decompression limit that grows with their
   const unpacking = new UnpackedBytes(NOTHING_UNPACKED, 64 * 1024 * 1024)
   const kinds = [large, small, large, large, small].map((buffer) => {
     const result = validateBatch({ buffer, at: 0, end: buffer.length, nowMs: NOW_MS, unpacking }, RULES)
-    return result.kind === 'refused' ? result.error : result.kind
+    return result.kind === 'rejected' ? result.error : result.kind
   })
   assert.deepEqual(kinds, ['valid', 'valid', 'MESSAGE_TOO_LARGE', 'MESSAGE_TOO_LARGE', 'MESSAGE_TOO_LARGE'])
 })
@@ -322,8 +322,8 @@ test('a large record is accepted whether or not it is compressed', () => {
 test('a compacted topic rejects records without a key, and lists each of them in the error', () => {
   const batch = batchOf({ records: [{ key: 'k' }, { key: null }, { key: '' }, { key: null }] })
   const result = validate(batch, { compacted: true })
-  assert.equal(result.kind, 'refused')
-  if (result.kind !== 'refused') return
+  assert.equal(result.kind, 'rejected')
+  if (result.kind !== 'rejected') return
   assert.equal(result.error, 'INVALID_RECORD')
   assert.deepEqual(
     result.recordErrors.map(({ batchIndex }) => batchIndex),
@@ -334,7 +334,7 @@ test('a compacted topic rejects records without a key, and lists each of them in
 
 test('an error lists at most 100 invalid records', () => {
   const result = validate(batchOf({ records: Array(101).fill({ key: null }) }), { compacted: true })
-  assert.equal(result.kind === 'refused' && result.recordErrors.length, 100)
+  assert.equal(result.kind === 'rejected' && result.recordErrors.length, 100)
 })
 
 test('accepts timestamps up to the configured maximum difference from the broker’s time', () => {
@@ -361,16 +361,16 @@ test('accepts timestamps up to the configured maximum difference from the broker
 test('rejects a timestamp that is too old even if another record in the batch has no timestamp', () => {
   const batch = batchOf({ records: [{ timestampMs: -1 }, { timestampMs: 5 }, {}] })
   const result = validate(batch)
-  assert.equal(result.kind, 'refused')
-  if (result.kind !== 'refused') return
+  assert.equal(result.kind, 'rejected')
+  if (result.kind !== 'rejected') return
   assert.deepEqual([result.error, result.recordErrors.map(({ batchIndex }) => batchIndex)], ['INVALID_TIMESTAMP', [1]])
 })
 
 test('reports INVALID_TIMESTAMP if a batch has both an invalid timestamp and a missing key', () => {
   const batch = batchOf({ records: [{ key: null }, { timestampMs: 5 }] })
   const result = validate(batch, { compacted: true })
-  assert.equal(result.kind, 'refused')
-  if (result.kind !== 'refused') return
+  assert.equal(result.kind, 'rejected')
+  if (result.kind !== 'rejected') return
   assert.equal(result.error, 'INVALID_TIMESTAMP')
   assert.deepEqual(
     result.recordErrors.map(({ batchIndex }) => batchIndex),

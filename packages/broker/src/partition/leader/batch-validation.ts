@@ -98,7 +98,7 @@ export interface ValidBatch {
 export type ValidationResult = ValidBatch | BatchRejection
 
 export interface BatchRejection {
-  readonly kind: 'refused'
+  readonly kind: 'rejected'
   readonly error: ErrorName
   readonly message: string | null
   readonly recordErrors: readonly RecordError[]
@@ -127,7 +127,7 @@ export function validateBatch(
   rules: AppendRules,
 ): ValidationResult {
   const inspection = batch.inspection ?? inspectBatch(batch, rules)
-  if (inspection.kind === 'refused') return inspection
+  if (inspection.kind === 'rejected') return inspection
   const { rewritten, maxTimestamp } = inspection
   const [buffer, at] = [rewritten ?? batch.buffer, rewritten === null ? batch.at : 0]
   const logAppendTime = rules.timestampType === 'LogAppendTime'
@@ -164,7 +164,7 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
     (mayBeTooLarge ? checkUnpackedSizes(batch, rules, section) : null) ??
     checkRecords(batch, rules, section, scan) ??
     inTopicCodec(batch, rules, { codec, section, scan })
-  if (rules.schemas === undefined || batch.isInternal === true || inspection.kind === 'refused') return inspection
+  if (rules.schemas === undefined || batch.isInternal === true || inspection.kind === 'rejected') return inspection
   const found = findSchemaIds(new RecordCursor(section.buffer, section.start, section.end), rules.schemas)
   return 'message' in found ? invalidRecord(found) : { ...inspection, schemaUses: found }
 }
@@ -241,7 +241,7 @@ function malformedRecord(index: number, fault: RecordFault): BatchRejection {
 }
 
 export function invalidRecord(recordError: RecordError): BatchRejection {
-  return { kind: 'refused', error: 'INVALID_RECORD', message: recordError.message, recordErrors: [recordError] }
+  return { kind: 'rejected', error: 'INVALID_RECORD', message: recordError.message, recordErrors: [recordError] }
 }
 
 function checkUnpackedSizes(
@@ -256,7 +256,7 @@ function checkUnpackedSizes(
   })
   if (bad.length === 0) return null
   const recordErrors = bad.map(({ batchIndex, message }) => ({ batchIndex, message }))
-  return { kind: 'refused', error: 'INVALID_RECORD', message: bad[0]!.message, recordErrors }
+  return { kind: 'rejected', error: 'INVALID_RECORD', message: bad[0]!.message, recordErrors }
 }
 
 type GoodScan = Extract<ScanResult, { ok: true }>
@@ -292,7 +292,7 @@ function checkEachRecord(batch: BatchToValidate, rules: AppendRules, section: Se
   if (bad.length === 0) return null
   const error = bad.some((record) => record.error === 'INVALID_TIMESTAMP') ? 'INVALID_TIMESTAMP' : 'INVALID_RECORD'
   const recordErrors = bad.map(({ batchIndex, message }) => ({ batchIndex, message }))
-  return { kind: 'refused', error, message: 'One or more records have been rejected', recordErrors }
+  return { kind: 'rejected', error, message: 'One or more records have been rejected', recordErrors }
 }
 
 interface RecordFailure {
@@ -390,7 +390,7 @@ function rewriteRenumbered(batch: BatchToValidate, rules: AppendRules, codec: Co
   if ('fault' in rewritten) return malformedRecord(rewritten.index, rewritten.fault)
   const { buffer } = rewritten
   const inspection = checkBatch({ buffer, at: 0, end: buffer.length, nowMs: batch.nowMs }, rules)
-  return inspection.kind === 'refused' ? inspection : { ...inspection, rewritten: inspection.rewritten ?? buffer }
+  return inspection.kind === 'rejected' ? inspection : { ...inspection, rewritten: inspection.rewritten ?? buffer }
 }
 
 /** The original batch fits into `max.message.bytes`, but may be larger after recompression. */
@@ -404,5 +404,5 @@ function checkStoredSize(bytes: number, rules: AppendRules): BatchRejection | nu
 }
 
 export function rejectBatch(error: ErrorName, message: string | null = null): BatchRejection {
-  return { kind: 'refused', error, message, recordErrors: [] }
+  return { kind: 'rejected', error, message, recordErrors: [] }
 }

@@ -112,7 +112,7 @@ export class LeaderAppends {
     const nowMs = this.#clock.wallMs()
     const toValidate = { buffer, at, end, nowMs, scratch: this.#scratch, isInternal: acks === 'internal', inspection }
     const validated = validateBatch(toValidate, this.#leader.rules)
-    if (validated.kind === 'refused') return validated
+    if (validated.kind === 'rejected') return validated
     return this.#diskless === null
       ? this.#appendValid(request, validated, nowMs)
       : this.#store(this.#diskless, request, validated)
@@ -159,7 +159,7 @@ export class LeaderAppends {
     if (request.guard !== undefined) {
       const forgotten = forgottenTransaction(log.producers, { producerId, epoch: batchProducerEpoch(batch, at) })
       const ended = forgotten && this.appendMarker(forgotten, { acks: 'internal', timeoutMs: 0 })
-      if (ended?.kind === 'refused') return ended
+      if (ended?.kind === 'rejected') return ended
     }
     const { leaderEpoch } = this.#leader
     const baseOffset = log.append(batch, at, { leaderEpoch, appendTimeMs: nowMs })
@@ -209,7 +209,7 @@ export class LeaderAppends {
       onResult: (outcome) => {
         const appended =
           outcome instanceof Error ? rejectBatch('KAFKA_STORAGE_ERROR', outcome.message) : append(outcome)
-        if (appended.kind === 'refused') this.#onRejected(sequence, appended.error)
+        if (appended.kind === 'rejected') this.#onRejected(sequence, appended.error)
         resolve(appended)
       },
     })

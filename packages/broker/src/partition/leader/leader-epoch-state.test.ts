@@ -244,17 +244,17 @@ test('a follower stays caught up through incremental fetches that omit the parti
 test('a fetch from an earlier incarnation, or from a broker that is not a replica, is rejected (KIP-903)', () => {
   const leader = term([1, 2, 3])
   const fetch = { replicaId: 2, fetchOffset: 50, logStartOffset: 0, leaderEndOffset: 100, nowMs: 0 }
-  assert.notEqual(leader.observeFetch({ ...fetch, brokerEpoch: 20 }), 'refused')
-  assert.equal(leader.observeFetch({ ...fetch, brokerEpoch: 12, fetchOffset: 100 }), 'refused')
+  assert.notEqual(leader.observeFetch({ ...fetch, brokerEpoch: 20 }), 'rejected')
+  assert.equal(leader.observeFetch({ ...fetch, brokerEpoch: 12, fetchOffset: 100 }), 'rejected')
   assert.equal(leader.syncedOffsetOf(2), 50)
-  assert.equal(fetched(leader, 9, 100), 'refused')
+  assert.equal(fetched(leader, 9, 100), 'rejected')
 })
 
 test('the tracked followers are updated when the replica assignment changes', () => {
   const leader = term([1, 2, 3])
   fetched(leader, 3, 100)
   leader.update({ replicas: [1, 2, 4], isr: [1, 2], partitionEpoch: 1 }, 500)
-  assert.equal(fetched(leader, 3, 100), 'refused')
+  assert.equal(fetched(leader, 3, 100), 'rejected')
   assert.equal(fetched(leader, 4, 20), 'moved')
   assert.equal(fetched(leader, 4, 20), 'as before', 'no waiter has to be woken')
 })

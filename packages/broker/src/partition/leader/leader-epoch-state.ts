@@ -189,9 +189,9 @@ export class LeaderEpochState {
    * Records a follower's fetch. Returns `refused` if the fetch comes from an earlier incarnation of the follower, or from a broker that is
    * not a replica.
    */
-  observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'refused' {
+  observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'rejected' {
     const follower = this.#followers.get(fetch.replicaId)
-    if (follower === undefined || fetch.brokerEpoch < follower.brokerEpoch) return 'refused'
+    if (follower === undefined || fetch.brokerEpoch < follower.brokerEpoch) return 'rejected'
     const isMoved = follower.syncedOffset !== fetch.fetchOffset || follower.logStartOffset !== fetch.logStartOffset
     const hasLessThanBefore = fetch.fetchOffset < follower.syncedOffset
     if (fetch.brokerEpoch !== follower.brokerEpoch || hasLessThanBefore) forgetCatchUp(follower)

@@ -323,7 +323,7 @@ export class LeaderRole {
       leaderEndOffset,
       nowMs,
     })
-    if (observed === 'refused') return false
+    if (observed === 'rejected') return false
     if (observed === 'moved') this.advance()
     this.#confirmations?.check()
     const own = { highWatermark: this.#highWatermark.offset, logStartOffset: this.#logStartOffset() }

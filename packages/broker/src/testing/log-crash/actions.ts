@@ -92,13 +92,13 @@ function append(scene: Scene, model: LogModel): string {
   const source = newBatch(scene, model, producerId)
   const end = model.logEndOffset
   const result = appendTo(scene, model, { source, acks })
-  if (result.kind === 'refused') {
+  if (result.kind === 'rejected') {
     assert.equal(result.error, 'KAFKA_STORAGE_ERROR', `${model.name} rejected a valid batch`)
     mayHaveFailed(scene, model)
     count('append refused by a failed log')
     // The log may have failed before or after it appended the batch.
     if (partitionOf(scene, model).logEndOffset > end) model.appended(source, acks)
-    return 'refused'
+    return 'rejected'
   }
   assert.equal(result.baseOffset, end, `${model.name}: the batch is appended at the log end offset`)
   const batch = model.appended(source, acks)
@@ -172,7 +172,7 @@ function retry(scene: Scene, model: LogModel): string {
   const batch = known[scene.random.below(Math.max(1, known.length))]
   if (batch === undefined || batch.baseOffset < partition.logStartOffset) return 'nothing to retry'
   const result = appendTo(scene, model, { source: batch.source, acks: batch.acks })
-  if (result.kind === 'refused') return rejectedByFailure(scene, model, result.error)
+  if (result.kind === 'rejected') return rejectedByFailure(scene, model, result.error)
   assert.equal(result.baseOffset, batch.baseOffset, `${model.name}: a retry gets the offset of the first attempt`)
   assert.equal(partition.logEndOffset, model.logEndOffset, `${model.name}: a retry is not appended`)
   follow(scene, model, batch, result)
@@ -187,12 +187,12 @@ function appendWithGap(scene: Scene, model: LogModel): string {
   if ((recent.at(-1)?.baseOffset ?? -1) < partition.logStartOffset) return 'nothing to follow'
   const source = testBatch({ producerId, producerEpoch: epoch, baseSequence: nextSequence + 1 })
   const result = appendTo(scene, model, { source, acks: -1 })
-  assert.equal(result.kind, 'refused', `${model.name}: a sequence gap is rejected`)
-  if (result.kind === 'refused' && result.error === 'KAFKA_STORAGE_ERROR')
+  assert.equal(result.kind, 'rejected', `${model.name}: a sequence gap is rejected`)
+  if (result.kind === 'rejected' && result.error === 'KAFKA_STORAGE_ERROR')
     return rejectedByFailure(scene, model, result.error)
-  assert.equal(result.kind === 'refused' && result.error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
+  assert.equal(result.kind === 'rejected' && result.error, 'OUT_OF_ORDER_SEQUENCE_NUMBER')
   scene.count('gap refused')
-  return 'refused'
+  return 'rejected'
 }
 
 async function read(scene: Scene, model: LogModel): Promise<string> {
@@ -411,7 +411,7 @@ function partitionOf({ process }: Scene, model: LogModel): Partition {
 function rejectedByFailure(scene: Scene, model: LogModel, error: string): string {
   assert.equal(error, 'KAFKA_STORAGE_ERROR', `${model.name} refuses with ${error}`)
   mayHaveFailed(scene, model)
-  return 'refused'
+  return 'rejected'
 }
 
 /** Returns the result of an operation, or null if it failed because of a fault or the crash. */

@@ -21,7 +21,7 @@ type Act =
   | { kind: 'join'; client: number; protocols: readonly string[]; metadata: string; apiVersion: number }
   | { kind: 'sync' | 'heartbeat' | 'leave' | 'forget'; client: number }
   | { kind: 'advance'; ms: number }
-  | { kind: 'settle' | 'refuse' | 'failOver' | 'lowerLimit' | 'raiseLimit' }
+  | { kind: 'settle' | 'reject' | 'failOver' | 'lowerLimit' | 'raiseLimit' }
 
 const client = fc.nat(CLIENTS - 1)
 const ofClient = fc.constantFrom('sync', 'sync', 'sync', 'heartbeat', 'leave', 'forget')
@@ -43,7 +43,7 @@ const act: fc.Arbitrary<Act> = fc.oneof(
   },
   {
     weight: 1,
-    arbitrary: fc.record({ kind: fc.constantFrom('refuse' as const, 'failOver', 'lowerLimit', 'raiseLimit') }),
+    arbitrary: fc.record({ kind: fc.constantFrom('reject' as const, 'failOver', 'lowerLimit', 'raiseLimit') }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('settle' as const) }) },
 )
@@ -110,7 +110,7 @@ class Simulation {
     switch (one.kind) {
       case 'advance':
         return fixture.advance(one.ms)
-      case 'refuse':
+      case 'reject':
         return fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
       case 'failOver':
         return this.#failOver()

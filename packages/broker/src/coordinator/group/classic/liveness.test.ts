@@ -91,19 +91,19 @@ class Consumer {
   }
 }
 
-type Act = { readonly kind: 'time'; readonly ms: number } | { readonly kind: 'leave' | 'come' | 'refuse' | 'failOver' }
+type Act = { readonly kind: 'time'; readonly ms: number } | { readonly kind: 'leave' | 'come' | 'reject' | 'failOver' }
 
 const act: fc.Arbitrary<Act> = fc.oneof(
   {
     weight: 6,
     arbitrary: fc.record({ kind: fc.constant('time' as const), ms: fc.nat(BETWEEN_HEARTBEATS_MS_MAX) }),
   },
-  { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('leave' as const, 'come', 'refuse', 'failOver') }) },
+  { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('leave' as const, 'come', 'reject', 'failOver') }) },
 )
 
 function live(fixture: ClassicFixture, consumers: Consumer[], { kind, ...more }: Act): void {
   if (kind === 'time') fixture.advance((more as { ms: number }).ms)
-  else if (kind === 'refuse') fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
+  else if (kind === 'reject') fixture.transcript.rejectNext('COORDINATOR_NOT_AVAILABLE')
   else if (kind === 'failOver') fixture.failOver()
   else if (kind === 'come' && consumers.length < 6) consumers.push(new Consumer(fixture))
   else if (kind === 'leave') consumers.at(-1)!.leave()
