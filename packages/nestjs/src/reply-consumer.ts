@@ -70,7 +70,7 @@ export class ReplyConsumer {
     this.#events.emit(CONSUMER_EVENTS.DISCONNECT)
   }
 
-  async #open(kafka: Kafka, places: readonly Place[]): Promise<AssignedConsumer> {
+  async #open(kafka: Kafka, places: readonly TopicPartition[]): Promise<AssignedConsumer> {
     const { signal } = this.#stopping
     const assignments = places.map((place) => ({ ...place, from: 'end' as const }))
     const reader = await kafka.reader({ assignments, onOutOfRange: 'end' }, { signal })
@@ -110,14 +110,14 @@ export class ReplyConsumer {
   }
 }
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
 interface Reading {
   readonly reader: AssignedConsumer
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   readonly kafka: Kafka
   readonly client: Client
 }
@@ -125,7 +125,7 @@ interface Reading {
 /**
  * Chooses a random partition, which spreads clients over the partitions. Throws if the topic is missing and the brokers do not create it.
  */
-async function placeFor(client: Client, topic: string): Promise<Place> {
+async function placeFor(client: Client, topic: string): Promise<TopicPartition> {
   const found = await createdTopic(client, topic, TOPIC_TIMEOUT_MS)
   if (found === null) throw new Error(`The reply topic "${topic}" does not exist: create it`)
   return { topic, partition: client.ports.random.below(found.partitionCount) }

@@ -35,7 +35,7 @@ import {
 } from './topics.ts'
 import { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { Reassignments } from './workloads/reassignments.ts'
-import type { Place, Workload } from './workloads/workload.ts'
+import type { TopicPartition, Workload } from './workloads/workload.ts'
 
 export interface ClusterRunOptions extends Repertoire, Pick<FaultScheduleOptions, 'favored' | 'area'> {
   /** The names of the fault kinds that a run may choose. Default: all. */
@@ -137,7 +137,7 @@ class ClusterRun {
     const how = { names, brokers, areDiskless: cast.disklessMergeMs !== null, areAlone: cast.hasLonePartitions }
     const topics = newTopics(configs, how)
     if (topics.length > 0) await time.until(createTopics(first, cast.hasOneLeader ? ledByFirst(topics) : topics))
-    const onExposed = (place: Place, offset: number): void => this.#watch?.exposed(place, offset)
+    const onExposed = (place: TopicPartition, offset: number): void => this.#watch?.exposed(place, offset)
     const traffic = new ProduceAndRead({
       time,
       random: trial.random('traffic'),

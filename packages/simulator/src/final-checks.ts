@@ -19,7 +19,7 @@ import {
   TRANSACTED_PLACES,
 } from './topics.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
-import { type FinalLog, isAt, nameOf, type Place } from './workloads/workload.ts'
+import { type FinalLog, isAt, nameOf, type TopicPartition } from './workloads/workload.ts'
 
 /** The maximum time that an acknowledgement takes to reach the client. */
 const ON_ITS_WAY_MS_MAX = 1_000
@@ -46,28 +46,36 @@ export function finalChecks(cluster: SimulatedCluster, observed: Observed): stri
 }
 
 /** Returns the committed records of the partition on a broker, by default the first broker that hosts it. */
-export function committedLog(cluster: SimulatedCluster, place: Place, id = holders(cluster, place)[0]!): CommittedLog {
+export function committedLog(
+  cluster: SimulatedCluster,
+  place: TopicPartition,
+  id = holders(cluster, place)[0]!,
+): CommittedLog {
   return committedIn(replicaLog(cluster.disk(id), id, place).bytes, place)
 }
 
 /** The log on the first broker that has the partition. */
-export function finalLog(cluster: SimulatedCluster, place: Place): FinalLog {
+export function finalLog(cluster: SimulatedCluster, place: TopicPartition): FinalLog {
   return logOn(cluster, holders(cluster, place)[0]!, place).log
 }
 
-export function logOn(cluster: SimulatedCluster, id: number, place: Place): { log: FinalLog; wrong: string[] } {
+export function logOn(
+  cluster: SimulatedCluster,
+  id: number,
+  place: TopicPartition,
+): { log: FinalLog; wrong: string[] } {
   const isWhole = place.topic !== COMPACTED && place.topic !== BOUNDED
   const { records, wrong } = recordsIn(replicaLog(cluster.disk(id), id, place), { ...place, isWhole })
   return { log: { ...place, records }, wrong: wrong === null ? [] : [`damaged: ${nameOf(place)} on ${id}: ${wrong}`] }
 }
 
 /** The brokers that host the partition, or all brokers if the run does not have the topic. */
-export function holders({ image, ids }: SimulatedCluster, { topic, partition }: Place): readonly number[] {
+export function holders({ image, ids }: SimulatedCluster, { topic, partition }: TopicPartition): readonly number[] {
   return image.topicsByName.get(topic)?.partitions[partition]?.replicas.toSorted() ?? ids
 }
 
 /** Reports differences between the replicas of the partition. */
-function differences(cluster: SimulatedCluster, place: Place, { mayEndEarlier = false } = {}): string[] {
+function differences(cluster: SimulatedCluster, place: TopicPartition, { mayEndEarlier = false } = {}): string[] {
   const all = holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place))
   const length = mayEndEarlier ? Math.min(...all.map(({ bytes }) => bytes.length)) : Number.POSITIVE_INFINITY
   const logs = all.map(({ brokerId, bytes }) => ({ brokerId, bytes: bytes.subarray(0, length) }))
@@ -77,7 +85,7 @@ function differences(cluster: SimulatedCluster, place: Place, { mayEndEarlier = 
   })
 }
 
-function wholeLog(cluster: SimulatedCluster, place: Place, { sent, readings }: Known): string[] {
+function wholeLog(cluster: SimulatedCluster, place: TopicPartition, { sent, readings }: Known): string[] {
   const { log, wrong } = logOn(cluster, holders(cluster, place)[0]!, place)
   const check = place.topic === MIXED_PLACE.topic ? checkSeen : checkConsumed
   const read = readings.filter(isAt(place)).flatMap((reading) => check(log, reading, sent))

@@ -64,7 +64,7 @@ import { RecreatedTopic } from './workloads/recreated-topic.ts'
 import { StoppedReaders } from './workloads/stopped-readers.ts'
 import { TransactionStream } from './workloads/transaction-stream.ts'
 import { Transactions } from './workloads/transactions.ts'
-import { isAt, nameOf, type Place, type Workload } from './workloads/workload.ts'
+import { isAt, nameOf, type TopicPartition, type Workload } from './workloads/workload.ts'
 
 const COPIED_CREATED_MS = 1_700_000_000_000
 const COPIED_RECORD_BYTES_MAX = 1_000
@@ -306,14 +306,14 @@ function heartbeats(protocol: HeartbeatProtocol): Load {
 }
 
 function shareGroup(stage: Stage): Workload {
-  const leadership = (place: Place) => {
+  const leadership = (place: TopicPartition) => {
     const id = stage.leaderOf(place)
     return { id, text: stage.leadershipOf(place), wallMs: id < 0 ? 0 : stage.cluster.wallMsOf(id) }
   }
   return new Queue({ ...stage, client: stage.steady, places: STRICT_PLACES, leadership })
 }
 
-function readCommitted({ trial, traffic, second }: Stage, places: readonly Place[]): void {
+function readCommitted({ trial, traffic, second }: Stage, places: readonly TopicPartition[]): void {
   const isolation = 'read_committed'
   traffic.read(second, { name: 'committed reader', places, isolation, leavesOff: true })
   if (trial.has('near-reader'))
@@ -321,10 +321,10 @@ function readCommitted({ trial, traffic, second }: Stage, places: readonly Place
 }
 
 /** Starts the readers of the output partitions, and returns the options shared by all consume-transform-produce groups. */
-function copying(stage: Stage, copies: readonly Place[]) {
+function copying(stage: Stage, copies: readonly TopicPartition[]) {
   readCommitted(stage, copies)
   const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)
-  return { ...stage, protocol, readingOf: (place: Place) => stage.traffic.readings.find(isAt(place))! }
+  return { ...stage, protocol, readingOf: (place: TopicPartition) => stage.traffic.readings.find(isAt(place))! }
 }
 
 function newestValues(stage: Stage): Workload {
@@ -377,7 +377,7 @@ interface CopiedRecord {
  * Imports logs from another cluster into stopped brokers, like an operator who copies partition directories from Apache Kafka. Replaces the
  * files of an empty replica.
  */
-export function copyIn(disk: MemoryDisk, place: Place, records: readonly CopiedRecord[]): void {
+export function copyIn(disk: MemoryDisk, place: TopicPartition, records: readonly CopiedRecord[]): void {
   const directory = partitionDirectory(disk, place)!
   for (const { name } of disk.list(directory)) if (name !== 'partition.metadata') disk.remove(`${directory}/${name}`)
   const batches = records.map(({ value, leaderEpoch }, offset) => {

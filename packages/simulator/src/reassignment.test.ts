@@ -14,10 +14,10 @@ import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 import { ProduceAndRead } from './workloads/produce-and-read.ts'
-import type { Place } from './workloads/workload.ts'
+import type { TopicPartition } from './workloads/workload.ts'
 
 const TOPIC = 't'
-const PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
+const PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const LOAD_MS = 3_000
 const DELETE_DELAY_MS = 1_000
 const SETTINGS = {
@@ -115,17 +115,17 @@ class Fixture implements AsyncDisposable {
     for (const place of PLACES) this.#checkPlace(place)
   }
 
-  #isRead(place: Place): boolean {
+  #isRead(place: TopicPartition): boolean {
     const { replicas } = this.partition(place.partition)
     const ends = replicas.map((id) => this.#held(id, place)?.logEndOffset)
     return ends.every((end) => end === this.#workload.readTo(place))
   }
 
-  #held(id: number, { partition }: Place) {
+  #held(id: number, { partition }: TopicPartition) {
     return [...this.cluster.broker(id).partitions()].find((one) => one.topicName === TOPIC && one.index === partition)
   }
 
-  #checkPlace(place: Place): void {
+  #checkPlace(place: TopicPartition): void {
     const { replicas } = this.partition(place.partition)
     const logs = replicas.map((id) => replicaLog(this.cluster.disk(id), id, place))
     for (const other of logs.slice(1)) assert.equal(difference(logs[0]!, other), null)

@@ -2,14 +2,14 @@
 import type { Partition } from '@ottla/broker/testing/internals.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
-import { isAt, nameOf, type Place } from './workloads/workload.ts'
+import { isAt, nameOf, type TopicPartition } from './workloads/workload.ts'
 
 export class Rest {
   readonly #cluster: SimulatedCluster
   readonly #workload: ProduceAndRead
-  readonly #places: readonly Place[]
+  readonly #places: readonly TopicPartition[]
 
-  constructor(cluster: SimulatedCluster, workload: ProduceAndRead, places: readonly Place[]) {
+  constructor(cluster: SimulatedCluster, workload: ProduceAndRead, places: readonly TopicPartition[]) {
     this.#cluster = cluster
     this.#workload = workload
     this.#places = places
@@ -29,17 +29,17 @@ export class Rest {
   }
 
   /** Returns the leader according to the metadata image, or −1 if there is none. */
-  leaderOf(place: Place): number {
+  leaderOf(place: TopicPartition): number {
     return this.#imageOf(place)?.leader ?? -1
   }
 
   /** The leader replica according to the metadata image. */
-  leading(place: Place): Partition | undefined {
+  leading(place: TopicPartition): Partition | undefined {
     return this.replica(this.leaderOf(place), place)
   }
 
   /** Returns the broker's replica, or undefined if the broker is not serving or does not host the partition. */
-  replica(id: number, place: Place): Partition | undefined {
+  replica(id: number, place: TopicPartition): Partition | undefined {
     if (id < 0) return undefined
     for (const partition of this.#cluster.serving(id)?.partitions() ?? []) {
       if (partition.index === place.partition && partition.topicName === place.topic) return partition
@@ -47,15 +47,15 @@ export class Rest {
     return undefined
   }
 
-  inSync(place: Place): readonly number[] {
+  inSync(place: TopicPartition): readonly number[] {
     return this.#imageOf(place)?.isr ?? []
   }
 
-  #imageOf({ topic, partition }: Place) {
+  #imageOf({ topic, partition }: TopicPartition) {
     return this.#cluster.image.topicsByName.get(topic)?.partitions[partition]
   }
 
-  #unrestOf(place: Place): string | null {
+  #unrestOf(place: TopicPartition): string | null {
     const { leader, isr, replicas } = this.#imageOf(place)!
     if (leader < 0 || isr.length < replicas.length) return `is led by ${leader} with isr ${isr}`
     const led = this.leading(place)

@@ -12,13 +12,13 @@ import { partitionDirectory, replicaLog } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
 import { holders } from './final-checks.ts'
 import { storedManifest } from './testing/tiered-fixture.ts'
-import { nameOf, type Place } from './workloads/workload.ts'
+import { nameOf, type TopicPartition } from './workloads/workload.ts'
 
 const LOG_SUFFIX = '.log'
 const OBJECT_BYTES_MAX = 2 ** 30
 
 /** Returns the anomalies: records that no object contains. */
-export async function restoreRecords(cluster: SimulatedCluster, places: readonly Place[]): Promise<string[]> {
+export async function restoreRecords(cluster: SimulatedCluster, places: readonly TopicPartition[]): Promise<string[]> {
   const wrong: string[] = []
   for (const place of places) {
     const copied = await copiedBatches(cluster, place)
@@ -29,7 +29,11 @@ export async function restoreRecords(cluster: SimulatedCluster, places: readonly
 
 async function restoreLog(
   cluster: SimulatedCluster,
-  { id, place, copied }: { readonly id: number; readonly place: Place; readonly copied: ReadonlyMap<number, Buffer> },
+  {
+    id,
+    place,
+    copied,
+  }: { readonly id: number; readonly place: TopicPartition; readonly copied: ReadonlyMap<number, Buffer> },
 ): Promise<string[]> {
   const disk = cluster.disk(id)
   const own = [...batchesIn(replicaLog(disk, id, place).bytes)]
@@ -58,7 +62,7 @@ async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<B
 }
 
 /** Returns the batches in tiered storage, by offset. */
-async function copiedBatches(cluster: SimulatedCluster, place: Place): Promise<ReadonlyMap<number, Buffer>> {
+async function copiedBatches(cluster: SimulatedCluster, place: TopicPartition): Promise<ReadonlyMap<number, Buffer>> {
   const { clusterId, topicsByName } = cluster.image
   const keyOf = (name: string): string => `${clusterId}/${topicsByName.get(place.topic)!.id}/${place.partition}/${name}`
   const stored: StoredManifest | null = await storedManifest(cluster, keyOf)
@@ -84,19 +88,19 @@ async function contentOf(objects: ObjectStore, key: string): Promise<Buffer | nu
 }
 
 /** Returns the base offset from the first segment's file name, because an empty log has no batch that could provide it. */
-function firstOffset(disk: MemoryDisk, place: Place): number {
+function firstOffset(disk: MemoryDisk, place: TopicPartition): number {
   const [name = '0'] = logNames(disk, place)
   return Number(name.replace(LOG_SUFFIX, ''))
 }
 
-function replaceLog(disk: MemoryDisk, place: Place, bytes: Buffer): void {
+function replaceLog(disk: MemoryDisk, place: TopicPartition, bytes: Buffer): void {
   const directory = partitionDirectory(disk, place)
   if (directory === undefined) return
   for (const name of logNames(disk, place)) disk.remove(`${directory}/${name}`)
   disk.replaceFile(`${directory}/${'0'.padStart(20, '0')}${LOG_SUFFIX}`, bytes)
 }
 
-function logNames(disk: MemoryDisk, place: Place): string[] {
+function logNames(disk: MemoryDisk, place: TopicPartition): string[] {
   const directory = partitionDirectory(disk, place)
   const names = directory === undefined ? [] : disk.list(directory).map(({ name }) => name)
   return names.filter((name) => name.endsWith(LOG_SUFFIX)).toSorted()

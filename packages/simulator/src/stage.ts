@@ -6,7 +6,7 @@ import { committedLog } from './final-checks.ts'
 import type { Rest } from './rest.ts'
 import type { Trial } from './search/trial.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
-import type { Place } from './workloads/workload.ts'
+import type { TopicPartition } from './workloads/workload.ts'
 
 export interface StageParts {
   readonly trial: Trial
@@ -22,7 +22,7 @@ export interface StageParts {
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   /** Reports that a record was acknowledged with acks=all, or was read. */
-  readonly onExposed: (place: Place, offset: number) => void
+  readonly onExposed: (place: TopicPartition, offset: number) => void
 }
 
 export type Stage = ReturnType<typeof stageOf>
@@ -37,17 +37,17 @@ export function stageOf(parts: StageParts) {
     brokers: cluster.ids,
     nowMs: (): number => time.monotonicMs(),
     controllerId: (): number => cluster.image.controllerId,
-    leaderOf: (place: Place): number => rest.leaderOf(place),
-    inSync: (place: Place): readonly number[] => rest.inSync(place),
-    highWatermark: (place: Place): number => rest.leading(place)?.highWatermark ?? Number.POSITIVE_INFINITY,
-    logStartOffset: (place: Place): number | null => rest.leading(place)?.logStartOffset ?? null,
-    committed: (place: Place) => committedLog(cluster, place),
-    isStable: (place: Place): boolean => {
+    leaderOf: (place: TopicPartition): number => rest.leaderOf(place),
+    inSync: (place: TopicPartition): readonly number[] => rest.inSync(place),
+    highWatermark: (place: TopicPartition): number => rest.leading(place)?.highWatermark ?? Number.POSITIVE_INFINITY,
+    logStartOffset: (place: TopicPartition): number | null => rest.leading(place)?.logStartOffset ?? null,
+    committed: (place: TopicPartition) => committedLog(cluster, place),
+    isStable: (place: TopicPartition): boolean => {
       const led = rest.leading(place)
       return led !== undefined && led.lastStableOffset === led.highWatermark
     },
     /** Returns a string that changes whenever the leader, its epoch, its process or its clock changes. */
-    leadershipOf: (place: Place): string => {
+    leadershipOf: (place: TopicPartition): string => {
       const id = rest.leaderOf(place)
       if (id < 0) return 'none'
       const { leaderEpoch } = cluster.image.topicsByName.get(place.topic)!.partitions[place.partition]!
@@ -55,7 +55,7 @@ export function stageOf(parts: StageParts) {
     },
     stop: (id: number): Promise<void> => cluster.endBroker(id),
     kill: (id: number): void => cluster.crashBroker(id, { power: false }),
-    savedValues: (id: number, place: Place): string[] =>
+    savedValues: (id: number, place: TopicPartition): string[] =>
       savedRecords(cluster.disk(id), place).map(({ value }) => value),
     start: (id: number, { isDiskLost }: { isDiskLost: boolean }): Promise<void> => {
       if (isDiskLost) cluster.replaceDisk(id)

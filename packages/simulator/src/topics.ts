@@ -4,7 +4,7 @@ import type { NewTopic } from '@ottla/client/admin'
 import { RETENTION_MS, SEGMENT_BYTES } from './workloads/expiring-records.ts'
 import { DELETE_RETENTION_MS } from './workloads/newest-values.ts'
 import { DELIVERIES_MAX } from './workloads/queue-history.ts'
-import type { Place } from './workloads/workload.ts'
+import type { TopicPartition } from './workloads/workload.ts'
 
 /** A topic whose records all use acks=all, so readers see exactly the records of the final log. */
 export const STRICT = 'strict'
@@ -39,26 +39,29 @@ export const PIPELINED = 'pipelined'
 /** A topic that is written and queried by pipelined requests on one connection. All records use acks=all. */
 export const OBSERVED = 'observed'
 
-export const STRICT_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
-export const TRANSACTED_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TRANSACTED, partition }))
-export const STREAMED_PLACES: readonly Place[] = [0, 1, 2].map((partition) => ({ topic: STREAMED, partition }))
-export const STREAMED_CACHED_PLACES: readonly Place[] = [0, 1].map((partition) => ({
+export const STRICT_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
+export const TRANSACTED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({
+  topic: TRANSACTED,
+  partition,
+}))
+export const STREAMED_PLACES: readonly TopicPartition[] = [0, 1, 2].map((partition) => ({ topic: STREAMED, partition }))
+export const STREAMED_CACHED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({
   topic: STREAMED_CACHED,
   partition,
 }))
-export const COPIED_PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: COPIED, partition }))
-export const REMAINS_PLACE: Place = { topic: REMAINS, partition: 0 }
-export const MIXED_PLACE: Place = { topic: MIXED, partition: 0 }
-export const COMPACTED_PLACE: Place = { topic: COMPACTED, partition: 0 }
-export const BOUNDED_PLACE: Place = { topic: BOUNDED, partition: 0 }
-export const BUSY_PLACE: Place = { topic: BUSY, partition: 0 }
-export const PIPELINED_PLACE: Place = { topic: PIPELINED, partition: 0 }
-export const OBSERVED_PLACE: Place = { topic: OBSERVED, partition: 0 }
-export const NEWEST_PLACE: Place = { topic: NEWEST, partition: 0 }
-export const EXPIRING_PLACE: Place = { topic: EXPIRING, partition: 0 }
-export const LARGE_PLACE: Place = { topic: LARGE, partition: 0 }
-export const CACHED_PLACE: Place = { topic: CACHED, partition: 0 }
-export const PLACES: readonly Place[] = [
+export const COPIED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: COPIED, partition }))
+export const REMAINS_PLACE: TopicPartition = { topic: REMAINS, partition: 0 }
+export const MIXED_PLACE: TopicPartition = { topic: MIXED, partition: 0 }
+export const COMPACTED_PLACE: TopicPartition = { topic: COMPACTED, partition: 0 }
+export const BOUNDED_PLACE: TopicPartition = { topic: BOUNDED, partition: 0 }
+export const BUSY_PLACE: TopicPartition = { topic: BUSY, partition: 0 }
+export const PIPELINED_PLACE: TopicPartition = { topic: PIPELINED, partition: 0 }
+export const OBSERVED_PLACE: TopicPartition = { topic: OBSERVED, partition: 0 }
+export const NEWEST_PLACE: TopicPartition = { topic: NEWEST, partition: 0 }
+export const EXPIRING_PLACE: TopicPartition = { topic: EXPIRING, partition: 0 }
+export const LARGE_PLACE: TopicPartition = { topic: LARGE, partition: 0 }
+export const CACHED_PLACE: TopicPartition = { topic: CACHED, partition: 0 }
+export const PLACES: readonly TopicPartition[] = [
   ...STRICT_PLACES,
   MIXED_PLACE,
   COMPACTED_PLACE,

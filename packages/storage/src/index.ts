@@ -28,10 +28,10 @@ export {
 export { IDLE_MS, IdleLogUnloader } from './idle-log-unloader.ts'
 export { journalFilesIn } from './journal/journal-files.ts'
 export { Log } from './log.ts'
+export type { LogHistory } from './log-changes.ts'
 export { CorruptLogError, LogOfflineError, RemoteLogError } from './log-errors.ts'
 export type { LogOptions } from './log-opening.ts'
 export type { CompactionSources } from './log-segments.ts'
-export type { LogHistory } from './log-changes.ts'
 export {
   type DescribedProducer,
   isSnapshot,

@@ -8,19 +8,19 @@
  * If a change fails halfway, the content of the directory is unknown. The log is then offline until it has been recovered.
  */
 import { assert, type Deferred, deferred } from '@ottla/base'
+import type { Clock } from '@ottla/base/time'
 import type { CleanedSegment } from './compaction/compaction-job.ts'
 import { removeCleanedFiles } from './compaction/segment-swap.ts'
+import type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
 import type { CompactionSources, LogSegments } from './log-segments.ts'
 import type { LogRange, LogState } from './log-state.ts'
 import type { LogWriter } from './log-writer.ts'
-import type { RetainedSegment } from './retention.ts'
-import type { Tail } from './tail/tail.ts'
-import type { Clock } from '@ottla/base/time'
-import type { EpochStart, LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogProducers } from './producers/log-producers.ts'
 import { replayProducers } from './producers/replay-producers.ts'
 import { removeRecoveryCheckpoint } from './recovery/recovery-checkpoint.ts'
+import type { RetainedSegment } from './retention.ts'
 import type { LogFiles } from './segment/log-files.ts'
+import type { Tail } from './tail/tail.ts'
 
 export interface ChangedParts {
   readonly state: LogState

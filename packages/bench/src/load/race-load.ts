@@ -13,7 +13,7 @@ import { kafkaTs } from './race/kafka-ts.ts'
 import { confluent, kafkajs } from './race/kafkajs.ts'
 import { ottla } from './race/ottla.ts'
 import { platformatic } from './race/platformatic.ts'
-import type { Place, RaceCodec, RacingClient } from './race/racing-client.ts'
+import type { RaceCodec, RaceTarget, RacingClient } from './race/racing-client.ts'
 import { valuesOf } from './race/values.ts'
 
 const CLIENTS: Readonly<Record<Racer, RacingClient>> = { ottla, kafkajs, platformatic, 'kafka-ts': kafkaTs, confluent }
@@ -44,7 +44,7 @@ const { values: given } = parseArgs({
     messages: { type: 'string', default: '1000000' },
   },
 })
-const place: Place = {
+const place: RaceTarget = {
   bootstrap: given.bootstrap,
   topic: given.topic,
   partitions: Number(given.partitions),

@@ -22,10 +22,10 @@ export interface PeerSystem {
   readonly obstacle: (durability: Durability) => string | null
   /** Whether the system's client can read the records back. */
   readonly reads: boolean
-  start(place: Place, durability: Durability): Promise<Server>
+  start(place: ServerResources, durability: Durability): Promise<Server>
 }
 
-export interface Place {
+export interface ServerResources {
   readonly ports: BenchPorts
   /** The data directory. It must exist, and the caller removes it afterwards. */
   readonly directory: string
@@ -81,7 +81,7 @@ async function version(command: string, argv: readonly string[]): Promise<string
   }
 }
 
-async function startOwn({ ports, directory }: Place, durability: Durability): Promise<Server> {
+async function startOwn({ ports, directory }: ServerResources, durability: Durability): Promise<Server> {
   const broker = await startOttla({ ...ports, dataDirectory: `${directory}/data`, watchesLoop: false })
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const configs = OTTLA.topicConfigs[durability]
@@ -94,7 +94,7 @@ async function startOwn({ ports, directory }: Place, durability: Durability): Pr
   }
 }
 
-async function startNats({ ports, directory }: Place): Promise<Server> {
+async function startNats({ ports, directory }: ServerResources): Promise<Server> {
   const [port] = await freePorts(1)
   const config = `host: ${HOST}\nport: ${port}\njetstream { store_dir: "${directory}/data" }\n`
   ports.disk.replaceFile(`${directory}/nats.conf`, Buffer.from(config))
@@ -102,7 +102,7 @@ async function startNats({ ports, directory }: Place): Promise<Server> {
 }
 
 /** Starts Redis so that every write goes to the append-only file before the response. AOF rewrites and snapshots are disabled. */
-async function startRedis({ ports, directory }: Place, durability: Durability): Promise<Server> {
+async function startRedis({ ports, directory }: ServerResources, durability: Durability): Promise<Server> {
   const [port] = await freePorts(1)
   const settings = {
     bind: HOST,
@@ -118,7 +118,7 @@ async function startRedis({ ports, directory }: Place, durability: Durability): 
 }
 
 /** Starts RabbitMQ with its own epmd (Erlang's port mapper). Otherwise epmd would listen on all addresses and outlive the benchmark. */
-async function startRabbit({ ports, directory }: Place): Promise<Server> {
+async function startRabbit({ ports, directory }: ServerResources): Promise<Server> {
   const [port, amqp, epmd, distribution] = await freePorts(4)
   const listeners = [`listeners.tcp.1 = ${HOST}:${amqp}`, `stream.listeners.tcp.1 = ${HOST}:${port}`]
   const advertised = [`stream.advertised_host = ${HOST}`, `stream.advertised_port = ${port}`]

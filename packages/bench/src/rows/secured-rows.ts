@@ -25,7 +25,7 @@ const AUTHORIZER = {
   'allow.everyone.if.no.acl.found': 'true',
 }
 
-interface Place {
+interface SecuredTarget {
   readonly broker: LiveBroker
   /** The bootstrap address for the load generator. Admin requests use the plaintext listener. */
   readonly bootstrap: string
@@ -61,7 +61,7 @@ async function measure(run: RowRun, security: Security): Promise<Outcome> {
   return await loads(run, place, 'measured')
 }
 
-async function loads(run: RowRun, { broker, bootstrap, properties }: Place, name: string): Promise<Outcome> {
+async function loads(run: RowRun, { broker, bootstrap, properties }: SecuredTarget, name: string): Promise<Outcome> {
   const cpuSeconds = (): number => sampleProcess(run.ports.disk, broker.pid)?.cpuSeconds ?? Number.NaN
   const messages = run.quick ? MESSAGES.quick : MESSAGES.full
   const load = { acks: 'all', partitions: PARTITIONS, properties } as const
@@ -88,7 +88,7 @@ async function loads(run: RowRun, { broker, bootstrap, properties }: Place, name
   }
 }
 
-async function start(run: RowRun, security: Security, stack: AsyncDisposableStack): Promise<Place> {
+async function start(run: RowRun, security: Security, stack: AsyncDisposableStack): Promise<SecuredTarget> {
   const version = run.system.name
   const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   const isKafka = version === 'kafka'

@@ -17,7 +17,7 @@ export interface BrokerPoolOptions {
   readonly warmUp: (system: SystemUnderTest, broker: LiveBroker) => Promise<void>
 }
 
-interface Place {
+interface PooledBroker {
   readonly broker: LiveBroker
   isStopped: boolean
 }
@@ -28,7 +28,7 @@ const ALIVE_RECORDS = 100
 
 export class BrokerPool implements AsyncDisposable {
   readonly #options: BrokerPoolOptions
-  readonly #places = new Map<SystemName, Place>()
+  readonly #places = new Map<SystemName, PooledBroker>()
   #starts = 0
 
   constructor(options: BrokerPoolOptions) {
@@ -79,7 +79,7 @@ export class BrokerPool implements AsyncDisposable {
     return broker
   }
 
-  async #wake(place: Place): Promise<void> {
+  async #wake(place: PooledBroker): Promise<void> {
     place.broker.signal('SIGCONT')
     place.isStopped = false
     await proveAlive(place.broker)

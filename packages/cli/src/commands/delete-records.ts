@@ -21,12 +21,12 @@ export interface DeleteRecordsOptions extends BrokerOptions {
   readonly json?: boolean
 }
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
-interface Deletion extends Place {
+interface Deletion extends TopicPartition {
   /** The start offset of the partition before the deletion, and its end offset. */
   readonly began: number
   readonly ends: number
@@ -62,9 +62,9 @@ export async function deleteBefore(
 async function planOf(
   { clock, signal }: CommandContext,
   client: Client,
-  { places, position }: { readonly places: readonly Place[]; readonly position: Position },
+  { places, position }: { readonly places: readonly TopicPartition[]; readonly position: Position },
 ): Promise<{ readonly deletions: readonly Deletion[]; readonly errors: readonly Error[] }> {
-  const lookUp = async (some: readonly Place[], at: OffsetSpec) =>
+  const lookUp = async (some: readonly TopicPartition[], at: OffsetSpec) =>
     await offsetsWherePossible(
       client,
       some.map(({ topic, partition }) => ({ topic, partition, at })),

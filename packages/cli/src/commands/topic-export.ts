@@ -19,7 +19,7 @@ interface ExportOptions extends BrokerOptions {
   readonly to: string
 }
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
@@ -39,7 +39,7 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   const places = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition }) => ({ topic, partition })),
   )
-  const directoryOf = ({ topic, partition }: Place) => join(options.to, `${topic}-${partition}`)
+  const directoryOf = ({ topic, partition }: TopicPartition) => join(options.to, `${topic}-${partition}`)
   const taken = places.map(directoryOf).find((directory) => disk.exists(directory))
   if (taken !== undefined) throw new UsageError(`${taken} already exists: export to an empty directory`)
   const offsetsAt = async (at: 'beginning' | 'end', isolation: 'read_committed' | 'read_uncommitted') => {

@@ -7,12 +7,12 @@ import type { Client } from '@ottla/client'
 import { type Isolation, listOffsets } from '@ottla/client/admin'
 import { AssignedConsumer, type Assignment, type FetchedBatch } from '@ottla/client/consumer'
 
-interface Place {
+interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
 
-export interface LastRecords extends Place {
+export interface LastRecords extends TopicPartition {
   /** The number of records requested. */
   readonly count: number
   /** The offset after the last requested record. */
@@ -90,7 +90,7 @@ function rangeOf({ topic, partition, from, to: until }: Window): Assignment {
   return { topic, partition, from, until }
 }
 
-function keyOf({ topic, partition }: Place): string {
+function keyOf({ topic, partition }: TopicPartition): string {
   return `${topic} ${partition}`
 }
 

@@ -24,15 +24,15 @@ import { RecentValues, TopicView } from './topic-view.ts'
 const STATE_HEADER = 'ottla-state'
 const JOB_HEADER = 'ottla-job'
 
-type Place = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'timestampMs'>
+type RecordPosition = Pick<ConsumerRecord, 'topic' | 'partition' | 'offset' | 'timestampMs'>
 
-interface Report extends Place {
+interface Report extends RecordPosition {
   readonly isCompleted: boolean
   /** Null if the record is large, and must be read again. */
   readonly record: ConsumerRecord | null
 }
 
-interface Failure extends Place {
+interface Failure extends RecordPosition {
   readonly message: string
 }
 
@@ -144,7 +144,7 @@ export class JobResults {
   }
 
   /** `apply` returns the key of the job that the record concerns. */
-  #viewOf<Value extends Place>(
+  #viewOf<Value extends RecordPosition>(
     topic: string,
     apply: (values: RecentValues<Value>, record: ConsumerRecord) => string | null,
   ): TopicView<RecentValues<Value>> {
@@ -172,7 +172,7 @@ function isCompletion({ headers }: ConsumerRecord): boolean {
   return headers.some(({ key, value }) => key === STATE_HEADER && String(value) === 'completed')
 }
 
-function placeOf({ topic, partition, offset, timestampMs }: ConsumerRecord): Place {
+function placeOf({ topic, partition, offset, timestampMs }: ConsumerRecord): RecordPosition {
   return { topic, partition, offset, timestampMs }
 }
 
@@ -184,7 +184,7 @@ function compact(record: ConsumerRecord): ConsumerRecord {
   return { ...placeOf(record), key: null, value: own(record.value), headers }
 }
 
-async function readAgain(client: Client, { topic, partition, offset }: Place): Promise<ConsumerRecord> {
+async function readAgain(client: Client, { topic, partition, offset }: RecordPosition): Promise<ConsumerRecord> {
   const assignments = [{ topic, partition, from: offset, until: offset + 1 }]
   await using reader = await AssignedConsumer.open(client, { assignments })
   return (await Array.fromAsync(reader.untracedRecords()))[0]!

@@ -5,7 +5,7 @@ import type { ClusterOverview } from '../api.ts'
 import { AccessPage } from './access.ts'
 import { BrokerPage, BrokersPage } from './brokers.ts'
 import { after, remember, remembered } from './browser.ts'
-import { ConsoleContext, type ConsoleState, type Place, useConsole } from './console-context.ts'
+import { ConsoleContext, type ConsoleState, type Route, useConsole } from './console-context.ts'
 import { useData } from './data.ts'
 import { Format } from './format.ts'
 import { GroupPage } from './group.ts'
@@ -131,7 +131,7 @@ function focusContent(event: Event): void {
 }
 
 /** Tracks the current URL. Links within the console open without a page reload. */
-function usePlace(): [Place, ConsoleState['go']] {
+function usePlace(): [Route, ConsoleState['go']] {
   const [place, setPlace] = useState(currentPlace)
   const go = useCallback((address: string, { replace = false }: { replace?: boolean } = {}) => {
     const from = location.pathname
@@ -165,7 +165,7 @@ function usePlace(): [Place, ConsoleState['go']] {
   return [place, go]
 }
 
-function currentPlace(): Place {
+function currentPlace(): Route {
   const root = new URL(document.baseURI).pathname
   const path = location.pathname.slice(root.length).split('/')
   return { path: path.filter((part) => part !== '').map(decoded), query: new URLSearchParams(location.search) }

@@ -5,7 +5,7 @@ import type { ClusterOverview } from '../api.ts'
 import type { Format } from './format.ts'
 import type { Texts } from './texts-en.ts'
 
-export interface Place {
+export interface Route {
   /** The decoded path segments: `['topics', 'orders']`. */
   readonly path: readonly string[]
   readonly query: URLSearchParams
@@ -14,7 +14,7 @@ export interface Place {
 export interface ConsoleState {
   readonly t: Texts
   readonly format: Format
-  readonly place: Place
+  readonly place: Route
   readonly cluster: ClusterOverview | null
   /** Whether the last request for the cluster state failed, so that `cluster` may be stale. */
   readonly isOld: boolean

@@ -17,7 +17,7 @@ const READ_COMMITTED = 1
 const BY_NAME = { versionMax: 12 }
 const NO_SUCH_PARTITION = 0x7fff_ffff
 
-export interface Place {
+export interface PartitionOffset {
   readonly partition: number
   readonly offset: number
 }
@@ -54,7 +54,7 @@ export async function authorizeRead(client: Client, topic: string): Promise<void
 export interface FetchCall {
   readonly topic: TopicMetadata
   readonly leaderId: number
-  readonly places: readonly Place[]
+  readonly places: readonly PartitionOffset[]
   readonly lane: Lane
   readonly waitMs: number
 }
@@ -85,7 +85,7 @@ export async function fetchFrom(
   return responses[0]?.partitions ?? []
 }
 
-export interface ChunkOptions extends Place {
+export interface ChunkOptions extends PartitionOffset {
   readonly topic: string
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
   /**

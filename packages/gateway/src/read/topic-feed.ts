@@ -12,7 +12,14 @@ import type { ConsumerRecord } from '@ottla/client/consumer'
 import { errorName, ProtocolError } from '@ottla/protocol'
 import { HttpError } from '@ottla/service'
 import type { PerClient } from '../per-client.ts'
-import { chunkOf, currentTopic, type FetchedPartition, fetchFrom, type Place, REQUEST_TIMEOUT_MS } from './fetches.ts'
+import {
+  chunkOf,
+  currentTopic,
+  type FetchedPartition,
+  fetchFrom,
+  type PartitionOffset,
+  REQUEST_TIMEOUT_MS,
+} from './fetches.ts'
 import type { Chunk, PartitionChunks, RecordCache } from './record-cache.ts'
 
 const FETCH_WAIT_MS = 1_000
@@ -31,7 +38,7 @@ const PAUSE_MS_PER_READER = 0.2
 export interface Subscriber {
   readonly client: Client
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
-  isAt(place: Place): boolean
+  isAt(place: PartitionOffset): boolean
   /** Makes the reader check its authorization before it reads its next record. */
   expireAuthorization(): void
   /** Terminates the reader with an error. The reader then unsubscribes. */
@@ -88,12 +95,12 @@ export class TopicFeed {
     this.#parts.onEnded()
   }
 
-  chunkAt({ partition, offset }: Place): Chunk | null {
+  chunkAt({ partition, offset }: PartitionOffset): Chunk | null {
     return this.#parts.cache.find(this.#stateOf(partition).chunks, offset)
   }
 
   /** Requests a fetch of the offset. `changes` is notified when the offset may have been cached. */
-  request({ partition, offset }: Place): void {
+  request({ partition, offset }: PartitionOffset): void {
     const { tail, requested } = this.#stateOf(partition)
     const { leaderId } = this.topic.partitions[partition]!
     if (tail !== null && offset >= tail) this.#run('tail', leaderId)
@@ -164,8 +171,8 @@ export class TopicFeed {
   }
 
   /** Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the response. */
-  #fetchPositionsOf(loop: Loop, leaderId: number): Place[] {
-    const places: Place[] = []
+  #fetchPositionsOf(loop: Loop, leaderId: number): PartitionOffset[] {
+    const places: PartitionOffset[] = []
     for (const [partition, { tail, requested, chunks }] of this.#partitions) {
       if (this.topic.partitions[partition]!.leaderId !== leaderId) continue
       const offset = loop === 'tail' ? tail : this.#nextRequested(requested, chunks)
@@ -187,7 +194,7 @@ export class TopicFeed {
   /** Returns whether a new chunk was added to the cache. */
   async #take(
     row: FetchedPartition,
-    { owner, place, budget }: { owner: Subscriber; place: Place; budget: { length: number } },
+    { owner, place, budget }: { owner: Subscriber; place: PartitionOffset; budget: { length: number } },
   ): Promise<boolean> {
     const error = errorName(row.errorCode)
     if (error !== 'NONE' && error !== 'OFFSET_OUT_OF_RANGE')
@@ -214,7 +221,7 @@ export class TopicFeed {
    * Returns a chunk for the deleted range at the offset. If the log was truncated instead, cached records may no longer exist, so all
    * readers fail, and start-position.ts decides where they resume.
    */
-  async #deletedAt(client: Client, { partition, offset }: Place): Promise<Chunk | undefined> {
+  async #deletedAt(client: Client, { partition, offset }: PartitionOffset): Promise<Chunk | undefined> {
     const queries = [{ topic: this.topic.name, partition, at: 'beginning' as const }]
     const { offset: logStart } = (await listOffsets(client, queries, { timeoutMs: REQUEST_TIMEOUT_MS }))[0]!
     if (offset < logStart) return { from: offset, until: logStart, records: [], isDeleted: true }
@@ -262,7 +269,7 @@ export class TopicFeed {
    * Fails the readers positioned at an unreadable record. The tail loop stops fetching that offset, because each such fetch would return
    * immediately.
    */
-  #failAt(place: Place, error: unknown): undefined {
+  #failAt(place: PartitionOffset, error: unknown): undefined {
     const state = this.#stateOf(place.partition)
     if (state.tail === place.offset) state.tail = null
     this.#failWhere((one) => one.isAt(place), error)

@@ -6,7 +6,7 @@ import { firstIndex } from '@ottla/base'
 import type { Client, TopicMetadata } from '@ottla/client'
 import { HttpError, INVALID_TOKEN } from '@ottla/service'
 import { type Cursor, cursorText } from './cursor.ts'
-import type { Place } from './fetches.ts'
+import type { PartitionOffset } from './fetches.ts'
 import type { Gap } from './start-position.ts'
 import type { Subscriber, TopicFeed } from './topic-feed.ts'
 
@@ -75,7 +75,7 @@ export class TopicReader implements Subscriber {
     this.#drain(take)
   }
 
-  isAt({ partition, offset }: Place): boolean {
+  isAt({ partition, offset }: PartitionOffset): boolean {
     return this.#offsets[partition] === offset && offset < this.#endOf(partition)
   }
 
@@ -137,7 +137,7 @@ export class TopicReader implements Subscriber {
     return true
   }
 
-  #unread(): Place[] {
+  #unread(): PartitionOffset[] {
     return this.#offsets.flatMap((offset, partition) =>
       offset !== null && offset < this.#endOf(partition) ? [{ partition, offset }] : [],
     )

@@ -5,7 +5,7 @@ import { dropOldest } from '../drop-oldest.ts'
 import { withReadTimeout } from '../records/read-timeout.ts'
 import type { ReadableTopics } from '../records/readable-topics.ts'
 
-export interface Place {
+export interface GroupPosition {
   readonly topic: string
   readonly partition: number
   readonly offset: number
@@ -37,11 +37,11 @@ export class RecordTimes {
    * Returns the timestamp of the next record at each position, in the order of `places`. Transaction markers and aborted records are
    * skipped although they occupy offsets, so a group that has committed the offset after the last real record has consumed everything.
    */
-  async timesOf(client: Client, places: readonly Place[]): Promise<RecordTime[]> {
+  async timesOf(client: Client, places: readonly GroupPosition[]): Promise<RecordTime[]> {
     const unknown = new Map(places.filter((place) => this.#known(place) === null).map((place) => [keyOf(place), place]))
     // Several rounds may be needed, because groups may be at different offsets and each round reads a partition from only one offset.
     while (unknown.size > 0) {
-      const round = new Map<string, Place>()
+      const round = new Map<string, GroupPosition>()
       for (const [key, place] of unknown) {
         const partition = `${place.partition} ${place.topic}`
         if (round.has(partition)) continue
@@ -53,13 +53,13 @@ export class RecordTimes {
     return places.map((place) => this.#known(place))
   }
 
-  #known(place: Place): RecordTime {
+  #known(place: GroupPosition): RecordTime {
     const key = keyOf(place)
     return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= place.end ? 'none' : null)
   }
 
   /** Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated as pending. */
-  async #load(client: Client, places: readonly Place[]): Promise<void> {
+  async #load(client: Client, places: readonly GroupPosition[]): Promise<void> {
     const queries = places.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
     const parts = places.map((place, i) => ({ place, stableEnd: Math.min(stable[i]!.offset, place.end) }))
@@ -110,7 +110,7 @@ export class RecordTimes {
 }
 
 interface Part {
-  readonly place: Place
+  readonly place: GroupPosition
   readonly from: number
   readonly until: number
 }
@@ -121,6 +121,6 @@ function keep(known: Map<string, number>, key: string, value: number): void {
   dropOldest(known, CACHED_MAX)
 }
 
-function keyOf({ topic, partition, offset }: Place): string {
+function keyOf({ topic, partition, offset }: GroupPosition): string {
   return `${offset} ${partition} ${topic}`
 }

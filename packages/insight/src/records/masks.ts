@@ -62,7 +62,7 @@ type Path = readonly string[]
 type Pattern = (path: Path) => boolean
 
 /** The position of a value in a JSON document. The rules are evaluated once for all values with the same path. */
-class Place {
+class PathState {
   /** The trailing segments of the value's path, up to the length of the longest rule. For the root, this is the root's name. */
   readonly path: Path
   readonly isRoot: boolean
@@ -71,8 +71,8 @@ class Place {
   /** Whether a scalar value at this position is masked. Null until it is first computed. */
   isHidden: boolean | null = null
   /** The positions of fields, by name, and of array elements. */
-  readonly #fields = new Map<string, Place>()
-  #element: Place | null = null
+  readonly #fields = new Map<string, PathState>()
+  #element: PathState | null = null
 
   constructor(path: Path, { isRoot, isShown }: { readonly isRoot: boolean; readonly isShown: boolean }) {
     this.path = path
@@ -81,8 +81,8 @@ class Place {
   }
 
   /** Returns the position of a child. `name` is the field name, or null for an array element, which has the same path as its array. */
-  within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): Place {
-    const make = (path: Path): Place => new Place(path, { isRoot: false, isShown })
+  within(name: string | null, { isShown, namesMax }: { isShown: boolean; namesMax: number }): PathState {
+    const make = (path: Path): PathState => new PathState(path, { isRoot: false, isShown })
     if (name === null) {
       this.#element ??= make(this.path)
       return this.#element
@@ -188,7 +188,7 @@ export class Masks {
     }
   }
 
-  #hides(place: Place): boolean {
+  #hides(place: PathState): boolean {
     const { path, isShown } = place
     place.isHidden ??= this.#isNamed(path) || (this.#shown.length > 0 && !isShown && !this.#isOpen(path))
     return place.isHidden
@@ -215,7 +215,7 @@ export class Masks {
     return this.#shown.some((matches) => matches(path))
   }
 
-  #value(tokens: Tokens, place: Place): string | null {
+  #value(tokens: Tokens, place: PathState): string | null {
     const token = tokens.next()
     const plain = token?.trim()
     if (token === null || plain === undefined || NO_VALUE.includes(plain)) return null
@@ -234,7 +234,7 @@ export class Masks {
     return !place.isRoot && (this.#isNamed(place.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
   }
 
-  #inString(token: string, { path }: Place): string {
+  #inString(token: string, { path }: PathState): string {
     if (!token.startsWith('"')) return token
     const text = textOf(token)
     if (text === null) return /[{[]/.test(token) ? MASK : token
@@ -245,7 +245,7 @@ export class Masks {
   /** Returns the content between the brackets of the value at this position, including the closing bracket. */
   #inside(
     tokens: Tokens,
-    place: Place,
+    place: PathState,
     { isShown, isObject }: { readonly isShown: boolean; readonly isObject: boolean },
   ): string | null {
     const closing = isObject ? '}' : ']'
@@ -275,7 +275,7 @@ export class Masks {
   }
 
   /** Whether a value is the name of a field that would be masked at this position. */
-  #isHiddenName(token: string | undefined, { path }: Place): boolean {
+  #isHiddenName(token: string | undefined, { path }: PathState): boolean {
     if (token?.startsWith('"') !== true || token.length > TOKEN_LENGTH_MAX || this.#hidden.length === 0) return false
     const name = textOf(token)
     if (name === null || !NAME.test(name) || !this.#mayBeHidden(name.toLowerCase())) return false
@@ -291,8 +291,8 @@ function withoutNamed(texts: readonly string[], named: Named): string[] {
   return texts.map((text, i) => (i % 3 === 1 && isHidden(text, i) ? `${/^\s*/.exec(text)![0]}${MASK}` : text))
 }
 
-function rootOf(name: string): Place {
-  return new Place([name], { isRoot: true, isShown: false })
+function rootOf(name: string): PathState {
+  return new PathState([name], { isRoot: true, isShown: false })
 }
 
 /** Thrown at the first token beyond TOKENS_MAX. */

@@ -18,7 +18,7 @@ import {
 } from './declared-types.ts'
 import { floatingDefault, type PlacedField } from './default-values.ts'
 
-interface Place {
+interface Enclosing {
   readonly path: string
   /** The namespace of the enclosing type. */
   readonly namespace: string
@@ -64,7 +64,7 @@ export class DeclarationParser {
     return { root, fields: this.#fields }
   }
 
-  #type(json: JsonValue | undefined, place: Place): TypeUse {
+  #type(json: JsonValue | undefined, place: Enclosing): TypeUse {
     this.#budget.spend()
     if (typeof json === 'string') return this.#use(json, place)
     if (Array.isArray(json)) return this.#union(json, place)
@@ -78,7 +78,7 @@ export class DeclarationParser {
     return this.#use(kind, place)
   }
 
-  #use(text: string, { path, namespace }: Place): TypeUse {
+  #use(text: string, { path, namespace }: Enclosing): TypeUse {
     if (isPrimitive(text)) return { kind: text, properties: NO_PROPERTIES }
     const name = this.#name(text, namespace)
     const target = this.#named.get(name.full) ?? this.#named.get(text) ?? null
@@ -88,7 +88,7 @@ export class DeclarationParser {
     return reference
   }
 
-  #union(json: readonly JsonValue[], place: Place): TypeUse {
+  #union(json: readonly JsonValue[], place: Enclosing): TypeUse {
     const branches = json.map((branch) => this.#type(branch, place))
     if (branches.some(({ kind }) => kind === 'union'))
       throw invalidAvro(place.path, 'a union must not contain a union. Move the inner branches into the outer union')
@@ -97,13 +97,13 @@ export class DeclarationParser {
     return { kind: 'union', branches }
   }
 
-  #collection(kind: Collection['kind'], json: JsonObject, place: Place): Collection {
+  #collection(kind: Collection['kind'], json: JsonObject, place: Enclosing): Collection {
     const key = kind === 'array' ? 'items' : 'values'
     if (!json.has(key)) throw invalidAvro(place.path, `the ${kind} needs "${key}" with the type of its ${key}`)
     return { kind, element: this.#type(json.get(key), place), properties: propertiesOf(json, TYPE_KEYS) }
   }
 
-  #declare(json: JsonObject, around: Place): Named {
+  #declare(json: JsonObject, around: Enclosing): Named {
     const name = this.#name(requiredText(json, 'name', around.path), textOf(json, 'namespace') ?? around.namespace)
     const path = around.path || shortened(name.simple)
     this.#checkName(name.simple, 'name', path)

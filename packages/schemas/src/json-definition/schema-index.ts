@@ -16,10 +16,10 @@ export interface Resource {
   readonly uris: readonly string[]
   readonly draft: Draft
   /** The schemas that claim each anchor. The empty anchor is the resource itself. */
-  readonly anchors: Map<string, Place[]>
+  readonly anchors: Map<string, LocatedSchema[]>
 }
 
-export interface Place {
+export interface LocatedSchema {
   readonly json: JsonValue
   readonly path: string
   readonly resource: Resource
@@ -34,7 +34,7 @@ export class SchemaIndex {
   readonly #budget: WorkBudget
   readonly #isAmbiguityAllowed: boolean
   /** The schemas that claim each URI, by their `$id` or reference name. */
-  readonly #claims = new Map<string, Place[]>()
+  readonly #claims = new Map<string, LocatedSchema[]>()
   readonly #resources = new Map<JsonValue, Resource>()
 
   constructor(budget: WorkBudget, { isAmbiguityAllowed }: { isAmbiguityAllowed: boolean }) {
@@ -43,7 +43,7 @@ export class SchemaIndex {
   }
 
   /** `draft` applies unless the document declares its own. */
-  add(json: JsonValue, { name, path, draft }: { name: string; path: string; draft: Draft }): Place {
+  add(json: JsonValue, { name, path, draft }: { name: string; path: string; draft: Draft }): LocatedSchema {
     const uri = uriOfReference(name)
     const hasId = idOf(json, declaredDraft(json) ?? draft) !== ''
     const place = this.#open(json, path, { uris: hasId ? [uri, DEFAULT_BASE] : [uri], draft })
@@ -71,7 +71,7 @@ export class SchemaIndex {
 
   /** A schema reference is usually named after the literal value of the `$ref`, regardless of the base URI. */
   #findResource(address: string, base: Resource): Lookup {
-    const places: Place[] = []
+    const places: LocatedSchema[] = []
     for (const uri of this.#absolute(address, base)) {
       const claims = this.#claims.get(uri) ?? this.#claims.get(uriOfReference(address))
       if (claims === undefined) continue
@@ -83,7 +83,7 @@ export class SchemaIndex {
   }
 
   /** Selects one of the schemas that claim a URI. Equal schemas are deduplicated, so that they are compared only once. */
-  #choose(claims: Place[]): Lookup {
+  #choose(claims: LocatedSchema[]): Lookup {
     const place = claims.at(-1)
     if (place === undefined) return { kind: 'missing' }
     if (claims.length > 1 && !this.#isAmbiguityAllowed) {
@@ -96,23 +96,23 @@ export class SchemaIndex {
   }
 
   /** The same text has another meaning under another base URI or draft. */
-  #meaningOf({ json, resource }: Place): string {
+  #meaningOf({ json, resource }: LocatedSchema): string {
     const text = `${resource.uris} ${resource.draft} ${printJson(sortKeys(json))}`
     this.#budget.spendOnScan(text.length)
     return text
   }
 
-  #open(json: JsonValue, path: string, around: Pick<Resource, 'uris' | 'draft'>): Place {
+  #open(json: JsonValue, path: string, around: Pick<Resource, 'uris' | 'draft'>): LocatedSchema {
     const draft = declaredDraft(json) ?? around.draft
     const uris = this.#absolute(withoutFragment(idOf(json, draft)), around)
-    const place: Place = { json, path, resource: { uris, draft, anchors: new Map() } }
+    const place: LocatedSchema = { json, path, resource: { uris, draft, anchors: new Map() } }
     claim(place.resource.anchors, '', place)
     for (const uri of uris) claim(this.#claims, uri, place)
     return place
   }
 
   /** Like ajv, also scans unknown keywords, such as OpenAPI's `components`, because a pointer can lead into them. */
-  #scan(place: Place): void {
+  #scan(place: LocatedSchema): void {
     const { json, path, resource } = place
     if (!isObject(json)) return
     this.#resources.set(json, resource)
@@ -126,7 +126,7 @@ export class SchemaIndex {
     }
   }
 
-  #scanChild(json: JsonValue, key: string, { path: parent, resource }: Omit<Place, 'json'>): void {
+  #scanChild(json: JsonValue, key: string, { path: parent, resource }: Omit<LocatedSchema, 'json'>): void {
     if (!isObject(json)) return
     const path = childPath(parent, key)
     const hasId = withoutFragment(idOf(json, declaredDraft(json) ?? resource.draft)) !== ''
@@ -141,18 +141,18 @@ export class SchemaIndex {
 
 /** `unknown`: no document has the address. `missing`: the document has no schema at the fragment. */
 export type Lookup =
-  | { readonly kind: 'found'; readonly place: Place }
+  | { readonly kind: 'found'; readonly place: LocatedSchema }
   | { readonly kind: 'unknown'; readonly address: string }
   | { readonly kind: 'missing' }
   | { readonly kind: 'ambiguous'; readonly paths: readonly [string, string] }
 
-function claim(claims: Map<string, Place[]>, key: string, place: Place): void {
+function claim(claims: Map<string, LocatedSchema[]>, key: string, place: LocatedSchema): void {
   const known = claims.get(key)
   if (known === undefined) claims.set(key, [place])
   else if (known.at(-1) !== place) known.push(place)
 }
 
-function follow(pointer: string, { json: document, path, resource }: Place): Lookup {
+function follow(pointer: string, { json: document, path, resource }: LocatedSchema): Lookup {
   let json: JsonValue | undefined = document
   for (const token of pointer.split('/').slice(1)) {
     const key = token.replaceAll('~1', '/').replaceAll('~0', '~')

@@ -10,7 +10,13 @@ import { getOrInsert } from '@ottla/base'
 import { quoted, shortened, WorkBudget } from '../bounded-work.ts'
 import { FormatError } from '../byte-reader.ts'
 import { type Draft, formOf, isSchema } from '../json-definition/keywords.ts'
-import { declaredDraft, fragmentOf, type Place, type Resource, SchemaIndex } from '../json-definition/schema-index.ts'
+import {
+  declaredDraft,
+  fragmentOf,
+  type LocatedSchema,
+  type Resource,
+  SchemaIndex,
+} from '../json-definition/schema-index.ts'
 import { isObject, JsonNumber, type JsonObject, type JsonValue, printJson, readJson } from '../json-tree.ts'
 import type { RegisteredSchema } from '../schema-kind.ts'
 import { ValueError } from '../value-error.ts'
@@ -73,7 +79,7 @@ export class JsonValidator {
     throw new ValueError(reason, path.map(String))
   }
 
-  #compileAll(place: Place): Check {
+  #compileAll(place: LocatedSchema): Check {
     const check = this.#enter(place, null)
     // A subschema stays in the queue until it is compiled, so that no value is validated without it after an error.
     for (const compile of this.#pending) {
@@ -84,7 +90,7 @@ export class JsonValidator {
   }
 
   /** Returns the check of a subschema, for a caller in the resource `from`. */
-  #enter({ json, resource: around }: Omit<Place, 'path'>, from: Resource | null): Check {
+  #enter({ json, resource: around }: Omit<LocatedSchema, 'path'>, from: Resource | null): Check {
     if (typeof json === 'boolean') return json ? ACCEPT : REJECT
     if (!isObject(json)) throw new FormatError(`${shortened(printJson(json))} is not a schema`)
     const resource = this.#index.resourceOf(json, around)
@@ -152,7 +158,7 @@ export class JsonValidator {
     }
     const direct = this.#enter(lookup.place, from)
     const name = fragmentOf(target)
-    const isAnchor = ({ json }: Place): boolean =>
+    const isAnchor = ({ json }: LocatedSchema): boolean =>
       isObject(json) &&
       (keyword === '$dynamicRef' ? json.get('$dynamicAnchor') === name : json.get('$recursiveAnchor') === true)
     if (keyword === '$ref' || !isAnchor(lookup.place)) return direct

@@ -14,14 +14,14 @@ import {
   readBatchHeader,
   readControlRecord,
 } from '@ottla/protocol/records'
-import { type FinalLog, type Place, type Seen, seenOf } from '../workloads/workload.ts'
+import { type FinalLog, type Seen, seenOf, type TopicPartition } from '../workloads/workload.ts'
 
 export interface CommittedLog extends FinalLog {
   /** Records of transactions without a marker. */
   readonly open: readonly Seen[]
 }
 
-export function committedIn(bytes: Buffer, place: Place): CommittedLog {
+export function committedIn(bytes: Buffer, place: TopicPartition): CommittedLog {
   const committed: Seen[] = []
   const open = new Map<number, Seen[]>()
   for (const batch of batchesIn(bytes)) {
@@ -46,7 +46,7 @@ export function committedIn(bytes: Buffer, place: Place): CommittedLog {
   return { ...place, records: committed.sort(byOffset), open: [...open.values()].flat() }
 }
 
-function recordsOf(batch: Buffer, { topic, partition }: Place): Seen[] {
+function recordsOf(batch: Buffer, { topic, partition }: TopicPartition): Seen[] {
   const untilOffset = batchLastOffset(batch, 0) + 1
   const bounds = { fromOffset: 0, untilOffset, highWatermark: untilOffset }
   return new FetchedBatch({ topic, topicId: ZERO_UUID, partition, bytes: batch, ...bounds }).records().map(seenOf)

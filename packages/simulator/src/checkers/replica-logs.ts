@@ -5,7 +5,7 @@ import { FetchedBatch } from '@ottla/client/consumer'
 import { ZERO_UUID } from '@ottla/protocol'
 import { batchBaseOffset, batchesIn, batchLastOffset, checkCrc } from '@ottla/protocol/records'
 import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
-import { nameOf, type Place, type Seen, seenOf } from '../workloads/workload.ts'
+import { nameOf, type Seen, seenOf, type TopicPartition } from '../workloads/workload.ts'
 
 export interface ReplicaLog {
   readonly brokerId: number
@@ -15,7 +15,7 @@ export interface ReplicaLog {
 const LOG_DIRECTORIES = [DATA_DIRECTORY, SECOND_DIRECTORY]
 
 /** Returns the directory of the partition, or undefined if the broker has no replica of it. */
-export function partitionDirectory(disk: Disk, place: Place): string | undefined {
+export function partitionDirectory(disk: Disk, place: TopicPartition): string | undefined {
   return LOG_DIRECTORIES.map((path) => `${path}/${nameOf(place)}`).find((path) => disk.exists(path))
 }
 
@@ -25,7 +25,7 @@ export function partitionDirectoryNames(disk: Disk): string[] {
   return entries.filter(({ name, isDirectory }) => isDirectory && /-\d+$/.test(name)).map(({ name }) => name)
 }
 
-export function replicaLog(disk: Disk, brokerId: number, place: Place): ReplicaLog {
+export function replicaLog(disk: Disk, brokerId: number, place: TopicPartition): ReplicaLog {
   const directory = partitionDirectory(disk, place)
   const paths = directory === undefined ? [] : logPaths(disk, directory)
   return { brokerId, bytes: Buffer.concat(paths.map((path) => disk.readFile(path))) }
@@ -35,7 +35,7 @@ export function replicaLog(disk: Disk, brokerId: number, place: Place): ReplicaL
  * The offsets of the records in the segments that a running broker serves. While compacted segments are being renamed, the segments that
  * they replace are already excluded.
  */
-export function storedOffsets(disk: Disk, place: Place): Set<number> {
+export function storedOffsets(disk: Disk, place: TopicPartition): Set<number> {
   const directory = partitionDirectory(disk, place)
   const names = directory === undefined ? [] : disk.list(directory).map(({ name }) => name)
   const offsets = new Set<number>()
@@ -47,7 +47,7 @@ export function storedOffsets(disk: Disk, place: Place): Set<number> {
 }
 
 /** Returns the records that the broker saved to separate files before it truncated its log. */
-export function savedRecords(disk: Disk, place: Place): Seen[] {
+export function savedRecords(disk: Disk, place: TopicPartition): Seen[] {
   const directories = LOG_DIRECTORIES.flatMap((path) =>
     LOSS_REASONS.map((reason) => `${path}/${TRUNCATED_NAME}/${reason}/${nameOf(place)}`),
   )
@@ -96,7 +96,7 @@ export function logPaths(disk: Disk, directory: string): string[] {
  */
 export function recordsIn(
   { bytes }: ReplicaLog,
-  { topic, partition, isWhole = true }: Place & { isWhole?: boolean },
+  { topic, partition, isWhole = true }: TopicPartition & { isWhole?: boolean },
 ): { records: Seen[]; wrong: string | null } {
   const records: Seen[] = []
   let wrong: string | null = null

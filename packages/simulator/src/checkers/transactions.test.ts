@@ -6,10 +6,10 @@ import type { RecordedTransaction } from '../workloads/transaction-history.ts'
 import { type CommittedLog, committedIn } from './committed-records.ts'
 import { checkTransactions, lastCommitted } from './transactions.ts'
 
-const [LEFT, RIGHT] = [0, 1].map((partition) => ({ topic: 't', partition })) as [Place, Place]
-type Place = { topic: string; partition: number }
+const [LEFT, RIGHT] = [0, 1].map((partition) => ({ topic: 't', partition })) as [TopicPartition, TopicPartition]
+type TopicPartition = { topic: string; partition: number }
 
-function logOf(place: Place, values: readonly string[], open: readonly string[] = []): CommittedLog {
+function logOf(place: TopicPartition, values: readonly string[], open: readonly string[] = []): CommittedLog {
   const seen = (value: string, offset: number) => ({ offset, value })
   return { ...place, records: values.map(seen), open: open.map(seen) }
 }

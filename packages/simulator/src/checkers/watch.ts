@@ -7,7 +7,7 @@ import { type Partition, possibleLeaders } from '@ottla/broker/testing/internals
 import { isReassigned, type MetadataImage, type PartitionImage, verifyImage, verifySuccession } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import { CACHED, COPIED, STREAMED, TRANSACTED } from '../topics.ts'
-import type { Place } from '../workloads/workload.ts'
+import type { TopicPartition } from '../workloads/workload.ts'
 import type { Events } from './events.ts'
 import { InSyncSets, type Replica } from './in-sync.ts'
 import { Liveness } from './liveness.ts'
@@ -103,7 +103,7 @@ export class ClusterWatch {
   }
 
   /** Records that a client has consumed the record at this offset, or received its acknowledgement. */
-  exposed({ topic, partition: index }: Place, offset: number): void {
+  exposed({ topic, partition: index }: TopicPartition, offset: number): void {
     if (!this.#strictTopics.includes(topic)) return
     this.#inSync.exposed({ topicId: this.#image.topicsByName.get(topic)!.id, index }, offset)
   }

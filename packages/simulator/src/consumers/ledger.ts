@@ -2,7 +2,7 @@
 import type { Trial } from '../search/trial.ts'
 import { type ConsumerSetup, PARTITIONS } from './consumer-setup.ts'
 
-export interface Place {
+export interface PartitionOffset {
   readonly partition: number
   readonly offset: number
 }
@@ -31,7 +31,7 @@ export class Pass {
   }
 }
 
-export function nameOf({ partition, offset }: Place): string {
+export function nameOf({ partition, offset }: PartitionOffset): string {
   return `${partition}:${offset}`
 }
 
@@ -62,13 +62,13 @@ export class Ledger {
   }
 
   /** Registers a written record. A record may be delivered before its producer receives the response. */
-  written({ partition, offset, key }: Place & { readonly key: string | null }): void {
+  written({ partition, offset, key }: PartitionOffset & { readonly key: string | null }): void {
     const entries = this.#entries[partition]!
     if (!entries.has(offset)) entries.set(offset, { key, state: 'new', mayLackOutput: false })
   }
 
   /** Checks that the record is the next expected record for its partition or, with `isKeyed`, for its key. */
-  delivered(place: Place, { pass, isKeyed }: { readonly pass: Pass; readonly isKeyed: boolean }): void {
+  delivered(place: PartitionOffset, { pass, isKeyed }: { readonly pass: Pass; readonly isKeyed: boolean }): void {
     const { partition, offset } = place
     const { key } = this.#entry(place)
     pass.fromOffset ??= offset
@@ -82,7 +82,7 @@ export class Ledger {
     }
   }
 
-  processed(place: Place, { pass, hasOutput }: { readonly pass: Pass; readonly hasOutput: boolean }): void {
+  processed(place: PartitionOffset, { pass, hasOutput }: { readonly pass: Pass; readonly hasOutput: boolean }): void {
     const entry = this.#entry(place)
     entry.state = 'processed'
     entry.mayLackOutput ||= !hasOutput
@@ -90,13 +90,13 @@ export class Ledger {
   }
 
   /** Records that the transaction containing this record is about to commit. */
-  committing(place: Place, pass: Pass): void {
+  committing(place: PartitionOffset, pass: Pass): void {
     const entry = this.#entry(place)
     if (entry.state === 'new') entry.state = 'maybe'
     pass.maybe.add(place.offset)
   }
 
-  committed(place: Place): void {
+  committed(place: PartitionOffset): void {
     const { partition, offset } = place
     this.expect(offset <= this.firstNew(partition), `committed too early: ${nameOf(place)}`)
     const before = this.#committed.get(partition) ?? 0
@@ -140,7 +140,7 @@ export class Ledger {
     }
   }
 
-  #isDue(place: Place): boolean {
+  #isDue(place: PartitionOffset): boolean {
     return this.#entry(place).state === 'maybe' && place.offset >= (this.#committed.get(place.partition) ?? 0)
   }
 
@@ -148,7 +148,7 @@ export class Ledger {
     return Array.from(this.#entries[partition]!).flatMap(([offset, entry]) => (isWanted(offset, entry) ? [offset] : []))
   }
 
-  #entry({ partition, offset }: Place): Entry {
+  #entry({ partition, offset }: PartitionOffset): Entry {
     return this.#entries[partition]!.get(offset)!
   }
 }

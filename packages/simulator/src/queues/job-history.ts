@@ -1,9 +1,9 @@
 /**
  * The history of a run: the observations of producers and handlers, and the cluster's outages. All times are simulated monotonic ms. Pure.
  */
-import type { Place } from '../workloads/workload.ts'
+import type { TopicPartition } from '../workloads/workload.ts'
 
-export interface Job extends Place {
+export interface Job extends TopicPartition {
   /** The job's index in `JobHistory.jobs`. It is also the value of the job's record. */
   readonly id: number
   readonly topicId: string

@@ -5,7 +5,7 @@
 import type { Random } from '@ottla/base'
 import { DELIVER_AT_HEADER } from '@ottla/broker/testing/internals.ts'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
-import { nameOf, type Place } from '../workloads/workload.ts'
+import { nameOf, type TopicPartition } from '../workloads/workload.ts'
 import type { Job } from './job-history.ts'
 import { EXTRA, JOBS, pause, type QueueContext, SCHEDULED } from './queue-context.ts'
 
@@ -60,7 +60,7 @@ export class JobSource {
     })
   }
 
-  #drawJob(place: Place): Job {
+  #drawJob(place: TopicPartition): Job {
     const { plan } = this.#context
     const isDelayed = plan.jobs.hasDelays && this.#random.below(4) === 0
     const isFar = isDelayed && plan.jobs.hasFarDelays && place.topic === JOBS && this.#random.below(4) === 0
@@ -68,7 +68,7 @@ export class JobSource {
     return this.#add(place, { ...this.#drawBehavior(), delayMs })
   }
 
-  #drawPlace(topic: string): Place {
+  #drawPlace(topic: string): TopicPartition {
     const { partitions } = this.#context.cluster.image.topicsByName.get(topic)!
     return { topic, partition: this.#random.below(partitions.length) }
   }
@@ -125,7 +125,7 @@ export class JobSource {
     await producer.close()
   }
 
-  #add(place: Place, { delayMs, ...rest }: Behavior & { delayMs: number; isAborted?: boolean }): Job {
+  #add(place: TopicPartition, { delayMs, ...rest }: Behavior & { delayMs: number; isAborted?: boolean }): Job {
     const { cluster, history } = this.#context
     const job: Job = {
       ...place,

@@ -1,11 +1,11 @@
 /** Finds due jobs that stay undelivered while an idle worker is fetching from their partition. Pure. */
-import { isAt, nameOf, type Place } from '../workloads/workload.ts'
+import { isAt, nameOf, type TopicPartition } from '../workloads/workload.ts'
 import { type Job, type JobHistory, jobName, seconds } from './job-history.ts'
 
 export const LATE_MS = 2_000
 
 /** A period of `LATE_MS` in which an idle worker received no job from a partition. */
-export interface Shortage extends Place {
+export interface Shortage extends TopicPartition {
   readonly worker: string
   readonly atMs: number
 }

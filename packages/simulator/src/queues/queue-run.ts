@@ -9,7 +9,7 @@ import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import { paceOf } from '../pace.ts'
 import type { Trial } from '../search/trial.ts'
-import { isAt, nameOf, type Place } from '../workloads/workload.ts'
+import { isAt, nameOf, type TopicPartition } from '../workloads/workload.ts'
 import { type Attempt, type Job, JobHistory, jobName, seconds } from './job-history.ts'
 import { JobSource } from './job-source.ts'
 import { checkLateJobs } from './late-jobs.ts'
@@ -219,7 +219,7 @@ function checkRedelivery(
   return `redelivered: ${jobName(job)} was ${before.outcome} by ${before.worker} at ${seconds(before.endMs)}, and ${again}`
 }
 
-interface Lag extends Place {
+interface Lag extends TopicPartition {
   /** The lag, or undefined if the broker does not report it. */
   readonly lag: number | undefined
 }
@@ -241,7 +241,10 @@ export function checkLag(jobs: readonly Job[], { lag, ...place }: Lag): string |
 }
 
 /** Checks that the lag shown to applications and by `ottla group describe` equals the lag that the broker reports. */
-function checkLibraryLag(lags: ReadonlyMap<string, number>, listed: readonly (Place & { lag: number })[]): string[] {
+function checkLibraryLag(
+  lags: ReadonlyMap<string, number>,
+  listed: readonly (TopicPartition & { lag: number })[],
+): string[] {
   return listed
     .filter((row) => row.lag !== (lags.get(nameOf(row)) ?? row.lag))
     .map(

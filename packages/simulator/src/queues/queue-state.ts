@@ -4,7 +4,7 @@ import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-shar
 import { batchesIn, recordsOf } from '@ottla/protocol/records'
 import { replicaLog } from '../checkers/replica-logs.ts'
 import type { SimulatedCluster } from '../cluster.ts'
-import { nameOf, type Place } from '../workloads/workload.ts'
+import { nameOf, type TopicPartition } from '../workloads/workload.ts'
 import type { Job } from './job-history.ts'
 import type { DeadLetter } from './outcome-checks.ts'
 import { DEAD_LETTERS, GROUP, type QueueContext } from './queue-context.ts'
@@ -12,7 +12,7 @@ import { DEAD_LETTERS, GROUP, type QueueContext } from './queue-context.ts'
 const LAG_TIMEOUT_MS = 2_000
 
 /** The partitions of all topics with jobs. */
-export function jobPlaces({ image }: SimulatedCluster): Place[] {
+export function jobPlaces({ image }: SimulatedCluster): TopicPartition[] {
   const topics = [...image.topicsByName.values()].filter(({ name }) => name !== DEAD_LETTERS && !name.startsWith('__'))
   return topics.flatMap(({ name, partitions }) => partitions.map(({ index }) => ({ topic: name, partition: index })))
 }
@@ -35,7 +35,7 @@ export async function readLags({ client }: QueueContext): Promise<Map<string, nu
   return lags
 }
 
-export function logStartOffset(cluster: SimulatedCluster, { topic, partition }: Place): number {
+export function logStartOffset(cluster: SimulatedCluster, { topic, partition }: TopicPartition): number {
   const replicas = cluster.ids.flatMap((id) => [...(cluster.serving(id)?.partitions() ?? [])])
   const own = replicas.filter(({ topicName, index }) => topicName === topic && index === partition)
   return Math.max(0, ...own.map((replica) => replica.logStartOffset))

@@ -6,7 +6,7 @@ import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { ShareConsumer, type ShareRecord } from '@ottla/client/consumer'
-import { nameOf, type Place } from '../workloads/workload.ts'
+import { nameOf, type TopicPartition } from '../workloads/workload.ts'
 import { type Attempt, type Job, jobName } from './job-history.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 
@@ -56,7 +56,7 @@ export class Worker {
     return this.#stopping.signal.aborted ? Infinity : this.#freeSinceMs
   }
 
-  get assignment(): readonly Place[] {
+  get assignment(): readonly TopicPartition[] {
     return this.#consumer?.assignment ?? []
   }
 
@@ -64,7 +64,7 @@ export class Worker {
    * Returns the partitions that have delivered no job to an idle handler since `sinceMs`. A worker reads every partition of its topics that
    * is `assigned` to any worker. The partitions are observed only during calls of this method.
    */
-  quietPlaces(sinceMs: number, assigned: readonly Place[]): Place[] {
+  quietPlaces(sinceMs: number, assigned: readonly TopicPartition[]): TopicPartition[] {
     const assignment = assigned.filter(({ topic }) => this.assignment.length > 0 && this.topics.includes(topic))
     const names = new Set(assignment.map(nameOf))
     for (const name of this.#quietSinceMs.keys()) if (!names.has(name)) this.#quietSinceMs.delete(name)

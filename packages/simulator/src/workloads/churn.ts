@@ -10,7 +10,7 @@ import type { Events } from '../checkers/events.ts'
 import type { SimulatedCluster } from '../cluster.ts'
 import { holders, logOn } from '../final-checks.ts'
 import type { ProduceAndRead, Reading, Sent } from './produce-and-read.ts'
-import { type FinalLog, isAt, nameOf, type Place, type Workload } from './workload.ts'
+import { type FinalLog, isAt, nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 /** The maximum number of reported anomalies per kind. */
 const REPORTED_MAX = 3
@@ -22,9 +22,9 @@ export interface ChurnOptions {
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
-  readonly place: Place
+  readonly place: TopicPartition
   readonly traffic: ProduceAndRead
-  readonly highWatermark: (place: Place) => number
+  readonly highWatermark: (place: TopicPartition) => number
   /** The log start offset on a broker, by default the leader; null if it has no open replica. */
   readonly startOffset: (brokerId?: number) => number | null
 }

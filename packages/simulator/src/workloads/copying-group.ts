@@ -6,20 +6,20 @@ import { type Random, seededRandom } from '@ottla/base'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import { COPY, Copier, type CopierOptions } from './copier.ts'
 import type { Reading } from './produce-and-read.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface CopyingGroupOptions
   extends Omit<CopierOptions, 'transactionalId' | 'deliveryTimeoutMs' | 'random' | 'calm'> {
   readonly seed: number | string
   readonly partitions: number
   /** Returns a read_committed reader of the partition. */
-  readonly readingOf: (place: Place) => Reading
-  readonly committed: (place: Place) => CommittedLog
+  readonly readingOf: (place: TopicPartition) => Reading
+  readonly committed: (place: TopicPartition) => CommittedLog
   /**
    * The log start offset, for input topics whose oldest records are deleted. A lagging copier finds its committed offset out of range, and
    * resets to the earliest offset.
    */
-  readonly startOffset?: (place: Place) => number | null
+  readonly startOffset?: (place: TopicPartition) => number | null
 }
 
 const SLOTS = 2
@@ -83,7 +83,7 @@ export class CopyingGroup implements Workload {
     await Promise.all(this.#running)
   }
 
-  get #pairs(): { original: Place; copy: Place }[] {
+  get #pairs(): { original: TopicPartition; copy: TopicPartition }[] {
     const { from, to, partitions } = this.#options
     return Array.from({ length: partitions }, (_, partition) => {
       return { original: { topic: from, partition }, copy: { topic: to, partition } }

@@ -8,7 +8,7 @@ import { CONFIRMATION_MS_MAX } from '@ottla/broker/testing/internals.ts'
 import type { Client } from '@ottla/client'
 import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface ExpiringRecordsOptions {
   readonly time: FakeTime
@@ -17,7 +17,7 @@ export interface ExpiringRecordsOptions {
   readonly log: (line: string) => void
   readonly client: Client
   /** The partition, which only this workload writes to. It uses LogAppendTime and a retention of `RETENTION_MS`. */
-  readonly place: Place
+  readonly place: TopicPartition
   /** The time allowed for retention to find and delete expired segments. */
   readonly deletionMsMax: number
   /** Returns the leader's id, or −1 if there is no leader. */

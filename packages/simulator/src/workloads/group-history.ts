@@ -2,7 +2,7 @@
  * The assignments and commits of the members of one consumer group, recorded by the members as they happen. A session is the period during
  * which one member owns one partition.
  */
-import type { Place, Seen } from './workload.ts'
+import type { Seen, TopicPartition } from './workload.ts'
 
 export interface GroupCommit {
   /** The first unprocessed offset. */
@@ -12,7 +12,7 @@ export interface GroupCommit {
   ackedMs: number | null
 }
 
-export interface GroupSession extends Place {
+export interface GroupSession extends TopicPartition {
   readonly member: string
   readonly assignedMs: number
   /** When the partition was revoked or lost, or the member crashed. Null while the member owns it. */
@@ -29,13 +29,13 @@ export class GroupHistory {
     this.group = group
   }
 
-  begin(place: Place, { member, nowMs }: { member: string; nowMs: number }): void {
+  begin(place: TopicPartition, { member, nowMs }: { member: string; nowMs: number }): void {
     const { topic, partition } = place
     this.sessions.push({ topic, partition, member, assignedMs: nowMs, endedMs: null, records: [], commits: [] })
   }
 
   /** Ends all active sessions of the member, or only those for `places`. */
-  end(member: string, { places, nowMs }: { places?: readonly Place[]; nowMs: number }): void {
+  end(member: string, { places, nowMs }: { places?: readonly TopicPartition[]; nowMs: number }): void {
     for (const session of this.of(member)) {
       const isAmong = places?.some(({ topic, partition }) => topic === session.topic && partition === session.partition)
       if (isAmong !== false) session.endedMs = nowMs

@@ -6,7 +6,7 @@ import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import type { GroupHistory } from './group-history.ts'
 import { copyWhatLeavesNow, type RequestFaultOptions } from './stale-request.ts'
-import type { Place } from './workload.ts'
+import type { TopicPartition } from './workload.ts'
 
 export interface MemberOptions {
   readonly time: FakeTime
@@ -73,7 +73,7 @@ export class GroupMember {
   async #run(): Promise<void> {
     const { history, topics, protocol, events } = this.#options
     const client = await this.#opening
-    const end = (places: readonly Place[]): void => history.end(this.#host, { places, nowMs: this.#nowMs })
+    const end = (places: readonly TopicPartition[]): void => history.end(this.#host, { places, nowMs: this.#nowMs })
     const { signal } = this.#stop
     const consumer = await GroupConsumer.join(
       client,

@@ -13,7 +13,7 @@ import { checkGroup } from '../checkers/groups.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import { GroupHistory } from './group-history.ts'
 import { GroupMember } from './group-member.ts'
-import { type FinalLogs, isAt, nameOf, type Place, type Workload } from './workload.ts'
+import { type FinalLogs, isAt, nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 /**
  * The group protocol. With `both`, members mix the two protocols as in a rolling upgrade or downgrade, and some commits are duplicated with
@@ -29,12 +29,12 @@ export interface GroupOptions {
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
   readonly events: Events
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   readonly log: (line: string) => void
   /** The client that fetches the committed offsets at the end. */
   readonly client: Client
   /** The partition's high watermark on its leader. */
-  readonly highWatermark: (place: Place) => number
+  readonly highWatermark: (place: TopicPartition) => number
 }
 
 const SLOTS = 2
@@ -53,7 +53,7 @@ export class Group implements Workload {
   readonly #options: GroupOptions
   readonly #history: GroupHistory
   /** The offsets that the coordinator last returned. */
-  #committed: readonly (Place & { readonly offset: number })[] = []
+  #committed: readonly (TopicPartition & { readonly offset: number })[] = []
   readonly #members = new Set<GroupMember>()
   readonly #running: Promise<void>[] = []
   /** Aborted when all faults have healed. */

@@ -9,7 +9,7 @@ import type { Client } from '@ottla/client'
 import { createTopics, deleteRecords, electLeaders } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
-import type { FinalLogs, Place, Workload } from './workload.ts'
+import type { FinalLogs, TopicPartition, Workload } from './workload.ts'
 
 export interface LastReplicaOptions {
   readonly time: FakeTime
@@ -21,14 +21,14 @@ export interface LastReplicaOptions {
   readonly brokers: readonly number[]
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
-  readonly leaderOf: (place: Place) => number
-  readonly inSync: (place: Place) => readonly number[]
+  readonly leaderOf: (place: TopicPartition) => number
+  readonly inSync: (place: TopicPartition) => readonly number[]
   /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   /** Kills the broker, as `kill -9` does. */
   readonly kill: (brokerId: number) => void
   /** Returns the values of the records that the broker backed up before truncating them. */
-  readonly savedValues: (brokerId: number, place: Place) => readonly string[]
+  readonly savedValues: (brokerId: number, place: TopicPartition) => readonly string[]
   /** Starts the broker, with an empty disk if `isDiskLost` is set. */
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
@@ -36,10 +36,10 @@ export interface LastReplicaOptions {
   /** Whether the workload calls DeleteRecords while only two replicas are running. */
   readonly deletesRecords: boolean
   /** The log start offset of the leader. */
-  readonly logStartOffset: (place: Place) => number | null
+  readonly logStartOffset: (place: TopicPartition) => number | null
 }
 
-const PLACE: Place = { topic: 'last-replica', partition: 0 }
+const PLACE: TopicPartition = { topic: 'last-replica', partition: 0 }
 /** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
 const POLL_MS = 100

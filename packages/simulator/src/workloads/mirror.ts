@@ -15,7 +15,7 @@ import { createTopics, incrementalAlterConfigs } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { batchLastOffset, batchSize } from '@ottla/protocol/records'
 import type { Events } from '../checkers/events.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface MirrorOptions {
   readonly time: FakeTime
@@ -26,14 +26,14 @@ export interface MirrorOptions {
   readonly client: Client
   readonly network: MemoryNetwork
   /** Returns the leader replica, or undefined if the leader is not serving. */
-  readonly leading: (place: Place) => Partition | undefined
+  readonly leading: (place: TopicPartition) => Partition | undefined
   /** Returns the bytes of the partition's log on each broker, after all brokers have stopped. */
-  readonly finalLogs: (place: Place) => readonly Buffer[]
+  readonly finalLogs: (place: TopicPartition) => readonly Buffer[]
 }
 
 const SOURCE = 'source'
 const TOPIC = 'mirrored'
-const PLACES: readonly Place[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
+const PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const PAUSE_MS_MAX = 400
 /** One in this many records is transactional, and half of those transactions are aborted. */
 const TRANSACTION_ONE_IN = 5
@@ -155,17 +155,17 @@ export class Mirror implements Workload {
     network.heal(SOURCE)
   }
 
-  #sourceOf({ partition: index }: Place): Partition {
+  #sourceOf({ partition: index }: TopicPartition): Partition {
     const found = this.#source.broker.partitions().find((one) => one.topicName === TOPIC && one.index === index)
     assert(found !== undefined, 'The source broker must host the partition')
     return found
   }
 
-  #isCopied(place: Place): boolean {
+  #isCopied(place: TopicPartition): boolean {
     return this.#options.leading(place)?.highWatermark === this.#sourceOf(place).logEndOffset
   }
 
-  async #bytesOf(place: Place): Promise<Buffer> {
+  async #bytesOf(place: TopicPartition): Promise<Buffer> {
     const { log, logEndOffset: maxOffset } = this.#sourceOf(place)
     const parts: Buffer[] = []
     for (let offset = 0; offset < maxOffset; ) {

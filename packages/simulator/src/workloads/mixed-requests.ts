@@ -17,15 +17,15 @@ import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import type { Trial } from '../search/trial.ts'
 import { pause } from './stale-request.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface MixedRequestsOptions {
   readonly trial: Trial
   readonly time: FakeTime
   readonly client: Client
-  readonly place: Place
+  readonly place: TopicPartition
   /** Returns the leader's id, or −1 if there is no leader. */
-  readonly leaderOf: (place: Place) => number
+  readonly leaderOf: (place: TopicPartition) => number
 }
 
 /** Dedicated connection lanes, which carry no other requests. */

@@ -15,7 +15,7 @@ import { Producer } from '@ottla/client/producer'
 import type { CommittedLog } from '../checkers/committed-records.ts'
 import type { Events } from '../checkers/events.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
-import { nameOf, OWN_HEADER, type Place, type Seen, type Workload } from './workload.ts'
+import { nameOf, OWN_HEADER, type Seen, type TopicPartition, type Workload } from './workload.ts'
 
 /** The placeholder for the value of a tombstone. */
 export const DELETED = 'deleted'
@@ -24,7 +24,7 @@ export interface NewestValuesOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly events: Events
-  readonly place: Place
+  readonly place: TopicPartition
   readonly writer: Client
   readonly reader: Client
   /** Returns the leader's id, or −1 if there is no leader. */

@@ -9,7 +9,7 @@ import { createTopics } from '@ottla/client/admin'
 import type { ErrorName } from '@ottla/protocol'
 import type { Events } from '../checkers/events.ts'
 import { TransactionRequests } from './transaction-requests.ts'
-import type { Place, Workload } from './workload.ts'
+import type { TopicPartition, Workload } from './workload.ts'
 
 export interface OfflinePartitionOptions {
   readonly time: FakeTime
@@ -21,15 +21,15 @@ export interface OfflinePartitionOptions {
   readonly brokers: readonly number[]
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
-  readonly leaderOf: (place: Place) => number
+  readonly leaderOf: (place: TopicPartition) => number
   /** Whether read_committed consumers can read to the end. */
-  readonly isStable: (place: Place) => boolean
+  readonly isStable: (place: TopicPartition) => boolean
   /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
 }
 
-const OFFLINE: Place = { topic: 'away', partition: 0 }
+const OFFLINE: TopicPartition = { topic: 'away', partition: 0 }
 const NEAR = 'near'
 /** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
@@ -84,7 +84,7 @@ export class OfflinePartition implements Workload {
     const offlineId = brokers[this.#random.below(brokers.length)]!
     // Make each broker lead one partition, so that one of the leaders is also the transaction coordinator.
     const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
-    const others = assignments.map((_, partition): Place => ({ topic: NEAR, partition }))
+    const others = assignments.map((_, partition): TopicPartition => ({ topic: NEAR, partition }))
     const places = [...others, OFFLINE]
     const configs = { 'min.insync.replicas': '1' }
     const topics = [
@@ -101,7 +101,8 @@ export class OfflinePartition implements Workload {
       leaderOf,
       signal,
     })
-    const write = (place: Place, value: string) => () => requests.produce(place, { values: [value], baseSequence: 0 })
+    const write = (place: TopicPartition, value: string) => () =>
+      requests.produce(place, { values: [value], baseSequence: 0 })
     await this.#done(() => requests.begin(false))
     for (const place of places) await this.#done(write(place, 'first'))
     log(`broker ${offlineId} stops before the commit of a transaction that includes its partition`)
@@ -143,7 +144,7 @@ export class OfflinePartition implements Workload {
     }
   }
 
-  async #watch(places: readonly Place[]): Promise<void> {
+  async #watch(places: readonly TopicPartition[]): Promise<void> {
     const { time, isStable } = this.#options
     const endMs = time.monotonicMs() + HELD_UP_MS_MAX
     await this.#until(() => places.every(isStable) || time.monotonicMs() > endMs)

@@ -13,7 +13,7 @@ import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import type { Trial } from '../search/trial.ts'
 import { SETTINGS } from '../topics.ts'
 import { pause } from './stale-request.ts'
-import type { Place, Workload } from './workload.ts'
+import type { TopicPartition, Workload } from './workload.ts'
 
 export interface OffsetRegisterOptions {
   readonly trial: Trial
@@ -22,8 +22,8 @@ export interface OffsetRegisterOptions {
   readonly first: Client
   readonly steady: Client
   readonly brokers: readonly number[]
-  readonly place: Place
-  readonly leaderOf: (place: Place) => number
+  readonly place: TopicPartition
+  readonly leaderOf: (place: TopicPartition) => number
 }
 
 const GROUP = 'register'

@@ -9,15 +9,15 @@ import type { BrokerConnection } from '@ottla/client/connection'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { pause } from './stale-request.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface PipelineOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly client: Client
-  readonly place: Place
+  readonly place: TopicPartition
   /** Returns the leader's id, or −1 if there is no leader. */
-  readonly leaderOf: (place: Place) => number
+  readonly leaderOf: (place: TopicPartition) => number
 }
 
 /** A dedicated connection lane, which carries no other requests. */

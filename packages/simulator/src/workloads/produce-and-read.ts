@@ -10,10 +10,10 @@ import type { Client, Isolation } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer, type ProducerOptions } from '@ottla/client/producer'
 import type { Codec } from '@ottla/protocol/records'
-import { isAt, nameOf, OWN_HEADER, type Place, type Seen, seenOf } from './workload.ts'
+import { isAt, nameOf, OWN_HEADER, type Seen, seenOf, type TopicPartition } from './workload.ts'
 
 /** One record passed to a producer. `offset` is set once it is acknowledged. */
-export interface Sent extends Place {
+export interface Sent extends TopicPartition {
   readonly producer: string
   /** The sequence number of the record, which starts at 0 for each producer and partition. */
   readonly number: number
@@ -29,7 +29,7 @@ export interface Sent extends Place {
 }
 
 /** The records that one consumer read from one partition, in delivery order. */
-export interface Reading extends Place {
+export interface Reading extends TopicPartition {
   readonly consumer: string
   readonly records: Seen[]
   error: Error | null
@@ -49,7 +49,7 @@ const LEAVES_OFF_ONE_IN = 30
 
 export interface ReadOptions {
   readonly name: string
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   readonly rack?: string
   readonly leavesOff?: boolean
   readonly isolation?: Isolation
@@ -60,7 +60,7 @@ export interface ReadOptions {
 export interface ProduceOptions {
   readonly name: string
   readonly acks: 'all' | 1
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   /** The compression codec. Default: `none`. */
   readonly compression?: Codec
   /** The number of distinct keys. Some records are tombstones. Default: no keys. */
@@ -68,7 +68,7 @@ export interface ProduceOptions {
   /** Sends one record at this interval, continuously. Default: bursts with pauses. */
   readonly everyMs?: number
   /** Returns the wall-clock time in ms at which share groups may receive each record, or null for no delay. */
-  readonly deliverAtMs?: (place: Place) => number | null
+  readonly deliverAtMs?: (place: TopicPartition) => number | null
 }
 
 export interface ProduceAndReadOptions {
@@ -79,7 +79,7 @@ export interface ProduceAndReadOptions {
   /** The maximum wait time of the readers' fetches. */
   readonly fetchWaitMs: number
   /** Called when a record was acknowledged with acks=all, or was read. */
-  readonly onExposed?: (place: Place, offset: number) => void
+  readonly onExposed?: (place: TopicPartition, offset: number) => void
 }
 
 export class ProduceAndRead {
@@ -118,7 +118,7 @@ export class ProduceAndRead {
   }
 
   /** Treats pre-existing records as acknowledged at these offsets. */
-  found(place: Place, values: readonly string[]): void {
+  found(place: TopicPartition, values: readonly string[]): void {
     const common = { ...place, producer: 'another cluster', key: null, acks: 'all', error: null } as const
     this.sent.push(...values.map((value, offset) => ({ ...common, value, number: offset, offset, ackedMs: 0 })))
   }
@@ -137,7 +137,7 @@ export class ProduceAndRead {
   }
 
   /** The position of the slowest reader of the partition. */
-  readTo(place: Place): number {
+  readTo(place: TopicPartition): number {
     return Math.min(...this.readings.filter(isAt(place)).map(({ position }) => position()))
   }
 
@@ -161,7 +161,7 @@ export class ProduceAndRead {
     }
   }
 
-  #send(producer: Producer, options: ProduceOptions & { place: Place; number: number }): void {
+  #send(producer: Producer, options: ProduceOptions & { place: TopicPartition; number: number }): void {
     const { name, acks, place, number, keys } = options
     const value = `${name} ${number} `.padEnd(this.#random.below(VALUE_BYTES_MAX), '.')
     const key = keys === undefined ? null : `key ${this.#random.below(keys)}`

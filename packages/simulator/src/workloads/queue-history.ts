@@ -6,7 +6,7 @@
  * session that received a response. A record may be completed even if the response is missing, and a lost response may have contained
  * records.
  */
-import { nameOf, type Place } from './workload.ts'
+import { nameOf, type TopicPartition } from './workload.ts'
 
 /** One session of a consumer at a broker. */
 export interface QueueSession {
@@ -16,7 +16,7 @@ export interface QueueSession {
 }
 
 /** One record that a consumer received. */
-export interface Delivery extends Place {
+export interface Delivery extends TopicPartition {
   readonly session: QueueSession
   readonly offset: number
   readonly count: number
@@ -51,12 +51,12 @@ export class QueueHistory {
     this.#deliveries.set(key, [...(this.#deliveries.get(key) ?? []), delivery])
   }
 
-  missed(places: readonly Place[]): void {
+  missed(places: readonly TopicPartition[]): void {
     for (const place of places) this.#lostFetches.set(nameOf(place), (this.#lostFetches.get(nameOf(place)) ?? 0) + 1)
   }
 
   /** Whether the record needs no further delivery. */
-  isFinished(place: Place, offset: number): boolean {
+  isFinished(place: TopicPartition, offset: number): boolean {
     const deliveries = this.#deliveries.get(`${nameOf(place)} ${offset}`) ?? []
     const isFinal = deliveries.some(({ ack }) => ack !== null && ack.type !== 'release' && ack.outcome !== 'refused')
     return isFinal || deliveries.length + (this.#lostFetches.get(nameOf(place)) ?? 0) >= DELIVERIES_MAX

@@ -15,7 +15,7 @@ import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import type { Acknowledgement, Delivery, QueueHistory, QueueSession } from './queue-history.ts'
 import { pause } from './stale-request.ts'
-import type { Place } from './workload.ts'
+import type { TopicPartition } from './workload.ts'
 
 export interface QueueMemberOptions {
   readonly time: FakeTime
@@ -26,7 +26,11 @@ export interface QueueMemberOptions {
   readonly group: string
   readonly topic: string
   /** Identifies the partition's current leader, with its epoch, incarnation and clock. */
-  readonly leadership: (place: Place) => { readonly id: number; readonly text: string; readonly wallMs: number }
+  readonly leadership: (place: TopicPartition) => {
+    readonly id: number
+    readonly text: string
+    readonly wallMs: number
+  }
   /** Whether all faults have healed. The consumer then accepts every record. */
   readonly isCalm: () => boolean
 }
@@ -57,7 +61,7 @@ export class QueueMember {
   /** Resolves when the consumer has stopped, including when it could not reach any broker. */
   readonly ended: Promise<void>
   /** The partitions of the in-flight fetch. */
-  #fetching: readonly Place[] = []
+  #fetching: readonly TopicPartition[] = []
 
   constructor(options: QueueMemberOptions) {
     this.#options = options
@@ -213,7 +217,7 @@ export class QueueMember {
     }: {
       readonly acked: readonly Delivery[]
       readonly sentMs: number
-      readonly led: readonly { readonly place: Place; readonly text: string }[]
+      readonly led: readonly { readonly place: TopicPartition; readonly text: string }[]
     },
   ): void {
     const { time, topic, history, events } = this.#options

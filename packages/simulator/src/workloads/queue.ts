@@ -11,7 +11,7 @@ import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
 import { QueueHistory } from './queue-history.ts'
 import { QueueMember, type QueueMemberOptions } from './queue-member.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface QueueOptions {
   readonly time: FakeTime
@@ -21,9 +21,9 @@ export interface QueueOptions {
   readonly events: Events
   readonly log: (line: string) => void
   /** The partitions to consume, which all belong to one topic. */
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   readonly leadership: QueueMemberOptions['leadership']
-  readonly highWatermark: (place: Place) => number
+  readonly highWatermark: (place: TopicPartition) => number
 }
 
 const GROUP = 'queue'

@@ -9,14 +9,14 @@ import { isReassigned, type PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'
 import { PLACES } from '../topics.ts'
-import { nameOf, type Place, type Workload } from './workload.ts'
+import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface ReassignmentsOptions {
   readonly cluster: SimulatedCluster
   readonly client: Client
 }
 
-interface Movable extends Place {
+interface Movable extends TopicPartition {
   readonly image: PartitionImage
 }
 
@@ -78,7 +78,10 @@ export class Reassignments implements Workload {
     if (moves.length > 0) this.#request(host, moves)
   }
 
-  #request({ events, log }: FaultHost, moves: readonly (Place & { readonly replicas: readonly number[] })[]): void {
+  #request(
+    { events, log }: FaultHost,
+    moves: readonly (TopicPartition & { readonly replicas: readonly number[] })[],
+  ): void {
     const { client } = this.#options
     events.count('reassignment')
     log(`an operator moves ${moves.map((move) => `${nameOf(move)} to ${move.replicas}`).join(', ')}`)

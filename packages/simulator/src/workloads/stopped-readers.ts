@@ -9,7 +9,7 @@ import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import type { Events } from '../checkers/events.ts'
 import type { ClientHosts } from '../client-hosts.ts'
-import type { Place, Workload } from './workload.ts'
+import type { TopicPartition, Workload } from './workload.ts'
 
 export interface StoppedReadersOptions {
   readonly time: FakeTime
@@ -18,7 +18,7 @@ export interface StoppedReadersOptions {
   readonly clients: ClientHosts
   readonly writer: Client
   /** The partition, which only this workload uses. */
-  readonly place: Place
+  readonly place: TopicPartition
 }
 
 const RECORD_BYTES = 100_000

@@ -2,7 +2,7 @@
  * The requests and responses of transactional producers, recorded as they happen. Immediately reports any request that is accepted from a
  * fenced producer. checkers/transactions.ts checks the rest. Pure.
  */
-import type { Place } from './workload.ts'
+import type { TopicPartition } from './workload.ts'
 
 export interface RecordedTransaction {
   readonly transactionalId: string
@@ -11,7 +11,7 @@ export interface RecordedTransaction {
    * a group.
    */
   readonly number: number
-  readonly records: (Place & { readonly value: string })[]
+  readonly records: (TopicPartition & { readonly value: string })[]
   /** Whether the transaction includes offsets of the group. */
   hasOffsets: boolean
   /** `open`: no commit was requested. `unknown`: the producer requested a commit, and does not know the outcome. */

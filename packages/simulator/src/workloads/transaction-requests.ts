@@ -12,7 +12,7 @@ import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
-import type { Place } from './workload.ts'
+import type { TopicPartition } from './workload.ts'
 
 export interface ProducerIdentity {
   readonly producerId: number
@@ -27,7 +27,7 @@ export interface TransactionRequestsOptions {
   readonly transactionalId: string
   readonly protocol: 1 | 2
   /** Returns the leader's id, or −1 if the partition has no leader. */
-  readonly leaderOf: (place: Place) => number
+  readonly leaderOf: (place: TopicPartition) => number
   readonly signal: AbortSignal
 }
 
@@ -69,7 +69,7 @@ export class TransactionRequests {
   }
 
   /** Sends AddPartitionsToTxn, which only transaction protocol 1 uses. */
-  async add(places: readonly Place[]): Promise<ErrorName> {
+  async add(places: readonly TopicPartition[]): Promise<ErrorName> {
     const topics = Map.groupBy(places, ({ topic }) => topic)
     const { producerId, epoch } = this.identity
     const codesOf = (response: { resultsByTopicV3AndBelow: readonly TopicResult[] }): number[] =>
@@ -94,7 +94,7 @@ export class TransactionRequests {
     return errorName(codesOf(response).find((code) => code !== 0) ?? 0)
   }
 
-  async produce(place: Place, batch: { values: readonly string[]; baseSequence: number }): Promise<ErrorName> {
+  async produce(place: TopicPartition, batch: { values: readonly string[]; baseSequence: number }): Promise<ErrorName> {
     const { client, transactionalId, protocol, leaderOf, signal, clock } = this.#options
     const leader = leaderOf(place)
     if (leader < 0) return 'LEADER_NOT_AVAILABLE'
@@ -131,7 +131,7 @@ export class TransactionRequests {
     return errorName(response.errorCode)
   }
 
-  async commitOffset(place: Place, committedOffset: number): Promise<ErrorName> {
+  async commitOffset(place: TopicPartition, committedOffset: number): Promise<ErrorName> {
     const { transactionalId, protocol } = this.#options
     const { producerId, epoch: producerEpoch } = this.identity
     const partitions = [{ partitionIndex: place.partition, committedOffset, committedMetadata: null }]

@@ -13,20 +13,20 @@ import type { Reading } from './produce-and-read.ts'
 import { pause } from './stale-request.ts'
 import { TransactionHistory } from './transaction-history.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
-import type { Place, Workload } from './workload.ts'
+import type { TopicPartition, Workload } from './workload.ts'
 
 export interface TransactionStreamOptions {
   readonly trial: Trial
   readonly time: FakeTime
   readonly client: Client
   /** Partitions of one topic, to which no other workload writes. */
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   /** The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are checked. */
   readonly readings: readonly Reading[] | null
   /** Called when a record was acknowledged. */
-  readonly onExposed: (place: Place, offset: number) => void
+  readonly onExposed: (place: TopicPartition, offset: number) => void
   /** Returns the committed records of the partition. Called after all brokers have stopped. */
-  readonly committed: (place: Place) => CommittedLog
+  readonly committed: (place: TopicPartition) => CommittedLog
 }
 
 const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }

@@ -11,7 +11,7 @@ import type { Events } from '../checkers/events.ts'
 import { copyWhatLeavesNow, delayTrafficTo, pause } from './stale-request.ts'
 import type { RecordedTransaction, TransactionHistory } from './transaction-history.ts'
 import { TransactionRequests, type TransactionRequestsOptions } from './transaction-requests.ts'
-import { nameOf, type Place } from './workload.ts'
+import { nameOf, type TopicPartition } from './workload.ts'
 
 export interface ProducerIncarnationOptions extends Omit<TransactionRequestsOptions, 'clock'> {
   readonly client: Client
@@ -21,7 +21,7 @@ export interface ProducerIncarnationOptions extends Omit<TransactionRequestsOpti
   readonly random: Random
   readonly events: Events
   readonly history: TransactionHistory
-  readonly places: readonly Place[]
+  readonly places: readonly TopicPartition[]
   readonly log: (line: string) => void
   readonly nowMs: () => number
 }
@@ -132,7 +132,11 @@ export class ProducerIncarnation {
     return random.below(OFFSETS_ONE_IN) === 0 ? await this.#commitOffset(transaction) : null
   }
 
-  async #produce(transaction: RecordedTransaction, place: Place, batch: number): Promise<Outcome | 'hasty' | null> {
+  async #produce(
+    transaction: RecordedTransaction,
+    place: TopicPartition,
+    batch: number,
+  ): Promise<Outcome | 'hasty' | null> {
     const { random, transactionalId, leaderOf, client } = this.#options
     const values = Array.from({ length: 1 + random.below(RECORDS_MAX) }, (_, i) => {
       return `${transactionalId} ${transaction.number} ${batch}.${i}`

@@ -19,7 +19,7 @@ import { pause } from './stale-request.ts'
 import { TransactionHistory } from './transaction-history.ts'
 import { TRANSACTION_TIMEOUT_MS } from './transaction-requests.ts'
 import { ProducerIncarnation } from './transactional-producer.ts'
-import type { Place, Workload } from './workload.ts'
+import type { TopicPartition, Workload } from './workload.ts'
 
 export interface TransactionsOptions {
   readonly seed: number | string
@@ -32,12 +32,12 @@ export interface TransactionsOptions {
   readonly log: (line: string) => void
   readonly nowMs: () => number
   /** Partitions to which no other workload writes. */
-  readonly places: readonly Place[]
-  readonly leaderOf: (place: Place) => number
+  readonly places: readonly TopicPartition[]
+  readonly leaderOf: (place: TopicPartition) => number
   /** The read_committed readers. */
   readonly readings: readonly Reading[]
   /** Returns the committed records of the partition. Called after all brokers have stopped. */
-  readonly committed: (place: Place) => CommittedLog
+  readonly committed: (place: TopicPartition) => CommittedLog
 }
 
 const TRANSACTIONAL_IDS = ['first', 'second'] as const

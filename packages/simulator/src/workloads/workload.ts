@@ -13,7 +13,7 @@ export interface Workload extends AsyncDisposable {
   check(logs: FinalLogs): string[]
 }
 
-export interface Place {
+export interface TopicPartition {
   readonly topic: string
   readonly partition: number
 }
@@ -35,16 +35,16 @@ export function seenOf({ offset, key, value, headers }: ConsumerRecord): Seen {
 export const OWN_HEADER = 'own'
 
 /** The final log of a partition. */
-export interface FinalLog extends Place {
+export interface FinalLog extends TopicPartition {
   readonly records: readonly Seen[]
 }
 
-export type FinalLogs = (place: Place) => FinalLog
+export type FinalLogs = (place: TopicPartition) => FinalLog
 
-export function nameOf({ topic, partition }: Place): string {
+export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}-${partition}`
 }
 
-export function isAt(place: Place): (other: Place) => boolean {
+export function isAt(place: TopicPartition): (other: TopicPartition) => boolean {
   return ({ topic, partition }) => topic === place.topic && partition === place.partition
 }

@@ -48,7 +48,7 @@ interface CacheFile {
   isRemoved: boolean
 }
 
-interface Place {
+interface FileRange {
   readonly in: CacheFile
   readonly position: number
   readonly size: number
@@ -58,7 +58,7 @@ export class ChunkCache implements Disposable {
   readonly #options: ChunkCacheOptions
   /** Oldest first. */
   readonly #files: CacheFile[] = []
-  readonly #places = new Map<string, Place>()
+  readonly #places = new Map<string, FileRange>()
   #bytes = 0
   #nextNumber = 0
   #isOver = false

@@ -1,5 +1,5 @@
 /** The adapter for kafkajs, and for Confluent's client, which has the same interface but nests its options in an object. */
-import type { Place, RacingClient } from './racing-client.ts'
+import type { RaceTarget, RacingClient } from './racing-client.ts'
 
 interface KafkaJs {
   readonly Kafka: new (options: object) => Client
@@ -25,7 +25,7 @@ interface Lz4 {
   decompressFrameSync(bytes: Buffer): Buffer
 }
 
-function withLz4({ load }: Place): KafkaJs {
+function withLz4({ load }: RaceTarget): KafkaJs {
   const module = load('kafkajs') as KafkaJs
   const lz4 = load('lz4-napi') as Lz4
   module.CompressionCodecs[module.CompressionTypes.LZ4] = () => ({
@@ -35,7 +35,7 @@ function withLz4({ load }: Place): KafkaJs {
   return module
 }
 
-function clientOf(place: Place): { client: Client; module: KafkaJs } {
+function clientOf(place: RaceTarget): { client: Client; module: KafkaJs } {
   const module = withLz4(place)
   return { client: new module.Kafka({ brokers: [place.bootstrap], logLevel: module.logLevel.NOTHING }), module }
 }
@@ -74,7 +74,7 @@ export const confluent: RacingClient = {
   },
 }
 
-function confluentClient({ load, bootstrap }: Place): Client {
+function confluentClient({ load, bootstrap }: RaceTarget): Client {
   const { KafkaJS } = load('@confluentinc/kafka-javascript') as { KafkaJS: KafkaJs }
   return new KafkaJS.Kafka({ kafkaJS: { brokers: [bootstrap], logLevel: KafkaJS.logLevel.NOTHING } })
 }

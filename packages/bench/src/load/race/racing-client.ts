@@ -2,7 +2,7 @@
 
 export type RaceCodec = 'none' | 'lz4'
 
-export interface Place {
+export interface RaceTarget {
   readonly bootstrap: string
   readonly topic: string
   readonly partitions: number
@@ -14,7 +14,7 @@ export interface Place {
 
 export interface RacingClient {
   /** Returns a function that sends records with these values, and resolves when all of them are acknowledged with acks=all. */
-  producer(place: Place, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
+  producer(place: RaceTarget, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
   /** Joins a new group, and calls the function with the value of each record, from the beginning of the topic. */
-  consume(place: Place, onValue: (value: Buffer | string | null) => void): Promise<unknown>
+  consume(place: RaceTarget, onValue: (value: Buffer | string | null) => void): Promise<unknown>
 }

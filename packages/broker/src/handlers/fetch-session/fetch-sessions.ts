@@ -134,7 +134,8 @@ export class FetchSessions {
     const session = this.#sessions.get(request.sessionId)
     if (session === undefined) return { kind: 'rejected', error: 'FETCH_SESSION_ID_NOT_FOUND' }
     if (session.epoch !== request.sessionEpoch) return { kind: 'rejected', error: 'INVALID_FETCH_SESSION_EPOCH' }
-    if (session.usesTopicIds !== request.usesTopicIds) return { kind: 'rejected', error: 'FETCH_SESSION_TOPIC_ID_ERROR' }
+    if (session.usesTopicIds !== request.usesTopicIds)
+      return { kind: 'rejected', error: 'FETCH_SESSION_TOPIC_ID_ERROR' }
     this.#touch(session)
     const before = session.partitions.count
     for (const partition of request.partitions) session.partitions.addOrUpdate(partition)
