@@ -29,8 +29,7 @@ import type { LeaderEpochs } from './files/leader-epochs.ts'
 import { JournaledRounds } from './journaled-rounds.ts'
 import { LogChanges } from './log-changes.ts'
 import { CorruptLogError } from './log-errors.ts'
-import type { LogOptions } from './log-opening.ts'
-import { type OpenedLog, openLog } from './log-opening.ts'
+import { type LogOptions, type OpenedLog, openLog } from './log-opening.ts'
 import { type CompactionSources, LogSegments } from './log-segments.ts'
 import { type LogObserver, LogState } from './log-state.ts'
 import { LogWriter } from './log-writer.ts'
@@ -45,9 +44,10 @@ import type { OwnSegment } from './retention.ts'
 import { BatchDecoder } from './segment/batch-decoder.ts'
 import { RELATIVE_OFFSET_MAX } from './segment/index-entries.ts'
 import type { LogFiles } from './segment/log-files.ts'
-import { canHold, mustRoll } from './segment/roll-rule.ts'
+import { OFFSET_ENTRY_BYTES } from './segment/offset-index.ts'
 import type { Segment } from './segment/segment.ts'
 import type { IndexedBatch, SegmentTimestamps } from './segment/segment-indexes.ts'
+import { TIME_ENTRY_BYTES } from './segment/time-index.ts'
 import type { LoadRecords, TimestampOffset } from './segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
 import { SegmentReads } from './segment-reads.ts'
@@ -601,4 +601,29 @@ function hasFreeSpace(disk: Disk, directory: string): boolean {
     if (error instanceof DiskError) return true
     throw error
   }
+}
+
+/** The largest file position that an index entry can store. */
+const POSITION_MAX = 0x7fff_ffff
+
+/** Whether the log must roll before it appends the batch. Applies Kafka's rules, in Kafka's order. */
+function mustRoll(active: Segment, batch: IndexedBatch, settings: LogSettings, nowMs: number): boolean {
+  if (batch.lastOffset - active.baseOffset > RELATIVE_OFFSET_MAX) return true
+  if (active.bytes === 0) return false
+  if (active.bytes > settings.segmentBytes - batch.bytes) return true
+  const { firstTimestamp } = active
+  // Timestamps above the safe integer range are in nanoseconds. Treating them as milliseconds would make segments roll within a second.
+  const areInMs = firstTimestamp >= 0 && batch.maxTimestamp <= Number.MAX_SAFE_INTEGER
+  const coveredMs = areInMs && !settings.agesByAppend ? batch.maxTimestamp - firstTimestamp : nowMs - active.createdMs
+  if (coveredMs > settings.segmentMs - settings.segmentJitterMs) return true
+  const offsetEntriesMax = Math.floor(settings.segmentIndexBytes / OFFSET_ENTRY_BYTES)
+  const timeEntriesMax = Math.floor(settings.segmentIndexBytes / TIME_ENTRY_BYTES)
+  // The last slot of the time index is reserved for the entry that seals the segment.
+  const { offset, time } = active.activeIndexes
+  return offset.count >= offsetEntriesMax || time.count >= timeEntriesMax - 1
+}
+
+/** Whether the indexes can represent the batch's offset and position, regardless of the settings. */
+function canHold(active: Segment, batch: IndexedBatch): boolean {
+  return batch.lastOffset - active.baseOffset <= RELATIVE_OFFSET_MAX && active.bytes + batch.bytes <= POSITION_MAX
 }
