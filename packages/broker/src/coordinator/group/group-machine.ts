@@ -43,7 +43,6 @@ import { syncGroup } from './classic/sync-group.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { ConsumerHeartbeatCall } from './consumer/consumer-heartbeat.ts'
 import type { DescribedConsumerGroup } from './consumer/describe-consumer-group.ts'
-import { TopicWatch } from './consumer/topic-watch.ts'
 import { upgrade } from './consumer/upgrade-group.ts'
 import type { GroupEnvironment, ListedGroup, MachineEnvironment } from './group.ts'
 import {
@@ -81,6 +80,7 @@ import { StaleRequests } from './stale-requests.ts'
 import type { DescribedStreamsGroup } from './streams/describe-streams-group.ts'
 import type { HandleHeartbeat, StreamsContext } from './streams/streams-group-context.ts'
 import type { StreamsHeartbeatCall } from './streams/streams-heartbeat-request.ts'
+import { TopicWatch } from './topic-watch.ts'
 
 /** A group's offsets, as reported in metrics. */
 export interface GroupProgress {

@@ -6,11 +6,11 @@ import type { RecordOrigin, StateRead } from '../runtime/state-machine.ts'
 import { Uncommitted } from '../runtime/uncommitted-changes.ts'
 import { ClassicGroup } from './classic/classic-group.ts'
 import { ConsumerGroup, type ConsumerGroupParts } from './consumer/consumer-group.ts'
-import type { TopicWatch } from './consumer/topic-watch.ts'
 import { type GroupEnvironment, type ListedGroup, listedGroup } from './group.ts'
 import { type GroupRecord, groupIdOf } from './group-records.ts'
 import { ShareGroup, type ShareGroupParts } from './share/share-group.ts'
 import { StreamsGroup } from './streams/streams-group.ts'
+import type { TopicWatch } from './topic-watch.ts'
 
 export type AnyGroup = ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup
 

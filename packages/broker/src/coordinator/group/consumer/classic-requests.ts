@@ -3,6 +3,7 @@
  * the member epoch. The coordinator computes the assignment, so JoinGroup returns immediately, there is no group leader, and SyncGroup only
  * fetches the assignment. A heartbeat response makes the member rejoin if it has to revoke partitions or can receive new ones.
  */
+
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import { respond, type Step, step, type TimerStart, together } from '../../runtime/state-machine.ts'
 import { has } from '../assignors/topic-partitions.ts'
@@ -17,8 +18,9 @@ import {
 } from '../classic/classic-replies.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../classic/classic-subscriptions.ts'
 import { leaveEach } from '../classic/leave-group.ts'
+import { allTimerKeys, memberTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, isReturning, knownMember, knownStaticMember } from '../member-checks.ts'
-import { allTimerKeys, type GroupContext, memberTimer, sessionTimer, timerKey } from './consumer-group-context.ts'
+import { type GroupContext, sessionTimer } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import { type Member, newMember, subscriptionOf } from './consumer-member.ts'
 import { type ClassicSubscription, readSubscription, writeAssignment } from './consumer-protocol.ts'

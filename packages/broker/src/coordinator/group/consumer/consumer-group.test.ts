@@ -6,8 +6,8 @@ import type { CommitRequest } from '../group.ts'
 import { groupRecord } from '../group-records.ts'
 import { GROUP, joining, Scene } from '../testing/consumer-fixture.ts'
 import { decoded, imageWith, topicIdOf } from '../testing/transcript.ts'
+import { TopicWatch } from '../topic-watch.ts'
 import { PartitionOwners } from './consumer-group-state.ts'
-import { TopicWatch } from './topic-watch.ts'
 
 function commit(parts: Partial<CommitRequest>): CommitRequest {
   return {

@@ -2,40 +2,28 @@
  * A group that uses the consumer protocol (KIP-848): the coordinator computes the target assignment, and heartbeat responses reconcile each
  * member with it. `group-machine.ts` calls this class. `consumer-heartbeat.ts` and `leave-consumer-group.ts` handle the requests, using
  * `member-update.ts` and `reconcile-member.ts`. `classic-requests.ts` handles members that use the classic protocol.
- *
- * All state that is sent to members is in the log, so a new coordinator resumes where the previous one stopped.
  */
+
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
 import type { ClassicGroup } from '../classic/classic-group.ts'
 import type { HeartbeatCall, JoinCall, LeaveCall, SyncCall } from '../classic/classic-replies.ts'
-import type {
-  CommitCheck,
-  CommitRequest,
-  CommittedTopic,
-  FetchRequest,
-  Group,
-  GroupEnvironment,
-  OffsetAging,
-} from '../group.ts'
+import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest, Group, OffsetAging } from '../group.ts'
 import type { GroupRecord } from '../group-records.ts'
+import { HeartbeatGroup, type HeartbeatGroupParts, rebalanceTimer } from '../heartbeat-group.ts'
 import { MemberConnections, withErrorResponse } from '../member-checks.ts'
+import { checkCommit, fetchError } from '../offset-validation.ts'
+import type { TopicWatcher } from '../topic-watch.ts'
 import { assignmentEpoch } from './assignment-epochs.ts'
 import { classicHeartbeat, classicJoin, classicLeave, classicSync } from './classic-requests.ts'
-import { type Expiry, type GroupContext, rebalanceTimer, sessionTimer } from './consumer-group-context.ts'
+import { type GroupContext, sessionTimer } from './consumer-group-context.ts'
 import { groupTombstones } from './consumer-group-draft.ts'
 import { GroupState } from './consumer-group-state.ts'
 import { type ConsumerHeartbeatCall, heartbeat } from './consumer-heartbeat.ts'
 import type { Member } from './consumer-member.ts'
 import { type DescribedConsumerGroup, describeConsumerGroup, phaseOf } from './describe-consumer-group.ts'
 import { leaveByHeartbeat, removeMembers } from './leave-consumer-group.ts'
-import { checkCommit, fetchError } from './offset-validation.ts'
-import type { TopicWatch, TopicWatcher } from './topic-watch.ts'
 
-export interface ConsumerGroupParts {
-  readonly groupId: string
-  readonly environment: GroupEnvironment
-  /** Notifies groups when their topics change. Owned by the state machine. */
-  readonly watch: TopicWatch
+export interface ConsumerGroupParts extends HeartbeatGroupParts {
   /**
    * Called while building a step that converts this group to a classic group. The last record of the step belongs to `successor`, which
    * replaces this group when the group's tombstone is applied. If the log rejects the records, nothing changes.
@@ -43,23 +31,18 @@ export interface ConsumerGroupParts {
   readonly registerOnFirstRecord: (successor: ClassicGroup) => void
 }
 
-export class ConsumerGroup implements Group, TopicWatcher {
+export class ConsumerGroup extends HeartbeatGroup<Member> implements Group, TopicWatcher {
   readonly kind = 'consumer'
   readonly protocolType = 'consumer'
-  readonly groupId: string
   readonly #context: GroupContext & { state: GroupState }
   /** Computed lazily, and cached until the topics change. */
   #topics: ReadonlySet<string> | null = null
   /** Wall-clock time of the last epoch bump. For a group without members, this is when the group became empty. */
   #epochSinceMs = 0
 
-  /**
-   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
-   * through `apply`.
-   */
   constructor(parts: ConsumerGroupParts) {
+    super(parts)
     const { groupId, environment } = parts
-    this.groupId = groupId
     this.#context = {
       ...parts,
       state: this.#emptyState(parts),
@@ -70,7 +53,7 @@ export class ConsumerGroup implements Group, TopicWatcher {
         connections: new MemberConnections(),
       },
       settings: () => environment.settings(groupId),
-      expired: (expiry, nowMs) => this.#expired(expiry, nowMs),
+      expired: this.expired,
     }
   }
 
@@ -101,14 +84,6 @@ export class ConsumerGroup implements Group, TopicWatcher {
 
   state(): string {
     return phaseOf(this.#state)
-  }
-
-  memberCount(): number {
-    return this.#state.members.size
-  }
-
-  isEmpty(): boolean {
-    return this.#state.members.size === 0
   }
 
   /** Handles ConsumerGroupHeartbeat, which a member sends to join the group, renew its session or leave. */
@@ -187,11 +162,6 @@ export class ConsumerGroup implements Group, TopicWatcher {
     return step({ timers: [...sessions, ...owing.map((member) => rebalanceTimer(this.#context, member))] })
   }
 
-  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
-  unloaded(): Step {
-    return step()
-  }
-
   verify(): void {
     this.#state.verify()
   }
@@ -200,20 +170,19 @@ export class ConsumerGroup implements Group, TopicWatcher {
     this.#context.soft.areTopicsStale = true
   }
 
+  protected get members(): ReadonlyMap<string, Member> {
+    return this.#state.members
+  }
+
+  protected remove(member: Member, nowMs: number): Step {
+    return removeMembers(this.#context, [member], nowMs)
+  }
+
   #emptyState({ groupId, watch }: ConsumerGroupParts): GroupState {
     return new GroupState(groupId, (topic, isSubscribed) => {
       this.#topics = null
       if (isSubscribed) watch.watch(topic, this)
       else watch.unwatch(topic, this)
     })
-  }
-
-  /** Removes the member whose timer has expired. A rebalance timeout is ignored if the member has completed its revocation. */
-  #expired({ memberId, purpose, epoch }: Expiry, nowMs: number): Step {
-    const member = this.#state.members.get(memberId)
-    if (member === undefined) return step()
-    const hasMovedOn = member.state !== 'unrevoked' || member.epoch !== epoch
-    if (purpose === 'rebalance' && hasMovedOn) return step()
-    return removeMembers(this.#context, [member], nowMs)
   }
 }

@@ -15,7 +15,7 @@ test('the first member creates the group and receives all partitions in one hear
     'TargetAssignmentMetadata: epoch 2',
     'CurrentMemberAssignment m1: epoch 2, state 0, [t0 t1 t2], []',
   ])
-  assert.deepEqual([...scene.timers], [['["consumer","g","m1","session"]', 45_000]])
+  assert.deepEqual([...scene.timers], [['["heartbeat","g","m1","session"]', 45_000]])
   assert.equal(scene.group.state(), 'Stable')
 })
 
@@ -77,7 +77,7 @@ test('a second member receives its partitions only after the first has revoked t
   assert.deepEqual(scene.exchange('m2', { epoch: 3 }).assignment, null)
   // The member stays in its epoch while it revokes partitions, and must finish within its rebalance timeout.
   assert.deepEqual(scene.exchange('m1', { epoch: 2 }), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1] } })
-  assert.equal(scene.timers.get('["consumer","g","m1","rebalance"]'), 60_000)
+  assert.equal(scene.timers.get('["heartbeat","g","m1","rebalance"]'), 60_000)
   assert.equal(scene.group.state(), 'Reconciling')
   // A heartbeat that omits the owned partitions, or still reports all of them, does not complete the revocation.
   assert.equal(scene.exchange('m1', { epoch: 2 }).epoch, 2)
@@ -88,7 +88,7 @@ test('a second member receives its partitions only after the first has revoked t
     epoch: 3,
     assignment: null,
   })
-  assert.equal(scene.timers.has('["consumer","g","m1","rebalance"]'), false)
+  assert.equal(scene.timers.has('["heartbeat","g","m1","rebalance"]'), false)
   assert.deepEqual(scene.exchange('m2', { epoch: 3, owned: {} }).assignment, { t: [2, 3] })
   assert.equal(scene.group.state(), 'Stable')
 })
@@ -162,7 +162,7 @@ test('a leaving member releases its partitions and bumps the group epoch', () =>
     'MemberMetadata m1 gone',
     'Metadata: epoch 4',
   ])
-  assert.deepEqual([...scene.timers.keys()], ['["consumer","g","m2","session"]'])
+  assert.deepEqual([...scene.timers.keys()], ['["heartbeat","g","m2","session"]'])
   assert.equal(scene.group.state(), 'Assigning')
   assert.deepEqual(scene.exchange('m2', { epoch: 3, owned: {} }), {
     memberId: 'm2',
@@ -222,9 +222,9 @@ test('a new coordinator restarts session and revocation timeouts', () => {
   assert.deepEqual(
     new Map(scene.timers),
     new Map([
-      ['["consumer","g","m1","session"]', 45_000],
-      ['["consumer","g","m2","session"]', 45_000],
-      ['["consumer","g","m1","rebalance"]', 60_000],
+      ['["heartbeat","g","m1","session"]', 45_000],
+      ['["heartbeat","g","m2","session"]', 45_000],
+      ['["heartbeat","g","m1","rebalance"]', 60_000],
     ]),
   )
   scene.exchange('m1', { epoch: 2, owned: { t: [0] } })

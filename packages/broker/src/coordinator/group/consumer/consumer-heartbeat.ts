@@ -9,6 +9,7 @@ import type { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-gr
 import { rejectAndStartTimers, respond, type Step, step } from '../../runtime/state-machine.ts'
 import { areSame, fromList, toList } from '../assignors/topic-partitions.ts'
 import type { Call, Caller } from '../group.ts'
+import { allTimerKeys } from '../heartbeat-group.ts'
 import {
   checkCapacity,
   checkEpoch,
@@ -17,7 +18,7 @@ import {
   knownMember,
   knownStaticMember,
 } from '../member-checks.ts'
-import { allTimerKeys, type GroupContext, sessionTimer } from './consumer-group-context.ts'
+import { type GroupContext, sessionTimer } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import {
   areSameNames,

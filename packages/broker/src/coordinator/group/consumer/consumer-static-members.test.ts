@@ -23,7 +23,7 @@ test('a static member that left temporarily can rejoin under a new member id and
     'CurrentMemberAssignment m2: epoch 0, state 0, [t0 t1], []',
     'CurrentMemberAssignment m2: epoch 2, state 0, [t0 t1], []',
   ])
-  assert.deepEqual([...scene.timers.keys()], ['["consumer","g","m2","session"]'])
+  assert.deepEqual([...scene.timers.keys()], ['["heartbeat","g","m2","session"]'])
 })
 
 test('a static member may rejoin with its old member id', () => {
@@ -31,7 +31,7 @@ test('a static member may rejoin with its old member id', () => {
   scene.join('m1', ['t'], { instanceId })
   scene.exchange('m1', { epoch: -2, instanceId })
   assert.deepEqual(scene.join('m1', ['t'], { instanceId }), { memberId: 'm1', epoch: 2, assignment: { t: [0, 1] } })
-  assert.equal(scene.timers.get('["consumer","g","m1","session"]'), 45_000)
+  assert.equal(scene.timers.get('["heartbeat","g","m1","session"]'), 45_000)
   assert.equal(scene.exchange('m1', { epoch: 2, instanceId }).epoch, 2)
 })
 
@@ -68,7 +68,7 @@ test('a static member that retries its join after a lost response is not rejecte
   const scene = new Scene({ t: 2 })
   const joined = scene.join('m1', ['t'], { instanceId })
   assert.deepEqual(scene.join('m1', ['t'], { instanceId }), joined)
-  assert.equal(scene.timers.get('["consumer","g","m1","session"]'), 45_000)
+  assert.equal(scene.timers.get('["heartbeat","g","m1","session"]'), 45_000)
   assert.equal(scene.exchange('m1', { epoch: 2, instanceId }).epoch, 2)
 })
 

@@ -2,9 +2,11 @@
  * Converts a consumer group back to a classic group (KIP-848) when the last member that uses the consumer protocol leaves and all remaining
  * members use the classic protocol. The consumer group's epoch becomes the classic group's generation, and the group rebalances.
  */
+
 import { type Step, step } from '../../runtime/state-machine.ts'
 import { classicGroupOf } from '../classic/group-conversion.ts'
-import { allTimerKeys, type GroupContext } from './consumer-group-context.ts'
+import { allTimerKeys } from '../heartbeat-group.ts'
+import type { GroupContext } from './consumer-group-context.ts'
 import { groupTombstones } from './consumer-group-draft.ts'
 import type { Member } from './consumer-member.ts'
 import { writeAssignment } from './consumer-protocol.ts'

@@ -1,9 +1,11 @@
 /** Removes members: after a heartbeat with epoch -1 or -2, after LeaveGroup, or when their session expires. */
+
 import { errorCode } from '@ottla/protocol'
 import { respond, type Step, step } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS } from '../assignors/topic-partitions.ts'
+import { allTimerKeys } from '../heartbeat-group.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
-import { allTimerKeys, type GroupContext } from './consumer-group-context.ts'
+import type { GroupContext } from './consumer-group-context.ts'
 import { GroupDraft } from './consumer-group-draft.ts'
 import type { ConsumerHeartbeatCall, ConsumerHeartbeatReply } from './consumer-heartbeat.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH, type Member } from './consumer-member.ts'

@@ -3,10 +3,12 @@
  * subscription or the topics have changed, computes a new target assignment for a new epoch, and then moves the member one step towards its
  * target. All changes go into one draft, so one heartbeat is enough.
  */
+
 import type { BackgroundWork, TimerStart } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { Caller } from '../group.ts'
-import { type GroupContext, rebalanceTimer, timerKey } from './consumer-group-context.ts'
+import { rebalanceTimer, timerKey } from '../heartbeat-group.ts'
+import type { GroupContext } from './consumer-group-context.ts'
 import type { GroupDraft } from './consumer-group-draft.ts'
 import { areSameNames, isSameAssignment, isSameMetadata, type Member } from './consumer-member.ts'
 import { metadataHashOf } from './metadata-hash.ts'

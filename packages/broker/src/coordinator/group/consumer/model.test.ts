@@ -3,11 +3,12 @@
  * stalls, and loses its uncommitted records on failover. Each partition has one owner and one consumer, members that send heartbeats stay
  * in the group, and the group eventually converges.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
+import { timerKey } from '../heartbeat-group.ts'
 import { GROUP, type HeartbeatFields, joining, Scene } from '../testing/consumer-fixture.ts'
-import { timerKey } from './consumer-group-context.ts'
 
 const SESSION_MS = 45_000
 const EVERYTHING = { t: [0, 1, 2, 3, 4, 5, 6, 7] }

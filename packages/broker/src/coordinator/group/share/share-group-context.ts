@@ -1,7 +1,8 @@
 /** The types of the context in which a share group handles an event, including soft state that is not in the log. */
-import type { Step } from '../../runtime/state-machine.ts'
+
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
 import type { GroupEnvironment } from '../group.ts'
+import type { TimerContext } from '../heartbeat-group.ts'
 import type { ShareGroupState } from './share-group-state.ts'
 
 /**
@@ -26,8 +27,7 @@ export interface Initialization {
   readonly younger: TopicPartitions
 }
 
-export interface ShareContext {
-  readonly groupId: string
+export interface ShareContext extends TimerContext {
   readonly state: ShareGroupState
   readonly environment: GroupEnvironment
   readonly soft: {
@@ -38,5 +38,4 @@ export interface ShareContext {
   }
   /** Asks the share coordinator to initialize share-partition states. The completion arrives as a separate event. */
   readonly initialize: (initialization: Initialization) => void
-  readonly sessionExpired: (memberId: string) => Step
 }

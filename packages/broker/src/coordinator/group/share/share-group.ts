@@ -6,15 +6,16 @@
 import type { Uuid } from '@ottla/metadata'
 import { type CoordinatorRecord, type Step, step, type Ticket } from '../../runtime/state-machine.ts'
 import type { TopicPartitions } from '../assignors/topic-partitions.ts'
-import type { TopicWatch, TopicWatcher } from '../consumer/topic-watch.ts'
-import type { CommitCheck, Group, GroupEnvironment, OffsetAging } from '../group.ts'
+import type { CommitCheck, Group, OffsetAging } from '../group.ts'
 import type { GroupRecord } from '../group-records.ts'
+import { HeartbeatGroup, type HeartbeatGroupParts } from '../heartbeat-group.ts'
 import { withErrorResponse } from '../member-checks.ts'
+import type { TopicWatcher } from '../topic-watch.ts'
 import { type DescribedShareGroup, describeShareGroup, phaseOf } from './describe-share-group.ts'
 import type { Initialization, ShareContext, StateChange } from './share-group-context.ts'
 import { ShareGroupState } from './share-group-state.ts'
 import { heartbeat, leave, removeMember, type ShareHeartbeatCall, sessionTimer } from './share-heartbeat.ts'
-import { LEAVE_GROUP_MEMBER_EPOCH } from './share-member.ts'
+import { LEAVE_GROUP_MEMBER_EPOCH, type ShareMember } from './share-member.ts'
 import {
   beginAlteration,
   beginDeletion,
@@ -24,36 +25,24 @@ import {
   type StateDeletion,
 } from './stored-partition-changes.ts'
 
-export interface ShareGroupParts {
-  readonly groupId: string
-  readonly environment: GroupEnvironment
-  /** Notifies groups when their topics change. Owned by the state machine. */
-  readonly watch: TopicWatch
+export interface ShareGroupParts extends HeartbeatGroupParts {
   readonly initialize: (initialization: Initialization) => void
 }
 
-export class ShareGroup implements Group, TopicWatcher {
+export class ShareGroup extends HeartbeatGroup<ShareMember> implements Group, TopicWatcher {
   readonly kind = 'share'
   readonly protocolType = 'share'
-  readonly groupId: string
   readonly #state: ShareGroupState
   readonly #context: ShareContext
 
-  /**
-   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
-   * through `apply`.
-   */
-  constructor({ groupId, environment, watch, initialize }: ShareGroupParts) {
-    this.groupId = groupId
+  constructor(parts: ShareGroupParts) {
+    super(parts)
+    const { groupId, environment, watch, initialize } = parts
     this.#state = new ShareGroupState(groupId, (topic, isSubscribed) =>
       isSubscribed ? watch.watch(topic, this) : watch.unwatch(topic, this),
     )
-    const sessionExpired = (memberId: string): Step => {
-      const member = this.#state.members.get(memberId)
-      return member === undefined ? step() : removeMember(this.#context, member)
-    }
     const soft = { isStale: false, change: null }
-    this.#context = { groupId, state: this.#state, environment, soft, initialize, sessionExpired }
+    this.#context = { groupId, state: this.#state, environment, soft, initialize, expired: this.expired }
   }
 
   /** The partitions whose state is initialized at the share coordinator. */
@@ -63,14 +52,6 @@ export class ShareGroup implements Group, TopicWatcher {
 
   state(): string {
     return phaseOf(this.#state)
-  }
-
-  memberCount(): number {
-    return this.#state.members.size
-  }
-
-  isEmpty(): boolean {
-    return this.#state.members.size === 0
   }
 
   heartbeat(call: ShareHeartbeatCall): Step {
@@ -135,12 +116,7 @@ export class ShareGroup implements Group, TopicWatcher {
    */
   loaded(): Step {
     this.#context.soft.isStale = true
-    return step({ timers: Array.from(this.#state.members.keys(), (memberId) => sessionTimer(this.#context, memberId)) })
-  }
-
-  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
-  unloaded(): Step {
-    return step()
+    return step({ timers: Array.from(this.#state.members.values(), (member) => sessionTimer(this.#context, member)) })
   }
 
   verify(): void {
@@ -149,5 +125,13 @@ export class ShareGroup implements Group, TopicWatcher {
 
   topicsChanged(): void {
     this.#context.soft.isStale = true
+  }
+
+  protected get members(): ReadonlyMap<string, ShareMember> {
+    return this.#state.members
+  }
+
+  protected remove(member: ShareMember): Step {
+    return removeMember(this.#context, member)
   }
 }

@@ -21,6 +21,7 @@ import { areSame, toList } from '../assignors/topic-partitions.ts'
 import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import type { Call, Caller } from '../group.ts'
 import { groupRecord } from '../group-records.ts'
+import { memberTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, checkEpoch, knownMember } from '../member-checks.ts'
 import { epochRecord, NextEpoch, targetEpochRecord } from './share-epoch.ts'
 import type { ShareContext } from './share-group-context.ts'
@@ -74,7 +75,7 @@ export function heartbeat(context: ShareContext, { request, caller, ticket }: Sh
         : null,
   }
   const responses = [respond(ticket, reply), ...next.responses]
-  const timers = [sessionTimer(context, member.memberId)]
+  const timers = [sessionTimer(context, member)]
   return step({
     records,
     responses,
@@ -99,16 +100,12 @@ export function removeMember(context: ShareContext, { memberId, topicNames }: Sh
   const records = [...memberTombstones({ groupId, memberId }), epochRecord(context, epoch, hash)]
   // When the last member leaves there is nothing to assign, so the target assignment is already complete.
   if (state.members.size === 1) records.push(targetEpochRecord(groupId, epoch))
-  return step({ records, cancelled: [timerKey(groupId, memberId)] })
+  return step({ records, cancelled: [timerKey(groupId, memberId, 'session')] })
 }
 
-export function sessionTimer({ groupId, environment, sessionExpired }: ShareContext, memberId: string): TimerStart {
-  const afterMs = environment.settings(groupId).shareSessionTimeoutMs
-  return { key: timerKey(groupId, memberId), afterMs, fire: () => sessionExpired(memberId) }
-}
-
-function timerKey(groupId: string, memberId: string): string {
-  return JSON.stringify(['share', groupId, memberId])
+export function sessionTimer(context: ShareContext, member: ShareMember): TimerStart {
+  const afterMs = context.environment.settings(context.groupId).shareSessionTimeoutMs
+  return memberTimer(context, member, { purpose: 'session', afterMs })
 }
 
 function memberRecord(groupId: string, member: ShareMember): CoordinatorRecord {

@@ -2,10 +2,11 @@
  * Removes members from a streams group: when they send a permanent or temporary leave heartbeat, or when their session or rebalance
  * timeout expires.
  */
+
 import { errorCode } from '@ottla/protocol'
 import { respond, type Step, step } from '../../runtime/state-machine.ts'
-import { allTimerKeys } from '../consumer/consumer-group-context.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
+import { allTimerKeys } from '../heartbeat-group.ts'
 import { knownMember, knownStaticMember } from '../member-checks.ts'
 import type { StreamsContext } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'

@@ -3,10 +3,11 @@
  * records, stalls, and loses its uncommitted records on failover. Topics and settings change. A task has one active owner and at most one
  * owner per process, members that send heartbeats stay in the group, and the group eventually converges.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from '@ottla/base/testing/fast-check.ts'
-import { timerKey } from '../consumer/consumer-group-context.ts'
+import { timerKey } from '../heartbeat-group.ts'
 import {
   type AssignedTasks,
   GROUP,

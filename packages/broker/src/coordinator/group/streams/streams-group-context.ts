@@ -1,8 +1,8 @@
 /** The context in which a streams group handles an event, including soft state that is not in the log. */
 import type { Step, TimerStart } from '../../runtime/state-machine.ts'
-import { type Expiry, memberTimer } from '../consumer/consumer-group-context.ts'
 import type { GroupEnvironment } from '../group.ts'
 import type { StreamsSettings } from '../group-settings.ts'
+import { memberTimer, type TimerContext } from '../heartbeat-group.ts'
 import type { MemberConnections } from '../member-checks.ts'
 import type { ConfiguredTopology } from './configured-topology.ts'
 import type { StreamsGroupState } from './streams-group-state.ts'
@@ -24,13 +24,10 @@ export interface SoftState {
   readonly taskOffsets: Map<string, TaskOffsets>
 }
 
-export interface StreamsContext {
-  readonly groupId: string
+export interface StreamsContext extends TimerContext {
   readonly state: StreamsGroupState
   readonly environment: GroupEnvironment
   readonly soft: SoftState
-  /** Called when a member's timer expires. */
-  readonly expired: (expiry: Expiry, nowMs: number) => Step
 }
 
 export function settingsOf({ environment, groupId }: StreamsContext): StreamsSettings {
@@ -39,11 +36,6 @@ export function settingsOf({ environment, groupId }: StreamsContext): StreamsSet
 
 export function sessionTimer(context: StreamsContext, member: StreamsMember): TimerStart {
   return memberTimer(context, member, { purpose: 'session', afterMs: settingsOf(context).sessionTimeoutMs })
-}
-
-/** The rebalance timer, which runs while the member still has tasks to revoke. */
-export function rebalanceTimer(context: StreamsContext, member: StreamsMember): TimerStart {
-  return memberTimer(context, member, { purpose: 'rebalance', afterMs: member.rebalanceTimeoutMs })
 }
 
 /**

@@ -2,40 +2,25 @@
  * A group formed by the instances of a Kafka Streams application (KIP-1071). The coordinator holds the application's topology, requests the
  * creation of its internal topics, and assigns the tasks. `group-machine.ts` calls this class.
  */
+
 import { type CoordinatorRecord, type RecordOrigin, type Step, step } from '../../runtime/state-machine.ts'
-import type { Expiry } from '../consumer/consumer-group-context.ts'
-import { checkCommit, fetchError } from '../consumer/offset-validation.ts'
-import type { TopicWatch, TopicWatcher } from '../consumer/topic-watch.ts'
-import type {
-  CommitCheck,
-  CommitRequest,
-  CommittedTopic,
-  FetchRequest,
-  Group,
-  GroupEnvironment,
-  OffsetAging,
-} from '../group.ts'
+import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest, Group, OffsetAging } from '../group.ts'
 import type { GroupRecord } from '../group-records.ts'
+import { HeartbeatGroup, type HeartbeatGroupParts, rebalanceTimer } from '../heartbeat-group.ts'
 import { MemberConnections, withErrorResponse } from '../member-checks.ts'
+import { checkCommit, fetchError } from '../offset-validation.ts'
+import type { TopicWatcher } from '../topic-watch.ts'
 import { removeMember } from './leave-streams-group.ts'
-import { type HandleHeartbeat, rebalanceTimer, type StreamsContext, sessionTimer } from './streams-group-context.ts'
+import { type HandleHeartbeat, type StreamsContext, sessionTimer } from './streams-group-context.ts'
 import { phaseOf, StreamsGroupState } from './streams-group-state.ts'
 import type { StreamsHeartbeatCall } from './streams-heartbeat-request.ts'
 import { activeSince, type StreamsMember } from './streams-member.ts'
 import { taskCount } from './tasks.ts'
 import { readersOf } from './topology.ts'
 
-export interface StreamsGroupParts {
-  readonly groupId: string
-  readonly environment: GroupEnvironment
-  /** Notifies groups when their topics change. Owned by the state machine. */
-  readonly watch: TopicWatch
-}
-
-export class StreamsGroup implements Group, TopicWatcher {
+export class StreamsGroup extends HeartbeatGroup<StreamsMember> implements Group, TopicWatcher {
   readonly kind = 'streams'
   readonly protocolType = 'streams'
-  readonly groupId: string
   readonly #state: StreamsGroupState
   readonly #context: StreamsContext
   /** Maps each topic to the subtopology that reads it. Computed lazily, and cached until the topology changes. */
@@ -43,12 +28,9 @@ export class StreamsGroup implements Group, TopicWatcher {
   /** Wall-clock time of the last epoch bump. For a group without members, this is when the group became empty. */
   #epochSinceMs = 0
 
-  /**
-   * Creates a group that is not in the log yet. The group then either handles the heartbeat of its first member, or is loaded from the log
-   * through `apply`.
-   */
-  constructor({ groupId, environment, watch }: StreamsGroupParts) {
-    this.groupId = groupId
+  constructor(parts: HeartbeatGroupParts) {
+    super(parts)
+    const { groupId, environment, watch } = parts
     this.#state = new StreamsGroupState(groupId, (topic, isNeeded) =>
       isNeeded ? watch.watch(topic, this) : watch.unwatch(topic, this),
     )
@@ -64,20 +46,12 @@ export class StreamsGroup implements Group, TopicWatcher {
         connections: new MemberConnections(),
         taskOffsets: new Map(),
       },
-      expired: (expiry) => this.#expired(expiry),
+      expired: this.expired,
     }
   }
 
   state(): string {
     return phaseOf(this.#state)
-  }
-
-  memberCount(): number {
-    return this.#state.members.size
-  }
-
-  isEmpty(): boolean {
-    return this.#state.members.size === 0
   }
 
   /** Handles StreamsGroupHeartbeat, which a member sends to join the group, renew its session or leave. */
@@ -141,11 +115,6 @@ export class StreamsGroup implements Group, TopicWatcher {
     })
   }
 
-  /** Called when the group is unloaded. No request is pending, because every request is completed immediately. */
-  unloaded(): Step {
-    return step()
-  }
-
   verify(): void {
     this.#state.verify()
   }
@@ -154,11 +123,11 @@ export class StreamsGroup implements Group, TopicWatcher {
     this.#context.soft.configured = null
   }
 
-  /** Removes the member whose timer has expired. A rebalance timeout is ignored if the member has revoked its tasks in the meantime. */
-  #expired({ memberId, purpose, epoch }: Expiry): Step {
-    const member = this.#state.members.get(memberId)
-    if (member === undefined) return step()
-    if (purpose === 'rebalance' && (member.state !== 'unrevoked' || member.epoch !== epoch)) return step()
+  protected get members(): ReadonlyMap<string, StreamsMember> {
+    return this.#state.members
+  }
+
+  protected remove(member: StreamsMember): Step {
     return removeMember(this.#context, member)
   }
 

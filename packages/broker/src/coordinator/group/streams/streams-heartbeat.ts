@@ -2,17 +2,18 @@
  * Handles StreamsGroupHeartbeat from a joining or existing member (KIP-1071). When a member, the topology, its topics or the settings have
  * changed, the group epoch is bumped and a new target assignment is computed. The member then moves one step towards its target.
  */
+
 import { ProtocolError } from '@ottla/protocol'
 import { rejectAndStartTimers, respond, type Step, step, type TimerStart } from '../../runtime/state-machine.ts'
 import { assignTasks } from '../assignors/sticky-tasks.ts'
-import { allTimerKeys, timerKey } from '../consumer/consumer-group-context.ts'
 import { LEAVE_GROUP_STATIC_MEMBER_EPOCH } from '../consumer/consumer-member.ts'
 import type { Caller, GroupEnvironment } from '../group.ts'
+import { allTimerKeys, rebalanceTimer, timerKey } from '../heartbeat-group.ts'
 import { checkCapacity, checkEpoch, instanceInUse, knownMember, knownStaticMember } from '../member-checks.ts'
 import { type ConfiguredTopology, configuredOf } from './configured-topology.ts'
 import { leaveByHeartbeat } from './leave-streams-group.ts'
 import { reconcileTasks } from './reconcile-tasks.ts'
-import { rebalanceTimer, type StreamsContext, sessionTimer, settingsOf } from './streams-group-context.ts'
+import { type StreamsContext, sessionTimer, settingsOf } from './streams-group-context.ts'
 import { StreamsGroupDraft } from './streams-group-draft.ts'
 import type { AssignmentConfigs } from './streams-group-state.ts'
 import { isLeaving, ownedTasks, type StreamsHeartbeatCall, type StreamsRequest } from './streams-heartbeat-request.ts'

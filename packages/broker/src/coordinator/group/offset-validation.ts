@@ -1,6 +1,6 @@
 /** Checks whether a member may commit or fetch offsets for its group. */
 import type { ErrorName } from '@ottla/protocol'
-import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest } from '../group.ts'
+import type { CommitCheck, CommitRequest, CommittedTopic, FetchRequest } from './group.ts'
 
 /** A member of a consumer or a streams group. */
 export interface OffsetMember {
