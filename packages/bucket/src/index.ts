@@ -1,9 +1,11 @@
 /** The object store operations of `ottla bucket`. They do not require a running broker. */
 
 export { ATTACHMENT, formatAttachment, ObjectStoreProblem } from '@ottla/config'
+export { parsePosition } from '@ottla/storage/remote'
 export { type BucketAccess, BucketError } from './access.ts'
 export { isPlaceholder } from './added-segments.ts'
 export { type AttachedPartition, attachedPartition, unattachedRange } from './attached-partition.ts'
+export { claimBucket } from './claim.ts'
 export { type PartitionFolder, readPartition, readPartitions } from './partition-folder.ts'
 export { type QuarantinedObject, quarantinedIn, quarantinedRecords } from './quarantined-objects.ts'
 export { discardFrom, needsRebuild, rebuildManifest } from './rebuild.ts'

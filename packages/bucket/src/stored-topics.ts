@@ -1,5 +1,5 @@
 /** Lists the clusters and topics in an object store. */
-import { foldersIn, LEASE_PREFIX, readDescriptor, type TopicDescriptor } from '@ottla/storage/remote'
+import { foldersIn, OWNER_PREFIX, readDescriptor, type TopicDescriptor } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
 
 export interface StoredTopic {
@@ -29,11 +29,11 @@ export async function listClusters(access: BucketAccess): Promise<string[]> {
 }
 
 /**
- * Whether the cluster's brokers use this store as their `object.store`. This is detected by the lease that they write within seconds of
+ * Whether the cluster's brokers use this store as their `object.store`. This is detected by the owner object that they write within seconds of
  * startup.
  */
 export async function isUsedBy({ store, signal }: BucketAccess, clusterId: string): Promise<boolean> {
-  const key = LEASE_PREFIX + clusterId
+  const key = OWNER_PREFIX + clusterId
   return (await store.list(key, { signal })).some((one) => one.key === key)
 }
 

@@ -24,6 +24,10 @@ const REBUILD_HELP = `
 Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Brokers never do this themselves: they log
 "tiering.stopped" with the command to run, and resume within a minute after it. Use --discard-from only if that message names it.`
 
+const CLAIM_HELP = `
+A cluster that was restored from a backup changes nothing in the bucket, because it might be a test clone. It logs this command with its
+options. Stop the original cluster first, and check the restored retention settings, which then apply to all records in the bucket.`
+
 const ATTACH_HELP = `
 STORE is the new cluster's object store. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
 settings and offsets. The old objects are only read. After an interruption, run the same command again to resume.
@@ -59,6 +63,19 @@ export function addBucket(program: Command, run: Runner): void {
     .addHelpText('after', REBUILD_HELP)
     .action((store, options) =>
       run(async (context) => (await import('./commands/bucket-rebuild.ts')).rebuild(context, store, options)),
+    )
+  bucket
+    .command('claim <store>')
+    .description('let a cluster that was restored from a backup write to its bucket; needs no broker')
+    .requiredOption('--cluster <id>', 'the id of the cluster')
+    .option(
+      '--position <position>',
+      "the restored cluster's metadata position; omit it below level 5 of ottla.metadata",
+    )
+    .option('--json', 'print JSON')
+    .addHelpText('after', `${CLAIM_HELP}\n${STORE_HELP}`)
+    .action((store, options) =>
+      run(async (context) => (await import('./commands/bucket-claim.ts')).claim(context, store, options)),
     )
   offline('quarantine', 'list the objects that are not referenced by any manifest').action((store, options) =>
     run(async (context) => (await inspection()).quarantine(context, store, options)),

@@ -178,7 +178,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'remote.log.manager.fetch.quota.window.size.seconds':
     'The duration of a sample window for the limit on reads from the object store.',
   'remote.log.manager.task.interval.ms':
-    'How often the broker checks for segments to upload or delete. The lease of the object store is renewed at the same interval, limited to between 1 and 30 seconds.',
+    'How often the broker checks for segments to upload or delete. The owner object in the bucket is renewed at the same interval, limited to between 1 and 30 seconds.',
   'remote.log.reader.max.pending.tasks': 'The maximum number of queued reads from the object store.',
   'remote.log.reader.threads': 'The maximum number of concurrent reads from the object store.',
   'remote.log.storage.system.enable': 'Enables tiered storage. Requires object.store.',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { passQuarantine } from '@ottla/broker/testing/internals.ts'
+import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
 import { electLeaders } from '@ottla/client/admin'
 import { endOffsetOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -19,7 +19,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   }
   const endQuarantine = async (): Promise<void> => {
     await cluster.time.run(40_000)
-    await cluster.time.until(passQuarantine(cluster.objects))
+    cluster.time.jumpWall(QUARANTINE_MS)
     await cluster.time.run(20_000)
   }
   await fixture.put(4)

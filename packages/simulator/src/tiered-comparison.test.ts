@@ -30,6 +30,7 @@ async function electWithUncommittedTail({ cluster, client, put, held, state }: F
   await time.run(5000)
   await cluster.stopBroker(3)
   await cluster.startBroker(2)
+  await time.run(3000)
   electLeaders(client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
   await time.untilTrue(() => state().leader === 2)
   await time.run(10_000)
@@ -126,7 +127,7 @@ test('a follower does not read remote segments while the manifest ends within it
 })
 
 for (const how of ['restart', 'crash']) {
-  test(`after a ${how}, a sole replica waits for the end of an object store outage, but not for the lease`, async () => {
+  test(`after a ${how}, a sole replica waits for the end of an object store outage`, async () => {
     await using w = await tieredFixture({
       replicas: [2],
       configs: { 'local.retention.bytes': '-2' },
@@ -146,7 +147,8 @@ for (const how of ['restart', 'crash']) {
     await cluster.time.run(20_000)
     assert.equal(w.held(2).appendError, 'NOT_LEADER_OR_FOLLOWER')
     cluster.objects.isDown = false
-    await cluster.time.run(7000)
+    // A request that the outage has swallowed ends with its timeout.
+    await cluster.time.run(31_000)
     assert.equal(w.held(2).highWatermark, 6)
     assert.deepEqual(await w.read(), numbers(6))
     await w.put(1)

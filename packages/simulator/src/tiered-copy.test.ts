@@ -1,8 +1,9 @@
 /** Tests a clone of a cluster that runs alongside the original and uses the same object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deleteRecords, deleteTopics } from '@ottla/client/admin'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { deleteRecords, deleteTopics, incrementalAlterConfigs } from '@ottla/client/admin'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { OWNER_PREFIX } from '@ottla/storage/remote'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
@@ -16,11 +17,7 @@ for (const isDiskless of [false, true]) {
     })
     const { cluster } = w
     const { time } = cluster
-    // The takeover of the clone's recovering leader changes only the manifest's first line, which has the leader epoch.
-    const objects = async () =>
-      [...(await new Bucket(cluster).copy())]
-        .filter(([key]) => !key.startsWith('leases/'))
-        .map(([key, content]) => [key, key.endsWith(MANIFEST_NAME) ? content.subarray(content.indexOf('\n')) : content])
+    const objects = async () => [...(await new Bucket(cluster).copy())].filter(([key]) => !key.startsWith(OWNER_PREFIX))
     await w.put(4)
     const copy = cluster.copy('copy')
     await w.put(6)
@@ -38,19 +35,61 @@ for (const isDiskless of [false, true]) {
     await time.until(client[Symbol.asyncDispose]())
     await copy[Symbol.asyncDispose]()
     assert.deepEqual(await objects(), before)
-    assert.ok(copy.logger(1).lines.some(({ message }) => message.startsWith('Another running cluster')))
+    assert.ok(copy.logger(1).lines.some(({ message }) => message.startsWith('The bucket belongs to a newer copy')))
     await w.put(2)
     assert.deepEqual(await w.read(), numbers(12))
   })
 }
 
-test('after a clean shutdown of all brokers, uploads do not wait for the lease to expire', async () => {
+test('a backup of an idle cluster does not take the bucket, even while the original is stopped, until it is claimed', async () => {
+  await using w = await tieredFixture({ replicas: [1] })
+  const { cluster } = w
+  await w.put(4)
+  await cluster.time.run(20_000)
+  const copy = cluster.copy('copy')
+  await cluster.time.run(3000)
+  for (const id of cluster.ids) cluster.crashBroker(id, { power: false })
+  for (const id of copy.ids) await copy.startBroker(id)
+  const client = await copy.client()
+  await cluster.time.run(100_000)
+  await cluster.time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
+  await cluster.time.run(10_000)
+  assert.deepEqual(await w.objects(), [0, 1, 2])
+  assert.equal(await new Bucket(copy).claim(), true)
+  await cluster.time.run(10_000)
+  assert.deepEqual(await w.objects(), [2])
+  await cluster.time.until(client[Symbol.asyncDispose]())
+  await copy[Symbol.asyncDispose]()
+})
+
+test('restored retention settings delete no uploaded records before the bucket is claimed', async () => {
+  await using w = await tieredFixture({ replicas: [1], configs: { 'retention.ms': '60000' } })
+  const { cluster } = w
+  const copy = cluster.copy('copy')
+  const changes = [{ name: 'retention.ms', operation: 'set', value: '-1' }] as const
+  const keepForever = [{ resource: { type: 'topic', name: TOPIC }, changes }] as const
+  await cluster.time.until(incrementalAlterConfigs(w.client, keepForever))
+  await w.put(4)
+  await cluster.time.run(100_000)
+  for (const id of cluster.ids) cluster.crashBroker(id, { power: false })
+  for (const id of copy.ids) await copy.startBroker(id)
+  const client = await copy.client()
+  await cluster.time.run(30_000)
+  await cluster.time.until(incrementalAlterConfigs(client, keepForever))
+  assert.equal(await new Bucket(copy).claim(), true)
+  await cluster.time.run(30_000)
+  assert.equal((await cluster.time.until(readValues(client, TOPIC))).length, 3)
+  await cluster.time.until(client[Symbol.asyncDispose]())
+  await copy[Symbol.asyncDispose]()
+})
+
+test('after a crash of all brokers, uploads resume at once', async () => {
   await using w = await tieredFixture({ replicas: [1], settings: { 'remote.log.manager.task.interval.ms': '30000' } })
   const { cluster } = w
   await w.put(3)
   await cluster.time.run(31_000)
   await w.put(2)
-  for (const id of cluster.ids) await cluster.stopBroker(id)
+  for (const id of cluster.ids) cluster.crashBroker(id, { power: false })
   for (const id of cluster.ids) await cluster.startBroker(id)
   await cluster.time.run(5000)
   assert.deepEqual(await w.objects(), [0, 1, 2, 3])

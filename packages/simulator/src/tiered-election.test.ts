@@ -257,5 +257,6 @@ test('no replica joins the ISR of a recovering leader', async () => {
   const send = await sender(w, 3)
   await cluster.stopBroker(2)
   assert.equal(await time.until(send()), 9)
+  await time.untilTrue(() => w.held(3).highWatermark === 10)
   assert.deepEqual(await w.read(), [...numbers(9), 'value'])
 })

@@ -95,6 +95,7 @@ for (const replicas of [[2], [2, 3]]) {
       restoreMetadata()
       await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
       await time.run(15_000)
+      await w.claim()
       await configure(w, TIERED)
     }
     await restoreAndEnable()

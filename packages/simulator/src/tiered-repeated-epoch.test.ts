@@ -15,7 +15,7 @@ type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 const OLD_COUNT = 6
 
 /** Backs up the cluster with two records, and returns the function that restores it. */
-async function backUp({ cluster, put }: Fixture): Promise<() => Promise<void>> {
+async function backUp({ cluster, put, claim }: Fixture): Promise<() => Promise<void>> {
   await put(2)
   await cluster.time.run(3000)
   const disks = new Map(cluster.ids.map((id) => [id, copyOf(cluster.disk(id), DATA_DIRECTORY)]))
@@ -29,6 +29,7 @@ async function backUp({ cluster, put }: Fixture): Promise<() => Promise<void>> {
     restoreMetadata()
     await cluster.time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
     await cluster.time.run(15_000)
+    await claim()
   }
 }
 

@@ -205,6 +205,7 @@ test('a leader restored from a pre-tiering backup keeps its new records when tie
     }
     restoreMetadata()
     await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
+    await w.claim()
     await w.put(3, name)
     await time.until(incrementalAlterConfigs(w.client, [{ resource: { type: 'topic', name: TOPIC }, changes }]))
     await time.run(120_000)
@@ -286,6 +287,8 @@ test('a new replica refetches the log start offset after its log is reopened, ev
   await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
   await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
   await time.untilTrue(() => w.held(2)?.logEndOffset === 7)
+  await time.untilTrue(() => w.state().isr.length === 2)
+  await w.put(1)
   // The follower sends no fetch while its only partition is offline, so the partition stays in the leader's fetch session.
   const failed = w.held(2)
   cluster.disk(2).failNext({ operation: 'open', code: 'EMFILE' })

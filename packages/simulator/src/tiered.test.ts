@@ -121,6 +121,7 @@ test('a cluster restored from a backup appends after the uploaded records, even 
   for (const id of cluster.ids) await cluster.startBroker(id)
   await w.put(1)
   cluster.objects.latencyMs.get = 0
+  await w.claim()
   await cluster.time.untilTrue(() => w.state().isr.length === 3)
   assert.deepEqual(await w.read(), [...numbers(9), '10'])
 })

@@ -1,6 +1,6 @@
 /** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
 import assert from 'node:assert/strict'
-import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { openClient } from '@ottla/client'
@@ -13,7 +13,7 @@ import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
 function startOn(objects: string, dataDir: string, more: readonly string[] = []): Promise<BrokerProcess> {
-  mkdirSync(objects)
+  mkdirSync(objects, { recursive: true })
   const settings = [
     'remote.log.storage.system.enable=true',
     `object.store=file://${objects}`,
@@ -174,4 +174,34 @@ test('retrying bucket attach restores the start offset of an empty partition, an
   writeFileSync(origin, content)
   await ottla(attach)
   assert.equal(existsSync(`${dirname(origin)}/0`), false)
+})
+
+test('a restored broker uploads nothing until the command in its log has claimed the bucket', async () => {
+  using directory = new TempDirectory('bucket')
+  const [objects, offline] = [directory.of('old'), ottlaAt(null)]
+  await fill(directory)
+  cpSync(directory.of('old-data'), directory.of('backup'), { recursive: true, preserveTimestamps: true })
+  const owner = (): string => readFileSync(globSync(`${objects}/leases/*`)[0]!, 'utf8')
+  const before = owner()
+  {
+    await using _original = await startOn(objects, directory.of('old-data'))
+    await waitUntil('a renewal', async () => (owner() === before ? { missing: 'renewal' } : { found: true }))
+  }
+  await using restored = await startOn(objects, directory.of('backup'))
+  const options = await waitUntil('the remedy', async () => {
+    const [, found] =
+      /ottla bucket claim STORE (--cluster [\w-]+ --position [\w:-]+)/.exec(restored.logLines.join()) ?? []
+    return found === undefined ? { missing: 'remedy' } : { found: found.split(' ') }
+  })
+  await using client = await openClient({ bootstrap: restored.bootstrap })
+  await using producer = new Producer(client)
+  await producer.send('orders', { value: '5'.padEnd(600_000) })
+  const segments = (): number => globSync(`${objects}/*/*/0/*.segment`).length
+  assert.equal(segments(), 4)
+  const claim = ['bucket', 'claim', `file://${objects}`]
+  assert.match(await offline([...claim, '--cluster', 'other'], { code: 1 }), /has never written/)
+  await offline([...claim, ...options.slice(0, 3), '17'], { code: 2 })
+  assert.match(await offline([...claim, ...options]), /^Claimed/)
+  await waitUntil('the upload', async () => (segments() === 5 ? { found: true } : { missing: 'segment' }))
+  assert.equal((await readValues(client, 'orders')).length, 6)
 })

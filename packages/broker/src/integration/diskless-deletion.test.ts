@@ -5,8 +5,8 @@ import { ObjectStoreError } from '@ottla/base/objects'
 import { MemoryStore } from '@ottla/metadata/memory'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
+import { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 import { batchOf, fetchOne, produceError } from '../testing/broker-fixture.ts'
-import { passQuarantine } from '../testing/diskless-quarantine.ts'
 import { openTieredBroker, type TieredBroker } from '../testing/tiered-broker.ts'
 
 const MERGE_MS = 10_000
@@ -53,7 +53,7 @@ for (const [when, waitMs] of Object.entries({ before: 0, during: MERGE_MS * 0.8 
     await produce(opened, 'other')
     await fixture.time.run(5 * MERGE_MS)
     assert.deepEqual(await sharedKeys(opened), unmerged)
-    await passQuarantine(fixture.objects)
+    fixture.time.jumpWall(QUARANTINE_MS)
     await fixture.time.run(2 * MERGE_MS)
     assert.deepEqual(await sharedKeys(opened), [])
   })

@@ -1,9 +1,8 @@
-/** Tests diskless topics whose merges are slow or fail, and the clock of their quarantine. */
+/** Tests diskless topics whose merges are slow or fail. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ObjectStoreError } from '@ottla/base/objects'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 import { type BrokerFixture, batchOf, produceError } from '../testing/broker-fixture.ts'
 import { openTieredBroker } from '../testing/tiered-broker.ts'
 
@@ -68,18 +67,6 @@ test('the producers of a partition that cannot be merged are throttled, then rej
   failing.mock.restore()
   await time.run(60_000)
   assert.equal(await produce(), 'accepted')
-})
-
-test('a jump of the clock does not end the quarantine of diskless objects', async () => {
-  const opened = await openTieredBroker({ configs: DISKLESS, settings: SHORT_MERGES, allowsDelay: true })
-  const { time } = opened.fixture
-  await time.until(produceError(opened.client, batchOf()))
-  await using fixture = await opened.fixture.restart()
-  await time.run(60_000)
-  assert.ok(fixture.logger.lines.some(({ fields }) => fields['event'] === 'diskless.previous-objects-quarantined'))
-  time.jumpWall(QUARANTINE_MS)
-  await time.run(60_000)
-  assert.equal(await sharedObjects(fixture), 1)
 })
 
 test('a partition that cannot be merged keeps only the shared objects that it references', async () => {

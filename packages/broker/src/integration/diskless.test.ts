@@ -7,9 +7,9 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { batchAttributes, batchBaseOffset, batchesIn, checkCrc, recordsOf, sealCrc } from '@ottla/protocol/records'
 import { CACHE_PREFIX } from '@ottla/storage/diskless'
 import { verifyPath } from '@ottla/storage/inspection'
+import { QUARANTINE_MS } from '../partition/diskless/object-sweep.ts'
 import type { Partition } from '../partition/partition.ts'
 import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
-import { passQuarantine } from '../testing/diskless-quarantine.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import { alterBrokers, alterTopic, openTieredBroker, type TieredBroker } from '../testing/tiered-broker.ts'
 
@@ -117,7 +117,7 @@ test('unreferenced diskless objects are deleted, but only after a grace period i
   assert.equal(await count(), 2)
   await fixture.time.run(2_000_000)
   assert.equal(await count(), 1)
-  await passQuarantine(fixture.objects)
+  fixture.time.jumpWall(QUARANTINE_MS)
   await fixture.time.run(700_000)
   assert.equal(await count(), 0)
   assert.deepEqual(await readAll({ fixture, client }), ['a', 'b'])

@@ -162,8 +162,8 @@ export async function assemble(
   const confirm = (): Promise<boolean> => confirmSession(brokerId, { store, watcher, session })
   const logs: Logs = makeLogs(basis, {
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
-    previousIncarnation: () => previousIncarnation,
     isController: () => controller.isActive,
+    advanceHistory: () => controller.advanceHistory(),
     session: { isLive: () => session.isLive, confirm },
     queryLeaders: async (places, which) => {
       const byTopic = Map.groupBy(places, ({ topicId }) => topicId)
@@ -197,7 +197,6 @@ export async function assemble(
   const watcher = await lifetime.open(openWatcher(basis))
   // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
   lifetime.parts.defer(() => partitions.stopDeleting())
-  const previousIncarnation: string | undefined = watcher.image.brokers.get(brokerId)?.incarnation
   const controller = lifetime.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
   const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => lifetime.isStopping })
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
@@ -257,13 +256,13 @@ function makeLogs(
   { ports, lifetime, storage, brokerId, incarnation, config, image }: CommonParts,
   {
     makeRemoteStorage,
-    previousIncarnation,
     isController,
+    advanceHistory,
     session,
     queryLeaders,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<ObjectRemoteStorageOptions, 'previousIncarnation' | 'isController' | 'session' | 'queryLeaders'> & {
+    Pick<ObjectRemoteStorageOptions, 'isController' | 'advanceHistory' | 'session' | 'queryLeaders'> & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -311,8 +310,8 @@ function makeLogs(
       config,
       image,
       incarnation,
-      previousIncarnation,
       isController,
+      advanceHistory,
       session,
       queryLeaders,
       partitions: () => partitions.all(),

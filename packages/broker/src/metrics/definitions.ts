@@ -195,7 +195,9 @@ const SHARE_GROUPS = {
 }
 
 const OBJECT_STORE = {
-  ottla_remote_lease_held: gauge('1 if this broker holds the lease for object store uploads and deletions.'),
+  ottla_remote_lease_held: gauge(
+    '1 if this broker may upload and delete objects, because its cluster owns the bucket.',
+  ),
   ottla_remote_bytes_total: counter('Bytes uploaded and fetched (RemoteCopyBytesPerSec, RemoteFetchBytesPerSec).', {
     ...TOPIC,
     operation: 'copy, fetch',

@@ -21,7 +21,7 @@ import type { ObjectRemoteStorage } from '../partition/remote-storage.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { ClientTelemetry } from '../telemetry/client-telemetry.ts'
 import { metric, metricHead } from './definitions.ts'
-import { disklessMetrics, leaseMetrics, remoteMetrics } from './remote-metrics.ts'
+import { disklessMetrics, ownerMetrics, remoteMetrics } from './remote-metrics.ts'
 
 export interface MetricSources {
   readonly requests: RequestDispatcher
@@ -32,7 +32,7 @@ export interface MetricSources {
     readonly outcomes: Readonly<Record<'logins' | 'refusedLogins' | 'refused', Counter>>
   }
   readonly fetchSessions: FetchSessions
-  readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects' | 'holdsLease'> | null
+  readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects' | 'ownsBucket'> | null
   readonly groups: GroupCoordinator
   readonly mirrors: () => Iterable<DescribedMirror>
   readonly health: TaskHealth
@@ -111,7 +111,7 @@ export function metricsText(sources: MetricSources): string {
     telemetryMetrics(sources.late.clientTelemetry.made),
     diskMetrics(partitions, sources.isCordoned),
     remoteMetrics(partitions.all()),
-    leaseMetrics(sources.remoteStorage),
+    ownerMetrics(sources.remoteStorage),
     disklessMetrics(sources.remoteStorage?.sharedObjects ?? null),
   ].join('')
 }

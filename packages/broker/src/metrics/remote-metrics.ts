@@ -10,10 +10,10 @@ type StatName = keyof RemoteMetrics
 
 type SharedObjects = ObjectRemoteStorage['sharedObjects']
 
-/** Formats the object store lease metrics. Returns an empty string if the broker has no object store. */
-export function leaseMetrics(storage: Pick<ObjectRemoteStorage, 'holdsLease'> | null): string {
+/** Formats the metric of the bucket's ownership. Returns an empty string if the broker has no object store. */
+export function ownerMetrics(storage: Pick<ObjectRemoteStorage, 'ownsBucket'> | null): string {
   if (storage === null) return ''
-  return metric('ottla_remote_lease_held', storage.holdsLease ? 1 : 0)
+  return metric('ottla_remote_lease_held', storage.ownsBucket ? 1 : 0)
 }
 
 /** Formats the metrics of diskless topics. Returns an empty string if the broker has no object store. */

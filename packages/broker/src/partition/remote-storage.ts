@@ -4,7 +4,7 @@
  *
  * A broker without `remote.log.storage.system.enable` does not load this file.
  */
-import { deferred, Gauge } from '@ottla/base'
+import { Gauge } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
 import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
@@ -13,13 +13,13 @@ import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
+import { BucketOwnership, type BucketOwnershipOptions } from './remote/bucket-ownership.ts'
 import { DeletedTopics } from './remote/deleted-topics.ts'
 import { RemoteDownloads } from './remote/remote-downloads.ts'
 import { RemoteLog } from './remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
-import { StoreLease, type StoreLeaseOptions } from './remote/store-lease.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { TopicFolders } from './remote/topic-folders.ts'
 import { ReplicationQuota } from './throttle/replication-quota.ts'
@@ -30,6 +30,7 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   /** The size of the read cache, and also the memory limit for records that wait for upload. */
   readonly cacheBytesMax: number
   readonly partitions: () => Iterable<TieredPartition>
+  readonly advanceHistory: BucketOwnershipOptions['advanceHistory']
   /** Deletes records in the same way as a DeleteRecords request. */
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
 }
@@ -42,9 +43,7 @@ const RECOVERY_RETRY_MS = 3000
 const SWEEP_INTERVAL_MS = 600_000
 /** Incomplete multipart uploads are removed after this time, which is longer than any upload takes. */
 const UPLOAD_MS_MAX = 24 * 3_600_000
-const LEASE_WARNING_INTERVAL_MS = 600_000
-/** How long a shutdown waits for the object store lease to be released. */
-const RELEASE_TIMEOUT_MS = 3000
+const RENEWAL_WARNING_INTERVAL_MS = 600_000
 
 interface Work {
   readonly partition: TieredPartition
@@ -83,9 +82,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #deletedTopics: DeletedTopics
   readonly #catalog: TopicCatalog
   readonly #folders = new TopicFolders()
-  /** Whether the lease was held at the last call of `poll`. */
-  #heldLease = false
-  #leaseWarnedMs = Number.NEGATIVE_INFINITY
+  /** Whether this process owned the bucket at the last call of `poll`. */
+  #wasOwner = false
+  #renewalWarnedMs = Number.NEGATIVE_INFINITY
   #takeovers = 0
   #uploadTurns = 0
   #isSweeping = false
@@ -110,11 +109,12 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       waitingMax: config().int('remote.log.reader.max.pending.tasks'),
     })
     const stored = (key: string, parts: readonly Buffer[]): void => chunks.keep(key, parts)
-    const session = { ...options.session, isLive: () => this.holdsLease && options.session.isLive() }
+    const session = { ...options.session, isLive: () => this.ownsBucket && options.session.isLive() }
     this.#shared = new SharedObjects({ ...options, store: this.#store, stored, session })
     this.#parts = {
       ...options,
       store: this.#store,
+      isForeign: () => this.#store.ownership.isForeign,
       claimStore: this.#store.withoutWaiting,
       chunks,
       readBlocks,
@@ -159,9 +159,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     return this.#folders.topicIn(image(), folder) !== undefined
   }
 
-  /** See store-lease.ts. */
-  get holdsLease(): boolean {
-    return this.#store.lease.isHeld
+  /** See bucket-ownership.ts. */
+  get ownsBucket(): boolean {
+    return this.#store.ownership.isOwner
   }
 
   get sharedObjects(): SharedObjects['stats'] {
@@ -193,9 +193,9 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   poll(): void {
     const { clock, partitions, isController, probes } = this.#options
     this.#configure()
-    this.#track(this.#refreshLease())
-    const hasAcquired = this.holdsLease && !this.#heldLease
-    this.#heldLease = this.holdsLease
+    this.#track(this.#refreshOwnership())
+    const hasAcquired = this.ownsBucket && !this.#wasOwner
+    this.#wasOwner = this.ownsBucket
     const nowMs = clock.monotonicMs()
     const due: Work[] = []
     for (const partition of partitions()) {
@@ -218,41 +218,28 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#beginNext()
     this.#takeOverNext()
     this.#track(this.#shared.sweepIfDue())
-    if (this.holdsLease) this.#track(this.#catalog.syncIfDue())
+    if (this.ownsBucket) this.#track(this.#catalog.syncIfDue())
     const sweepIntervalMs = probes?.knob('remote.deleted-topic-delay-ms') ?? SWEEP_INTERVAL_MS
     const isDue = !this.#isSweeping && nowMs - this.#sweptMs >= sweepIntervalMs
-    if (isDue && isController() && this.holdsLease) this.#track(this.#sweep())
+    if (isDue && isController() && this.ownsBucket) this.#track(this.#sweep())
   }
 
-  async #refreshLease(): Promise<void> {
+  async #refreshOwnership(): Promise<void> {
     const { clock, logger } = this.#options
     try {
-      await this.#store.lease.refreshIfDue()
+      await this.#store.ownership.refreshIfDue()
     } catch (error) {
-      if (this.#isOver || clock.monotonicMs() - this.#leaseWarnedMs < LEASE_WARNING_INTERVAL_MS) return
-      this.#leaseWarnedMs = clock.monotonicMs()
-      logger.warn('Cannot renew the lease on the object store; retrying. If this persists, check the store', {
-        event: 'object-store-lease.renewal-failed',
-        ...taskFields('object-store'),
-        error,
-      })
+      if (this.#isOver || clock.monotonicMs() - this.#renewalWarnedMs < RENEWAL_WARNING_INTERVAL_MS) return
+      this.#renewalWarnedMs = clock.monotonicMs()
+      logger.warn(
+        'Cannot read or renew the owner object in the object store; retrying. If this persists, check the store',
+        {
+          event: 'object-store-lease.renewal-failed',
+          ...taskFields('object-store'),
+          error,
+        },
+      )
     }
-  }
-
-  /** Resolves within `RELEASE_TIMEOUT_MS`. */
-  async #releaseLease(): Promise<void> {
-    const { timers, logger } = this.#options
-    const timedOut = deferred<void>()
-    const timer = timers.after(RELEASE_TIMEOUT_MS, timedOut.resolve)
-    const releasing = this.#store.lease.release().catch((error: unknown) => {
-      logger.info('Cannot release the object store lease; the next startup will wait for the lease to expire', {
-        event: 'object-store-lease.release-failed',
-        error,
-      })
-    })
-    this.#track(releasing)
-    await Promise.race([releasing, timedOut.promise])
-    timer.cancel()
   }
 
   async #runSoon(partition: TieredPartition): Promise<void> {
@@ -395,53 +382,53 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#isOver = true
     this.#timer?.cancel()
     this.#parts.downloads[Symbol.dispose]()
-    await Promise.all([this.#shared.finish(), this.#releaseLease()])
+    await this.#shared.finish()
     await this.#store[Symbol.asyncDispose]()
     await this.#shared[Symbol.asyncDispose]()
     await Promise.all(this.#running)
   }
 }
 
-type FencedStoreOptions = HedgedRequestsOptions & Omit<StoreLeaseOptions, 'store'>
+type FencedStoreOptions = HedgedRequestsOptions & Omit<BucketOwnershipOptions, 'store'>
 
-/** The object store of a broker. Every mutating request passes through this wrapper, and requires the lease (store-lease.ts). */
+/** The object store of a broker. Every mutating request passes through this wrapper, and requires ownership (bucket-ownership.ts). */
 class FencedStore extends TimedStore {
-  readonly lease: StoreLease
-  /** Its writes do not wait for the lease, but fail if another cluster is known to hold it. */
-  readonly withoutWaiting: StoreLeaseOptions['store']
+  readonly ownership: BucketOwnership
+  /** Its writes fail only if the bucket is known to belong to another history. */
+  readonly withoutWaiting: BucketOwnershipOptions['store']
   readonly #image: FencedStoreOptions['image']
 
   constructor(store: ObjectStore, options: FencedStoreOptions) {
     super(store, options)
     this.#image = options.image
-    const unfenced: StoreLeaseOptions['store'] = {
+    const unfenced: BucketOwnershipOptions['store'] = {
       get: (key, range) => super.get(key, range),
       put: (key, source, condition) => super.put(key, source, condition),
     }
-    this.lease = new StoreLease({ ...options, store: unfenced })
+    this.ownership = new BucketOwnership({ ...options, store: unfenced })
     this.withoutWaiting = {
       get: (key, range) => this.get(key, range),
       put: async (key, source, condition) => {
-        this.lease.assertNotInUse()
+        await this.ownership.assertOwner({ mayBeWaiting: true })
         return await unfenced.put(key, source, condition)
       },
     }
   }
 
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
-    // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not wait for the lease.
-    if (key.startsWith(objectPrefix(this.#image().clusterId))) this.lease.assertNotInUse()
-    else if (!this.lease.isHeld) await this.lease.assertHeld()
+    // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not wait.
+    if (key.startsWith(objectPrefix(this.#image().clusterId))) this.ownership.assertNotForeign()
+    else if (!this.ownership.isOwner) await this.ownership.assertOwner()
     return await super.put(key, source, options)
   }
 
   override async delete(keys: readonly string[]): Promise<void> {
-    if (!this.lease.isHeld) await this.lease.assertHeld()
+    if (!this.ownership.isOwner) await this.ownership.assertOwner()
     await super.delete(keys)
   }
 
   override async removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
-    if (!this.lease.isHeld) await this.lease.assertHeld()
+    if (!this.ownership.isOwner) await this.ownership.assertOwner()
     await super.removeUploads(options)
   }
 }

@@ -116,6 +116,7 @@ export class ReplicaPair {
       ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
       ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },
       claimStore: store,
+      isForeign: () => false,
       random: seededRandom(++this.#serial),
       clusterId: () => 'cluster',
       hasTierIds: () => false,

@@ -40,6 +40,7 @@ export async function leader(
   const parts: RemoteParts = {
     ...{ store, clock, timers, logger, readBlocks, chunks },
     claimStore: store,
+    isForeign: () => false,
     random: seededRandom(leaderEpoch),
     clusterId: () => 'cluster',
     hasTierIds: () => true,

@@ -67,7 +67,7 @@ type Copied = Pick<RecoveredPartition, 'startOffset' | 'endOffset' | 'lost'> & {
 
 const POLL_MS = 250
 /** The maximum number of attempts to read the object store lease, which recently started brokers may not have written yet. */
-const LEASE_POLLS_MAX = 20
+const OWNER_POLLS_MAX = 20
 /** How long to wait until the partitions are served. This includes the time that a leader waits for the lease on the object store. */
 const SERVING_TIMEOUT_MS = 120_000
 /**
@@ -103,7 +103,7 @@ export async function attachAll(attachments: readonly Attachment[], options: Att
 /** Throws unless the target is this cluster's object store. With a different store, the topics would be created without records. */
 async function assertSameStore({ target, clusterId }: AttachmentOptions): Promise<void> {
   for (let attempt = 1; !(await isUsedBy(target, clusterId)); attempt++) {
-    if (attempt === LEASE_POLLS_MAX) {
+    if (attempt === OWNER_POLLS_MAX) {
       throw new CommandError(
         `Cluster ${clusterId} has never written to this object store. Pass this cluster's object.store value, and specify the store of the lost cluster with --from. Nothing was changed`,
       )

@@ -928,8 +928,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: OBJECT_SWEEP,
-        from: 'this.#sweep({ ...one, others, retained,',
-        to: 'this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber }, others, retained: waiting.size === 0 ? [] : retained,',
+        from: 'if (isWhole) quarantined.push(...(await this.#sweep(one, round)))',
+        to: 'if (isWhole) quarantined.push(...(await this.#sweep({ ...one, own: one.own && { ...one.own, belowNumber: this.#options.writer()!.completedNumber } }, round)))',
       },
     ],
   },

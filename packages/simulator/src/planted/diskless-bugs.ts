@@ -3,7 +3,7 @@ import type { Edit, PlantedBug } from './plant.ts'
 
 const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
 
-const NO_QUARANTINE: Edit = { file: SWEEP, from: 'entry.elapsedSeconds * 1000 >= this.#quarantineMs', to: 'true' }
+const NO_QUARANTINE: Edit = { file: SWEEP, from: 'clock.wallMs() - modifiedMs >= quarantineMs', to: 'true' }
 
 export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
@@ -23,13 +23,13 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   {
     name: 'old-process-sweeps-successor',
     focus: 'sweeps',
-    what: 'A replaced process sweeps without a session or lease, and mistakes its successor for an earlier writer',
+    what: 'A replaced process sweeps without a session or ownership, and mistakes its successor for an earlier writer',
     edits: [
       NO_QUARANTINE,
       {
-        file: 'broker/src/partition/remote/store-lease.ts',
-        from: "return this.#state === 'held'",
-        to: 'return this.#wasHeld',
+        file: 'broker/src/partition/remote/bucket-ownership.ts',
+        from: "return this.#standing === 'owner'",
+        to: 'return this.#standing !== null',
       },
       {
         file: SWEEP,
@@ -66,7 +66,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     name: 'overdue-sweep-deletes-unmerged',
     focus: 'packages/broker/src/partition/diskless/object-sweep.test.ts',
     what: 'An overdue sweep round deletes the objects of the partitions that it was still waiting for',
-    edits: [{ file: SWEEP, from: 'waiting.has(key) ? 0 : ', to: '' }],
+    edits: [{ file: SWEEP, from: 'round.waiting.has(key) ? 0 : ', to: '' }],
   },
   {
     name: 'merge-never-ends',

@@ -4,7 +4,7 @@ import type { Edit, PlantedBug } from './plant.ts'
 const REMOTE_LOG = 'broker/src/partition/remote/remote-log.ts'
 const TAKEOVER = 'broker/src/partition/remote/takeover.ts'
 const COMPLETENESS = 'broker/src/partition/leader/completeness.ts'
-const STORE_LEASE = 'broker/src/partition/remote/store-lease.ts'
+const OWNERSHIP = 'broker/src/partition/remote/bucket-ownership.ts'
 const UPLOADER = 'broker/src/partition/remote/segment-uploader.ts'
 
 const COPY_AFTER_GAP: Edit = { file: UPLOADER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
@@ -13,7 +13,7 @@ const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordS
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'restored-leader-serves-at-once',
-    focus: 'packages/simulator/src/tiered-stale-leader.test.ts',
+    focus: 'tiered',
     what: 'A leader restored from a backup is not recovering, and reuses the offsets of uploaded records',
     edits: [{ file: COMPLETENESS, from: 'this.#isComplete = isNew', to: 'this.#isComplete = true' }],
   },
@@ -56,8 +56,16 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'copy-takes-over-bucket',
     focus: 'tiered',
-    what: 'A clone of the cluster acquires the lease although the original renews it',
-    edits: [{ file: STORE_LEASE, from: 'return lease === null || (unchangedMs', to: 'return true || (unchangedMs' }],
+    what: 'A clone of the cluster takes the owner object although its history lacks the position there',
+    edits: [
+      { file: OWNERSHIP, from: "found.position) ? 'owner' : 'foreign'", to: "found.position) ? 'owner' : 'owner'" },
+    ],
+  },
+  {
+    name: 'owner-position-stands-still',
+    focus: 'packages/simulator/src/tiered-copy.test.ts',
+    what: 'A renewal does not advance the history, so a backup of an idle cluster takes the bucket',
+    edits: [{ file: OWNERSHIP, from: 'if (!this.#lacksMembers) await advanceHistory()', to: '' }],
   },
   {
     name: 'outdated-manifest-is-taken-over',

@@ -9,9 +9,9 @@ import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { DELETED_PREFIX } from '@ottla/storage'
 import {
   DESCRIPTOR_NAME,
-  LEASE_PREFIX,
   MANIFEST_NAME,
   ManifestObjects,
+  OWNER_PREFIX,
   type StoredManifest,
 } from '@ottla/storage/remote'
 import { SimulatedCluster } from '../cluster.ts'
@@ -59,6 +59,12 @@ export async function tieredFixture({
     },
     /** Runs `ottla bucket rebuild --skip-lost`. */
     rebuild: () => cluster.time.until(new Bucket(cluster).rebuild(cluster.image.topicsByName.get(TOPIC)!.id)),
+    /** Waits until a restored cluster has asked for `ottla bucket claim`, and runs it. */
+    async claim(): Promise<void> {
+      await cluster.time.run(2000)
+      await cluster.time.until(new Bucket(cluster).claim())
+      await cluster.time.run(2000)
+    },
     async objects(): Promise<number[]> {
       const keys = (await cluster.time.until(cluster.objects.list(''))).map(({ key }) => key.replace(/.*\//, ''))
       return keys.filter((name) => name.endsWith('.segment')).map((name) => Number(name.slice(0, 20)))
@@ -76,7 +82,7 @@ export function numbers(count: number): string[] {
 }
 
 function hasRecords(key: string): boolean {
-  return !key.startsWith(DELETED_PREFIX) && !key.startsWith(LEASE_PREFIX) && !key.endsWith(DESCRIPTOR_NAME)
+  return !key.startsWith(DELETED_PREFIX) && !key.startsWith(OWNER_PREFIX) && !key.endsWith(DESCRIPTOR_NAME)
 }
 
 /** Returns the manifest of the only partition in the object store, and the keys of all data objects. Null if there is no manifest. */

@@ -4,11 +4,19 @@
  */
 
 import { seededRandom } from '@ottla/base'
+import type { LogFields } from '@ottla/base/logging'
 import { bytesSource, type ObjectStore } from '@ottla/base/objects'
-import { discardFrom, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
-import { objectPrefix, parseObjectKey } from '@ottla/storage'
-import { DeletedObjects } from '@ottla/storage/diskless'
-import { type Manifest, ManifestError, ManifestObjects, manifestEndOffset } from '@ottla/storage/remote'
+import { claimBucket, discardFrom, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
+import { containsPosition, type History } from '@ottla/metadata'
+import { objectPrefix } from '@ottla/storage'
+import {
+  type Manifest,
+  ManifestError,
+  ManifestObjects,
+  manifestEndOffset,
+  parsePosition,
+  readOwner,
+} from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 
 const OBJECT_BYTES_MAX = 2 ** 30
@@ -48,17 +56,15 @@ export class Bucket {
     }
   }
 
-  /** Returns the keys of the shared objects that are not quarantined in their broker's ledger. */
+  /** Returns the keys of the shared objects that no broker has reported as quarantined. */
   async unquarantinedKeys(): Promise<string[]> {
-    const { clusterId } = this.#cluster.image
-    const ledgers = new DeletedObjects({ store: this.#store, clusterId: () => clusterId })
-    const keys: string[] = []
-    for (const key of await this.keys(this.sharedPrefix)) {
-      const { brokerId, writer, number } = parseObjectKey(clusterId, key)!
-      const { quarantined } = await ledgers.read(brokerId)
-      if (number >= (quarantined.get(writer)?.belowNumber ?? 0)) keys.push(key)
-    }
-    return keys
+    const prefixes = this.#logged('diskless.objects-quarantined').map(({ prefix }) => String(prefix))
+    return (await this.keys(this.sharedPrefix)).filter((key) => !prefixes.some((prefix) => key.startsWith(prefix)))
+  }
+
+  #logged(event: string): LogFields[] {
+    const lines = this.#cluster.ids.flatMap((id) => this.#cluster.logger(id).lines)
+    return lines.map(({ fields }) => fields).filter((fields) => fields['event'] === event)
   }
 
   /** Returns the partition's manifest, or null if the manifest is missing or incomplete. */
@@ -94,10 +100,31 @@ export class Bucket {
     await discardFrom(access, { folder, offset, isDryRun: false })
   }
 
-  async #folderOf(topicId: string) {
-    const { time, image } = this.#cluster
+  /** Whether the owner object has a position that this history lacks. */
+  async isAheadOf(history: History): Promise<boolean> {
+    const owner = await readOwner(this.#store, this.#cluster.image.clusterId)
+    return !containsPosition(history, owner?.position ?? null)
+  }
+
+  /** Runs the `ottla bucket claim` that a broker has logged since the last restore. Resolves with true if that was necessary. */
+  async claim(): Promise<boolean> {
+    const { clusterId, history } = this.#cluster.image
+    if (!(await this.isAheadOf(history))) return false
+    const position = this.#logged('object-store-lease.in-use')
+      .map(({ remedy }) => parsePosition(String(remedy).replace(/.* --position /, '')))
+      .find((one) => one !== null && containsPosition(history, one))
+    if (position !== undefined) await claimBucket(this.#access(), { clusterId, position })
+    return position !== undefined
+  }
+
+  #access() {
+    const { time } = this.#cluster
     const random = seededRandom(`rebuild at ${time.monotonicMs()}`)
-    const access = { store: this.#store, clock: time, timers: time, random, signal: new AbortController().signal }
+    return { store: this.#store, clock: time, timers: time, random, signal: new AbortController().signal }
+  }
+
+  async #folderOf(topicId: string) {
+    const [{ image }, access] = [this.#cluster, this.#access()]
     return {
       access,
       folder: await readPartition(access, { clusterId: image.clusterId, topicId: this.#nameOf(topicId), partition: 0 }),

@@ -7,7 +7,7 @@
 import type { Client } from '@ottla/client'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { LEASE_PREFIX, MANIFEST_NAME } from '@ottla/storage/remote'
+import { MANIFEST_NAME, parseObjectName } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import { copyOf, restore } from '../disk-copy.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'
@@ -22,11 +22,6 @@ import type { TopicLoad } from './topic-load.ts'
 const COPY_AGE_MS_MAX = 3000
 const COPY_PAUSE_MS_MAX = 1000
 const COPY_POLL_MS = 250
-/**
- * The clone stops this long before the lease expires. After the expiry, the original would be treated as stopped, and the clone as a
- * restored copy of the original (docs/operate/tiered-storage.md).
- */
-const COPY_MARGIN_MS = 3 * COPY_POLL_MS
 const COPY_REQUEST = { timeoutMs: 2000 }
 
 /** The age of a backup when it is restored. */
@@ -43,6 +38,8 @@ export class Disasters {
   readonly #operator: Operator
   readonly #bucket: Bucket
   readonly #processes: ProcessFaults
+  /** The topics that a replaced process led, with its leader epoch, and the objects at that time. */
+  readonly #deposed: { topic: TopicLoad; leaderEpoch: number; keys: readonly string[] }[] = []
   #oldProcesses = 0
   #hasBackup = false
   #hasCopy = false
@@ -119,7 +116,7 @@ export class Disasters {
   }
 
   #copyCluster(): void {
-    // Do not combine this with a bucket rollback, which may remove the lease.
+    // Do not combine this with a bucket rollback, which may revert the owner object.
     if (this.#hasCopy || this.#trial.features.has('disaster:bucket-rollback')) return
     this.#hasCopy = true
     void new ClusterCopy(this.#host).run(() =>
@@ -138,7 +135,7 @@ export class Disasters {
     const isErased = (): boolean =>
       topic.damagedTo > backupEndOffset && topic.damagedTo >= copiedEndOffset && MANIFEST_LOSSES.some(happened)
     // Without the manifest, a rebuild cannot distinguish the late upload of a replaced process from the records that followed it.
-    const isMistaken = (): boolean => happened('process replaced') && MANIFEST_LOSSES.some(happened)
+    const isMistaken = (): boolean => MANIFEST_LOSSES.some(happened) && this.#hasListedLateUpload(topic)
     const isHindered = (): boolean => isUntiered() || isErased() || isMistaken() || happened('bucket rolled back')
     topic.history.rollBack({ backupEndOffset, copiedEndOffset, isHindered })
     this.#report(
@@ -147,11 +144,28 @@ export class Disasters {
     )
   }
 
+  #hasListedLateUpload(topic: TopicLoad): boolean {
+    const epochOf = (key: string) => parseObjectName(key.replace(/.*\//, ''))?.leaderEpoch
+    return this.#deposed
+      .filter((one) => one.topic === topic)
+      .some(({ leaderEpoch, keys }) =>
+        [...topic.rebuiltKeys].some((key) => epochOf(key) === leaderEpoch && !keys.includes(key)),
+      )
+  }
+
   /** Isolates a machine from everything except the bucket, and assigns its `node.id` to an empty machine (docs/operate/production.md). */
   #replaceProcess(id: number): void {
     const { cluster, start, later, atTheEnd } = this.#host
     if (this.#oldProcesses === OLD_PROCESSES_MAX || cluster.serving(id) === null || !this.#processes.isSpare(id)) return
     this.#oldProcesses++
+    for (const topic of this.#operator.topics) {
+      const replica = topic.replica(id)
+      if (replica?.isLeader !== true) continue
+      const { leaderEpoch } = replica
+      void this.#bucket
+        .keys(this.#bucket.prefixOf(topic.id))
+        .then((keys) => this.#deposed.push({ topic, leaderEpoch, keys }))
+    }
     atTheEnd(cluster.replaceMachine(id))
     later(() => start(id), 1000)
     this.#report('process replaced', `the old process of broker ${id} keeps running, and reaches only the bucket`)
@@ -223,7 +237,6 @@ class ClusterCopy {
   readonly #host: FaultHost
   readonly #random: FaultHost['random']
   readonly #copy: SimulatedCluster
-  #lease = { content: '', sinceMs: Number.NEGATIVE_INFINITY }
   #isEnded = false
 
   /** Takes the snapshot from which the clone starts. The clone stops when the faults end. */
@@ -236,26 +249,15 @@ class ClusterCopy {
 
   /** Resolves when the clone has stopped. */
   async run(onStarted: () => void): Promise<void> {
-    const { time } = this.#copy
+    const { cluster } = this.#host
+    const { time, image } = cluster
     await time.sleep(this.#random.below(COPY_AGE_MS_MAX))
-    while (!this.#isEnded && (await this.#readLease()) === '') await time.sleep(COPY_POLL_MS)
+    // A clone that starts before the original has renewed the owner object is beyond the fault model.
+    while (!this.#isEnded && !(await new Bucket(cluster).isAheadOf(image.history))) await time.sleep(COPY_POLL_MS)
     if (this.#isEnded) return
     for (const id of this.#copy.ids) this.#copy.launchBroker(id).catch(() => undefined)
     onStarted()
-    void this.#use()
-    while (!this.#isEnded) {
-      const durationMs = Number(/"durationMs":(\d+)/.exec(await this.#readLease())?.[1] ?? 0)
-      if (time.monotonicMs() - this.#lease.sinceMs >= durationMs - COPY_MARGIN_MS) this.#end()
-      await time.sleep(COPY_POLL_MS)
-    }
-  }
-
-  /** Returns the content of the lease object, or an empty string if there is none. */
-  async #readLease(): Promise<string> {
-    const { cluster } = this.#host
-    const content = [...(await new Bucket(cluster).copy(LEASE_PREFIX)).values()].join()
-    if (content !== this.#lease.content) this.#lease = { content, sinceMs: cluster.time.monotonicMs() }
-    return content
+    await this.#use()
   }
 
   async #use(): Promise<void> {

@@ -158,6 +158,8 @@ export class Operator {
   async remedyStops(): Promise<string[]> {
     const { cluster, trial } = this.#options
     const anomalies: string[] = []
+    // Without a restore nobody claims the bucket, so a cluster that mistakes itself for a clone fails the final checks.
+    if (trial.counts.has('backup restored') && (await new Bucket(cluster).claim())) trial.log('the bucket is claimed')
     for (const topic of this.topics) {
       const error = topic.replica(topic.state.leader)?.remote?.lastError
       if (!error?.message.includes('run "ottla bucket rebuild') || this.#remedied.has(error)) continue
@@ -173,7 +175,11 @@ export class Operator {
   async #rebuild(topic: TopicLoad): Promise<void> {
     const { cluster, trial } = this.#options
     const bucket = new Bucket(cluster)
-    if (await bucket.rebuild(topic.id)) trial.log(`the manifest of ${topic.name} is rebuilt`)
+    if (await bucket.rebuild(topic.id)) {
+      trial.log(`the manifest of ${topic.name} is rebuilt`)
+      const segments = (await bucket.manifest(topic.id))?.segments ?? []
+      for (const { name } of segments) topic.rebuiltKeys.add(bucket.prefixOf(topic.id) + name)
+    }
     // The command saves a copy of a damaged manifest for the operator, and brokers do not delete it.
     await bucket.delete((await bucket.keys(bucket.prefixOf(topic.id))).filter((key) => key.endsWith('.damaged')))
   }

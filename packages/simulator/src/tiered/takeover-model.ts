@@ -17,7 +17,14 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne } from '@ottla/broker/testing/broker-fixture.ts'
 import type { RawClient } from '@ottla/broker/testing/raw-client.ts'
 import { TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
-import { needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
+import {
+  claimBucket,
+  needsRebuild,
+  parsePosition,
+  readPartition,
+  rebuildManifest,
+  recoverPartition,
+} from '@ottla/bucket'
 import { type MemoryContent, memoryContent } from '@ottla/metadata/memory'
 import { batchesIn, batchLastOffset, recordsOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
@@ -133,6 +140,7 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   const client = await fixture.connect({ allowsDelay: true })
   const isOutage = event === 'outage'
   await time.run(isOutage ? 7000 : 4000)
+  await claimIfRestored(fixture)
   const isStopped = !isOutage && (await rebuildIfStopped(fixture))
   let served = isOutage ? [] : await readAll(fixture, client)
   let lastValue = served.at(-1) ?? state.machine.lastValue
@@ -146,7 +154,9 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   const whole = { position: 0, bytesMax: 2 ** 20 }
   for (const { key } of await store.list(''))
     objects.set(key, (await MemoryObjectStore.prototype.get.call(store, key, whole)).content)
-  const errors = logger.lines.filter(({ level }) => level === 'error').map(({ fields }) => fields)
+  const errors = logger.lines
+    .filter(({ level, fields }) => level === 'error' && fields['event'] !== NOT_OWNER)
+    .map(({ fields }) => fields)
   const segments = [...objects].flatMap(([key, content]) => (key.endsWith('.segment') ? [content] : []))
   const isStored = (value: string): boolean => segments.some((content) => content.includes(`${value} `))
   const owed = state.uploaded
@@ -164,18 +174,28 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   }
 }
 
+const NOT_OWNER = 'object-store-lease.in-use'
+
+function accessOf({ objects: store, time }: BrokerFixture) {
+  return { store, clock: time, timers: time, random: seededRandom(time.wallMs()), signal: new AbortController().signal }
+}
+
+/** Runs `ottla bucket claim` if the broker has asked for it. */
+async function claimIfRestored(fixture: BrokerFixture): Promise<void> {
+  const line = fixture.logger.lines.find(({ fields }) => fields['event'] === NOT_OWNER)
+  if (line === undefined) return
+  const [, clusterId, position] = /--cluster (\S+) --position (\S+)/.exec(String(line.fields['remedy']))!
+  await claimBucket(accessOf(fixture), { clusterId: clusterId!, position: parsePosition(position!) })
+  await fixture.time.run(4000)
+}
+
 /** Runs `ottla bucket rebuild` if the leader has asked for it, and returns whether it has. */
-async function rebuildIfStopped({ logger, objects: store, time }: BrokerFixture): Promise<boolean> {
+async function rebuildIfStopped(fixture: BrokerFixture): Promise<boolean> {
+  const { logger, objects: store, time } = fixture
   if (!logger.lines.some(({ fields }) => fields['event'] === 'tiering.stopped')) return false
   const { key } = (await store.list('')).find((one) => one.key.endsWith('.segment'))!
   const [clusterId, topicId] = key.split('/') as [string, string]
-  const access = {
-    store,
-    clock: time,
-    timers: time,
-    random: seededRandom(time.wallMs()),
-    signal: new AbortController().signal,
-  }
+  const access = accessOf(fixture)
   const rebuild = async (): Promise<void> => {
     const folder = await readPartition(access, { clusterId, topicId, partition: 0 })
     const partition = await recoverPartition(access, folder)

@@ -41,6 +41,8 @@ export class TopicLoad {
   damagedTo = 0
   /** The highest leader epoch before a backup was restored. Clients ignore leaders with lower epochs. */
   forgottenEpoch = -1
+  /** The keys of the segments that `ottla bucket rebuild` has listed. */
+  readonly rebuiltKeys = new Set<string>()
   readonly #options: TopicLoadOptions
   readonly #producer: Producer
   readonly #random: Random

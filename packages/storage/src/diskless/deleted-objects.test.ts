@@ -5,7 +5,7 @@ import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { batchBaseOffset, batchLastOffset, batchRecordCount, checkCrc } from '@ottla/protocol/records'
 import { deletedKey, formatReference, isReference } from '../segment/diskless-reference.ts'
 import { testBatch } from '../testing/log-fixture.ts'
-import { DeletedObjects, QUARANTINED_MAX } from './deleted-objects.ts'
+import { DeletedObjects } from './deleted-objects.ts'
 
 const [FIRST, SECOND] = ['AAAAAAAAAAAAAAAAAAAAAA', 'BAAAAAAAAAAAAAAAAAAAAA'] as const
 
@@ -15,7 +15,7 @@ function referenceTo({ writer = FIRST as string, number = 0, brokerId = 1 }): Bu
 }
 
 function add(objects: DeletedObjects, deleted: ReadonlyMap<string, number>): Promise<unknown> {
-  return objects.update(1, () => ({ deleted, quarantined: new Map() }))
+  return objects.add(1, deleted)
 }
 
 test('empties only the batches that reference a deleted object, and preserves their offsets', async () => {
@@ -67,11 +67,8 @@ test('a full ledger has a format and size that earlier releases can read', async
   const objects = new DeletedObjects({ store, clusterId: () => 'c' })
   const writers = Array.from({ length: 1000 }, (_, at) => String(at).padStart(22, 'A'))
   const deleted = new Map(writers.map((writer) => [writer, 2 ** 32]))
-  const entry = { belowNumber: 2 ** 32, sinceMs: 1_700_000_000_000, elapsedSeconds: 259_200 }
-  const quarantined = new Map(writers.slice(0, QUARANTINED_MAX).map((writer) => [writer, entry]))
-  await objects.update(1, () => ({ deleted, quarantined }))
+  await add(objects, deleted)
   const { content } = await store.get(deletedKey('c', 1), { position: 0, bytesMax: 64 * 1024 })
   const { version, writers: stored } = JSON.parse(content.toString())
   assert.deepEqual([version, stored], [1, [...deleted]])
-  assert.deepEqual((await objects.read(1)).quarantined, quarantined)
 })

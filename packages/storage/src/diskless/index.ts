@@ -1,6 +1,6 @@
 /** The shared objects of diskless topics. */
 export { CACHE_PREFIX, ChunkCache } from './chunk-cache.ts'
-export { DeletedObjects, type Ledger, QUARANTINED_MAX, type Quarantine } from './deleted-objects.ts'
+export { DeletedObjects } from './deleted-objects.ts'
 export { type PrefetchOptions, STREAMED_BYTES_MIN } from './merge-prefetch.ts'
 export { type MergedSegment, mergeSegment } from './merged-segment.ts'
 export { type FoundWriter, ObjectListing } from './object-listing.ts'

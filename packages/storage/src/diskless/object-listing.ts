@@ -17,6 +17,8 @@ export interface FoundWriter {
   readonly belowNumber: number
   readonly objects: number
   readonly bytes: number
+  /** The store's modification time of the newest object. */
+  readonly modifiedMs: number
 }
 
 /** All methods reject with ObjectStoreError. */
@@ -46,7 +48,7 @@ export class ObjectListing {
     for (let after = prefix; ; ) {
       const page = await store.list(prefix, { after })
       if (page.length === 0) return { others: [...others.values()], hasOwn }
-      for (const { key, size } of page) {
+      for (const { key, size, modifiedMs } of page) {
         const name = parseObjectKey(clusterId(), key)
         after = key
         if (name === null) continue
@@ -55,13 +57,14 @@ export class ObjectListing {
           after = afterFolder(writerPrefix(clusterId(), name))
           continue
         }
-        const { objects = 0, bytes = 0 } = others.get(name.writer) ?? {}
+        const { objects = 0, bytes = 0, modifiedMs: newestMs = 0 } = others.get(name.writer) ?? {}
         // A writer's keys sort in the order of their numbers.
         others.set(name.writer, {
           id: name.writer,
           belowNumber: name.number + 1,
           objects: objects + 1,
           bytes: bytes + size,
+          modifiedMs: Math.max(modifiedMs, newestMs),
         })
       }
     }

@@ -14,7 +14,6 @@ export {
 export { MANIFEST_BYTES_MAX, ManifestObjects, type StoredManifest } from './manifest-objects.ts'
 export { CACHED_MS_MAX, CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 export {
-  LEASE_PREFIX,
   latestWriter,
   objectName,
   parseObjectName,
@@ -23,6 +22,15 @@ export {
   segmentName,
   writerOf,
 } from './object-names.ts'
+export {
+  formatPosition,
+  OWNER_PREFIX,
+  type OwnerPosition,
+  parsePosition,
+  readOwner,
+  type StoredOwner,
+  writeOwner,
+} from './owner-object.ts'
 export {
   coveredEndOffset,
   epochsBelow,

@@ -11,9 +11,6 @@ import type { RemoteSegment } from './remote-segments.ts'
 const NAME = /^(\d{20})-(\d+)-[\w-]+\.(segment|chapter|quarantine)$/
 const ENTRY = /^\d{20}-\d+-[\w-]{22}((?:_\d+){10})\.segment$/
 
-/** The key prefix of the lease objects, one for each cluster that writes to the store. */
-export const LEASE_PREFIX = 'leases/'
-
 /**
  * A `chapter` is a manifest page. A `quarantine` is a manifest of the segments that an operator or an earlier release has removed from the
  * partition's manifest.

@@ -154,7 +154,7 @@ export function restorePart(part: Buffer, at: number, reference: Buffer): void {
   if (at < head.length) head.copy(part, 0, at)
 }
 
-/** The key of the object that lists the broker's deleted and quarantined objects. See deleted-objects.ts. */
+/** The key of the object that lists the broker's deleted objects. See deleted-objects.ts. */
 export function deletedKey(clusterId: string, brokerId: number): string {
   return `${DELETED_PREFIX}${clusterId}/${brokerId}`
 }

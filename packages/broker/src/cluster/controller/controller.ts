@@ -15,6 +15,7 @@ import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
   type CommitOutcome,
+  hasHistory,
   type MetadataImage,
   type MetadataStore,
   type MetadataWatcher,
@@ -215,6 +216,12 @@ export class Controller implements ControllerClient, AsyncDisposable {
 
   allocateProducerIds(): Promise<Outcome<ProducerIdBlock>> {
     return this.#operateOne((image) => planProducerIds(image, this.#options.clock.wallMs()))
+  }
+
+  /** Commits nothing but the next position of the history, which no backup has yet. Does nothing below level 5 of `ottla.metadata`. */
+  advanceHistory(): Promise<Outcome<null>> {
+    const empty = { ifRevision: [], puts: [], deletes: [] }
+    return this.#operateOne(({ features }) => ({ sets: hasHistory(features) ? [empty] : [], success: null }))
   }
 
   electLeaders(elections: ElectLeaders): Promise<Outcome<ElectedPartition[]>> {

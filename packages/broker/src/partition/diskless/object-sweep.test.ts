@@ -19,7 +19,8 @@ const ROUND_MS_MAX = 60_000
 
 /** The fixture has two diskless partitions and one ordinary partition. The test sets the offsets that their leaders report. */
 async function fixture() {
-  const store = new MemoryObjectStore()
+  const [time, logger] = [new FakeTime(), new MemoryLogger()]
+  const store = new MemoryObjectStore({ clock: time })
   const configs = new Map([['diskless.enable', 'true']])
   const partitions = [0, 1].map((index) => ({ index, replicas: [10], isr: [10] }))
   const topicsById = new Map<string, unknown>([
@@ -38,7 +39,6 @@ async function fixture() {
     await now.asked()
     return ({ index }) => offsets[index]!
   }
-  const [time, logger] = [new FakeTime(), new MemoryLogger()]
   const start = () =>
     new ObjectSweep({
       store,
@@ -47,7 +47,6 @@ async function fixture() {
       logger,
       brokerId: OWN,
       writer: () => (now.hasWriter ? writer : null),
-      previousWriter: () => PREVIOUS,
       image: () => image,
       isController: () => true,
       session: { isLive: () => now.isLive, confirm: async () => now.isLive && now.isRegistered },
@@ -149,6 +148,7 @@ for (const id of [WRITER, PREVIOUS]) {
     w.writer.completedNumber = 4
     t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')))
     w.starts[0] = 1
+    w.time.stall(QUARANTINE_MS)
     await assert.rejects(w.sweep.run(), { failure: 'full' })
     await assert.rejects(w.sweep.run(), { failure: 'full' })
     assert.deepEqual(
@@ -210,14 +210,15 @@ test('the sweep completes even if an unclean election has truncated a log', asyn
   assert.equal(await w.sweep.run(), true)
 })
 
-test('quarantines objects written by the previous broker process without logging a warning', async () => {
+test('quarantines the objects of another process, and logs that once', async () => {
   const w = await fixture()
   await w.put(0, { id: PREVIOUS })
+  assert.equal(await w.sweep.run(), true)
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual([w.sweep.stats.quarantinedObjects, w.logger.lines.map(({ level }) => level)], [1, ['info']])
 })
 
-test('deletes objects of other processes and removed brokers after a quarantine that persists across restarts', async () => {
+test('deletes objects of other processes and removed brokers once they are three days old', async () => {
   const w = await fixture()
   const registered = { id: 'EAAAAAAAAAAAAAAAAAAAAA', brokerId: 10 }
   const removed = ['CAAAAAAAAAAAAAAAAAAAAA', 'DAAAAAAAAAAAAAAAAAAAAA'].map((id) => ({ id, brokerId: 7 }))
@@ -230,10 +231,8 @@ test('deletes objects of other processes and removed brokers after a quarantine 
   const restarted = w.start()
   assert.equal(await restarted.run(), true)
   assert.equal((await w.left()).length, 6)
-  const warnings = w.logger.lines.filter(({ level }) => level === 'warn')
-  assert.equal(warnings.length, 3)
-  assert.deepEqual(warnings[0]!.fields, {
-    event: 'diskless.unknown-objects-quarantined',
+  assert.deepEqual(w.logger.lines[0]!.fields, {
+    event: 'diskless.objects-quarantined',
     prefix: `diskless/c/1/${OTHER}/`,
     objects: 1,
     bytes: 1,
@@ -244,7 +243,7 @@ test('deletes objects of other processes and removed brokers after a quarantine 
   assert.equal(restarted.stats.quarantinedObjects, 0)
 })
 
-test('keeps objects in quarantine while their writer is still running, such as in a cloned cluster', async () => {
+test('keeps objects in quarantine while their writer is still running', async () => {
   const w = await fixture()
   for (const number of [0, 1, 2]) {
     await w.put(number, { id: OTHER })
@@ -356,11 +355,10 @@ test('an overdue round retains only the objects of its unmerged partitions, and 
   w.starts[1] = 5
   assert.equal(await w.sweep.run(), true)
   assert.deepEqual(await own(), [OBJECT(3)])
-  const { deleted, quarantined } = await ledger()
-  assert.deepEqual([[...deleted], quarantined.size], [[[WRITER, 3]], 0])
+  assert.deepEqual([[...(await ledger()).deleted], w.sweep.stats.quarantinedObjects], [[[WRITER, 3]], 0])
   w.starts[1] = 10
   assert.equal(await w.sweep.run(), true)
-  assert.deepEqual([await own(), (await ledger()).quarantined.size], [[], 1])
+  assert.deepEqual([await own(), w.sweep.stats.quarantinedObjects], [[], 1])
 })
 
 test('retains an unknown object for the full quarantine period across sweeps and restarts', async () => {
@@ -372,11 +370,7 @@ test('retains an unknown object for the full quarantine period across sweeps and
     for (let elapsedMs = 0; elapsedMs < QUARANTINE_MS; ) {
       await sweep.run()
       assert.equal((await w.left()).length, 1)
-      if (random.below(2) === 0) {
-        // The time during which the broker is stopped does not count.
-        w.time.stall(QUARANTINE_MS)
-        sweep = w.start()
-      }
+      if (random.below(2) === 0) sweep = w.start()
       const stepMs = 1000 * (1 + random.below(QUARANTINE_MS / 2000))
       w.time.stall(stepMs)
       elapsedMs += stepMs

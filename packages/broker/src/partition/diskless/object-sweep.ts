@@ -6,10 +6,9 @@
  * live broker session, which the metadata store confirms before the first query and again before any deletion.
  *
  * This proves that an object is unreferenced only if this process wrote it, because this process then appended all references to it. Any
- * other writer with this broker's id may be an earlier process, a later process that is unknown to a restored backup, or a process in a
- * clone of the cluster. The objects of such a writer are quarantined, and are deleted only after the writer has written nothing for days.
- * The controller does the same for brokers that were removed from the cluster. After a metadata reload, this process also treats its own
- * earlier objects this way (shared-objects.ts).
+ * other writer with this broker's id may be an earlier process, or a later process that is unknown to a restored backup. Its objects are
+ * deleted only once the newest is three days old, and count as quarantined until then. The controller does the same for brokers that were
+ * removed from the cluster. After a metadata reload, this process also treats its own earlier objects this way (shared-objects.ts).
  *
  * An overdue round ends without the partitions that it is still waiting for. It deletes only this process's objects, and retains those from
  * such a partition's first unmerged batch to its last. The next round continues the wait for these partitions.
@@ -27,23 +26,15 @@ import { writerPrefix } from '@ottla/storage'
 import {
   type DeletedObjects,
   type FoundWriter,
-  type Ledger,
   ObjectListing,
   type ObjectNumbers,
   type ObjectWriter,
-  QUARANTINED_MAX,
-  type Quarantine,
 } from '@ottla/storage/diskless'
 import type { TimedStore } from '@ottla/storage/remote'
 
 export const QUARANTINE_MS = 3 * 24 * 3_600_000
 /** The maximum number of partitions in one log line. */
 const NAMED_PARTITIONS_MAX = 10
-
-const LEFT_BY_RESTART =
-  'Quarantined diskless objects that the previous broker process left unreferenced; they will be deleted in three days'
-const UNKNOWN_WRITER =
-  'Quarantined unreferenced diskless objects written by an unknown broker process; they will be deleted in three days. This is expected after several restarts, a metadata reload or the removal of a broker. If the cluster was restored from a backup, the objects may contain newer records: restore a newer backup, or copy the objects'
 
 export interface Place {
   readonly topicId: Uuid
@@ -65,14 +56,12 @@ export interface SweepSession {
 
 export interface ObjectSweepOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'list' | 'delete'>
-  readonly deleted: Pick<DeletedObjects, 'update'>
+  readonly deleted: Pick<DeletedObjects, 'add'>
   readonly clock: Clock
   readonly logger: Logger
   readonly brokerId: number
   /** This process's object writer; null if it has written nothing yet. */
   readonly writer: () => Pick<ObjectWriter, 'id' | 'completedNumber' | 'stillReferenced'> | null
-  /** The writer id of this broker's previous incarnation, which may have left objects behind at the restart. */
-  readonly previousWriter: () => Uuid | null
   readonly image: () => MetadataImage
   readonly isController: () => boolean
   readonly session: SweepSession
@@ -100,14 +89,6 @@ interface Candidates {
   readonly others: readonly FoundWriter[]
 }
 
-interface Deletion extends Omit<Candidates, 'others'> {
-  /** Null if logs may still reference the objects of other writers. */
-  readonly others: readonly FoundWriter[] | null
-  /** The objects of this process that logs may still reference. */
-  readonly retained: readonly ObjectNumbers[]
-  readonly passedSeconds: number
-}
-
 /** A diskless partition. Once its log starts at `endOffset`, it references none of this process's objects below `belowNumber`. */
 interface Awaited extends Place {
   readonly belowNumber: number
@@ -129,15 +110,12 @@ export class ObjectSweep {
   #round: Round | null = null
   /** The partitions that the previous round was still waiting for when it ended. */
   #overdue: ReadonlyMap<string, Awaited> = new Map()
-  /** The monotonic time up to which the quarantines in the ledger have been advanced. */
-  #countedMs: number
   #quarantined: readonly FoundWriter[] = []
   /** The objects that were deleted from a full store, and that the ledger may not list yet. */
   #unrecorded: Below | null = null
 
   constructor(options: ObjectSweepOptions) {
     this.#options = options
-    this.#countedMs = options.clock.monotonicMs()
     this.#listing = new ObjectListing({ store: options.store, clusterId: () => options.image().clusterId })
   }
 
@@ -269,36 +247,32 @@ export class ObjectSweep {
   }
 
   async #sweepAll(round: Round): Promise<void> {
-    const { clock, writer } = this.#options
     const { candidates, waiting } = round
-    // Only running time counts, so that neither a jump of the clock nor a stopped cluster shortens a quarantine.
-    const passedSeconds = Math.floor((clock.monotonicMs() - this.#countedMs) / 1000)
-    this.#countedMs += passedSeconds * 1000
     // Which objects of other writers a partition references is unknown, so all partitions must have been merged since their listing.
     const isWhole = waiting.size === 0 && this.#overdue.size === 0
     const quarantined: FoundWriter[] = []
     for (const one of candidates) {
-      const mergedBelow = (key: string): number =>
-        waiting.has(key) ? 0 : (this.#overdue.get(key) ?? one.own!).belowNumber
-      const retained = one.own === null ? [] : writer()!.stillReferenced(mergedBelow)
-      const others = isWhole ? one.others : null
-      if (isWhole || one.own !== null)
-        quarantined.push(...(await this.#sweep({ ...one, others, retained, passedSeconds }, round)))
+      if (isWhole) quarantined.push(...(await this.#sweep(one, round)))
+      else if (one.own !== null) await this.#sweep({ ...one, others: [] }, round)
     }
     if (isWhole) this.#quarantined = quarantined
   }
 
   /** Resolves to the quarantined writers. */
-  async #sweep(deletion: Deletion, round: Round): Promise<readonly FoundWriter[]> {
-    const { deleted, image, probes } = this.#options
-    const { brokerId, own, retained } = deletion
-    const others = deletion.others ?? []
+  async #sweep({ brokerId, own, others }: Candidates, round: Round): Promise<readonly FoundWriter[]> {
+    const { deleted, image, probes, clock, writer } = this.#options
     // A removed broker may have registered again.
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
+    const mergedBelow = (key: string): number =>
+      round.waiting.has(key) ? 0 : (this.#overdue.get(key) ?? own!).belowNumber
+    const retained = own === null ? [] : writer()!.stillReferenced(mergedBelow)
+    const quarantineMs = probes?.knob('diskless.quarantine-ms') ?? QUARANTINE_MS
+    const aged = others.filter(({ modifiedMs }) => clock.wallMs() - modifiedMs >= quarantineMs)
+    const gone = own === null ? aged : [allDeleted(own, retained), ...aged]
     const keysBelow = ({ id, belowNumber: number }: Below) =>
       this.#listing.keysBelow({ brokerId, writer: id, number }, id === own?.id ? retained : [])
-    const update = () => deleted.update(brokerId, (ledger) => this.#decide(ledger, deletion))
-    const { before, after } = await update().catch(async (error: unknown) => {
+    const update = () => deleted.add(brokerId, new Map(gone.map(({ id, belowNumber }) => [id, belowNumber])))
+    const ledger = await update().catch(async (error: unknown) => {
       if (!hasFailed(error, 'full')) throw error
       // This round's objects may not free enough space, so the next attempt must include newer objects.
       this.#round = null
@@ -307,18 +281,20 @@ export class ObjectSweep {
       await this.#freeSpace(keysBelow(own), round)
       return await update().catch((full: unknown) => Promise.reject(round.failure ?? full))
     })
-    for (const writer of others) this.#logChange(writer, { brokerId, before, after })
+    // The ledger also lists the objects that an interrupted deletion or a delayed upload has left behind.
     const expired = others.map(({ id, belowNumber }) => ({
       id,
-      belowNumber: Math.min(belowNumber, after.deleted.get(id) ?? 0),
+      belowNumber: Math.min(belowNumber, ledger.get(id) ?? 0),
     }))
-    for (const writer of own === null ? expired : [own, ...expired]) {
-      for await (const keys of keysBelow(writer)) {
+    for (const one of own === null ? expired : [own, ...expired]) {
+      for await (const keys of keysBelow(one)) {
         probes?.reach('diskless.sweep-listed')
         await this.#delete(keys, round)
       }
     }
-    return others.filter(({ id }) => after.quarantined.has(id))
+    const kept = others.filter(({ id, belowNumber }) => belowNumber > (ledger.get(id) ?? 0))
+    for (const one of kept) if (!this.#quarantined.some(({ id }) => id === one.id)) this.#logQuarantine(brokerId, one)
+    return kept
   }
 
   /**
@@ -344,54 +320,21 @@ export class ObjectSweep {
   async #record({ id, belowNumber }: Below): Promise<void> {
     const { deleted, brokerId } = this.#options
     try {
-      await deleted.update(brokerId, ({ quarantined }) => ({ deleted: new Map([[id, belowNumber]]), quarantined }))
+      await deleted.add(brokerId, new Map([[id, belowNumber]]))
       this.#unrecorded = null
     } catch (error) {
       if (!hasFailed(error, 'full')) throw error
     }
   }
 
-  #decide(ledger: Ledger, { own, others, retained, passedSeconds }: Deletion): Ledger {
-    const deleted = new Map(own === null ? [] : [[own.id, allDeleted(own, retained).belowNumber]])
-    if (others === null) return { deleted, quarantined: ledger.quarantined }
-    const quarantined = new Map<Uuid, Quarantine>()
-    for (const { id, belowNumber } of others) {
-      // These objects were left behind by an interrupted deletion or a delayed upload.
-      if (belowNumber <= (ledger.deleted.get(id) ?? 0)) continue
-      const known = ledger.quarantined.get(id)
-      // A writer with new objects is alive, so its quarantine restarts.
-      const entry =
-        known !== undefined && known.belowNumber >= belowNumber
-          ? { ...known, elapsedSeconds: known.elapsedSeconds + passedSeconds }
-          : { belowNumber, sinceMs: this.#options.clock.wallMs(), elapsedSeconds: 0 }
-      if (entry.elapsedSeconds * 1000 >= this.#quarantineMs) deleted.set(id, belowNumber)
-      else if (quarantined.size < QUARANTINED_MAX) quarantined.set(id, entry)
-    }
-    return { deleted, quarantined }
-  }
-
-  get #quarantineMs(): number {
-    return this.#options.probes?.knob('diskless.quarantine-ms') ?? QUARANTINE_MS
-  }
-
-  #logChange(
-    { id, objects, bytes }: FoundWriter,
-    { brokerId, before, after }: { readonly brokerId: number; readonly before: Ledger; readonly after: Ledger },
-  ): void {
-    const { logger, image, probes, previousWriter } = this.#options
-    const fields = { prefix: writerPrefix(image().clusterId, { brokerId, writer: id }), objects, bytes }
-    const entry = after.quarantined.get(id)
-    if (entry !== undefined && entry.sinceMs !== before.quarantined.get(id)?.sinceMs) {
-      probes?.reach('diskless.objects-quarantined')
-      if (id === previousWriter())
-        logger.info(LEFT_BY_RESTART, { event: 'diskless.previous-objects-quarantined', ...fields })
-      else logger.warn(UNKNOWN_WRITER, { event: 'diskless.unknown-objects-quarantined', ...fields })
-    } else if (after.deleted.get(id) !== before.deleted.get(id)) {
-      logger.info('Deleting diskless objects whose quarantine period has expired', {
-        event: 'diskless.quarantine-ended',
-        ...fields,
-      })
-    }
+  #logQuarantine(brokerId: number, { id, objects, bytes }: FoundWriter): void {
+    const { logger, image, probes } = this.#options
+    probes?.reach('diskless.objects-quarantined')
+    const prefix = writerPrefix(image().clusterId, { brokerId, writer: id })
+    logger.info(
+      'Another broker process has left unreferenced diskless objects, which will be deleted when they are three days old. If the cluster was restored from a backup, they may contain newer records',
+      { event: 'diskless.objects-quarantined', prefix, objects, bytes },
+    )
   }
 }
 

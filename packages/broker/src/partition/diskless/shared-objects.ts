@@ -13,16 +13,13 @@ import type { Uuid } from '@ottla/metadata'
 import { type BatchPlace, objectKey, objectPrefix } from '@ottla/storage'
 import { ChunkCache, DeletedObjects, ObjectWriter, STREAMED_BYTES_MIN } from '@ottla/storage/diskless'
 import { CHUNK_BYTES, type TimedStore } from '@ottla/storage/remote'
-import { processIdOf } from '../remote/store-lease.ts'
+import { processIdOf } from '../remote/bucket-ownership.ts'
 import { MergeThrottle } from './merge-throttle.ts'
 import { ObjectSweep, type ObjectSweepOptions, type SweepStats } from './object-sweep.ts'
 
-export interface SharedObjectsOptions
-  extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax' | 'previousWriter'> {
+export interface SharedObjectsOptions extends Omit<ObjectSweepOptions, 'store' | 'writer' | 'deleted' | 'roundMsMax'> {
   readonly store: TimedStore
   readonly incarnation: Uuid
-  /** The incarnation that was previously registered under this broker's id. */
-  readonly previousIncarnation: () => Uuid | undefined
   readonly timers: Timers
   readonly random: Random
   readonly disk: Disk
@@ -82,12 +79,7 @@ export class SharedObjects implements AsyncDisposable {
     // time.
     const roundMsMax = (): number =>
       2 * (options.config().int('diskless.merge.interval.ms') + options.config().int('log.retention.check.interval.ms'))
-    const previousWriter = (): Uuid | null => {
-      const incarnation = options.previousIncarnation()
-      return incarnation === undefined ? null : processIdOf(incarnation)
-    }
-    const writers = { writer: () => this.#writer, previousWriter }
-    this.#sweep = new ObjectSweep({ ...options, ...writers, deleted: this.deleted, roundMsMax })
+    this.#sweep = new ObjectSweep({ ...options, writer: () => this.#writer, deleted: this.deleted, roundMsMax })
   }
 
   get stats(): SharedObjectStats {

@@ -4,9 +4,9 @@ import { type LogFields, taskFields } from '@ottla/base/logging'
 import { hasFailed, ObjectStoreError } from '@ottla/base/objects'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { ManifestError, type RemoteSegment } from '@ottla/storage/remote'
+import { NotOwnerError } from './bucket-ownership.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
-import { LeaseError } from './store-lease.ts'
 
 /** The minimum interval between log lines about one partition. */
 const LOG_INTERVAL_MS = 60_000
@@ -130,8 +130,8 @@ export class RemoteErrors {
   }
 
   log(error: Error): void {
-    // Lease errors are not logged here, because the lease logs its own state changes.
-    if (error instanceof LeaseError) return
+    // bucket-ownership.ts logs its own state changes.
+    if (error instanceof NotOwnerError) return
     if (hasFailed(error, 'full')) this.#report('warn', FULL, { event: 'object-store.full', error })
     else this.#report('warn', UNUSABLE, { event: 'object-store.request-failed', error })
   }

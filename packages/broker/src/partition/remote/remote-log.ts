@@ -74,7 +74,7 @@ export class RemoteLog implements RemoteRecords {
   readonly #folder: string
   readonly #sizes = new RemoteSizes()
   readonly #manifests: ManifestObjects
-  /** Writes the takeover of a recovering leader. It changes no entry and adds no page, and so does not wait for the lease. */
+  /** Writes the takeover of a recovering leader. It changes no entry and adds no page, and so need not wait: see `claimStore`. */
   readonly #claims: ManifestObjects
   /** The prefix of the `write` field in each manifest that this instance has written. */
   readonly #writerId: string

@@ -1,5 +1,5 @@
 /** The dependencies that all tiered partitions of one broker share. */
-import type { Random } from '@ottla/base'
+import { BoundedMap, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
@@ -18,8 +18,10 @@ import type { TieredPartition } from './remote-records.ts'
 
 export interface RemoteParts extends WithProbes {
   readonly store: TimedStore
-  /** Like `store`, but its writes do not wait for the lease. */
+  /** Like `store`, but its writes do not wait for an owner object without a position to expire. */
   readonly claimStore: Pick<TimedStore, 'get' | 'put'>
+  /** Whether the bucket is known to belong to another history: see bucket-ownership.ts. */
+  readonly isForeign: () => boolean
   readonly clusterId: () => string
   /** Whether tiering that is enabled from now on gets a new folder: see `TopicImage.tierId`. */
   readonly hasTierIds: () => boolean
@@ -62,7 +64,9 @@ export class OpenedSegments {
   readonly #chunks: ObjectChunks
   readonly #clock: Clock
   /** The open segments by object key, least recently used first. */
-  readonly #opened = new Map<string, { readonly opened: Promise<OpenedSegment>; readonly expiresMs: number }>()
+  readonly #opened = new BoundedMap<string, { readonly opened: Promise<OpenedSegment>; readonly expiresMs: number }>(
+    OPENED_MAX,
+  )
 
   constructor(chunks: ObjectChunks, clock: Clock) {
     this.#chunks = chunks
@@ -76,9 +80,7 @@ export class OpenedSegments {
     if (entry === undefined || entry.expiresMs <= nowMs) {
       entry = { opened: OpenedSegment.open(this.#chunks, key, segment), expiresMs: nowMs + CACHED_MS_MAX }
     }
-    this.#opened.delete(key)
     this.#opened.set(key, entry)
-    if (this.#opened.size > OPENED_MAX) this.#opened.delete(this.#opened.keys().next().value!)
     entry.opened.catch(() => {
       if (this.#opened.get(key) === entry) this.#opened.delete(key)
     })

@@ -66,8 +66,10 @@ export class RemoteWriter {
       if (segments === null || error instanceof RemoteLogError) throw error
       failure = error
     } finally {
-      // Apply retention even while the store is unavailable, because the local disk would otherwise fill up.
-      if (this.#remote.leads(leaderEpoch)) await applyRetention(this.#remote, leaderEpoch)
+      // Apply retention even while the store is unavailable, because the local disk would otherwise fill up. But the settings of a
+      // restored backup must not delete the records that were uploaded after it, until an operator has claimed the bucket.
+      if (this.#remote.leads(leaderEpoch) && !this.#remote.parts.isForeign())
+        await applyRetention(this.#remote, leaderEpoch)
     }
     await this.#cleaner.clean(leaderEpoch)
     if (failure !== null) throw failure

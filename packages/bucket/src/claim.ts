@@ -1,0 +1,24 @@
+/** Moves a cluster's objects to another history of its metadata, after a restore. */
+import { randomUuid } from '@ottla/base'
+import { type OwnerPosition, readOwner, writeOwner } from '@ottla/storage/remote'
+import { type BucketAccess, BucketError } from './access.ts'
+
+/** A cluster below level 5 of `ottla.metadata` has no position, and takes the object over when it has expired. */
+const EXPIRY_MS = 1000
+
+/**
+ * Makes the cluster whose history contains `position` the owner. Any other cluster with this id stops writing at its next check. Rejects
+ * with BucketError or ObjectStoreError.
+ */
+export async function claimBucket(
+  { store, random }: BucketAccess,
+  { clusterId, position }: { readonly clusterId: string; readonly position: OwnerPosition | null },
+): Promise<void> {
+  const before = await readOwner(store, clusterId)
+  if (before === null)
+    throw new BucketError(
+      `Cluster ${clusterId} has never written to this object store. Check the bucket and its prefix`,
+    )
+  const owner = { write: `${randomUuid(random)}.1`, durationMs: EXPIRY_MS, members: [], position }
+  await writeOwner(store, { clusterId, owner, before })
+}
