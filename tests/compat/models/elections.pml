@@ -1,5 +1,5 @@
 /*
- * One tiered partition with two replicas, under unclean elections, lost records, late uploads and a lost manifest.
+ * One tiered partition with two replicas, under unclean elections, lost records, late uploads, a lost manifest and a restore.
  *
  * 3. The manifest only grows at its end, and always wins.
  * 4. A leader that may lack committed records serves nobody until it has taken over the manifest.
@@ -16,6 +16,8 @@
 #define CONDITIONAL_WRITE   4 /* an upload changes the manifest only if its version is the expected one */
 #define EMPTY_MANIFEST      5 /* a takeover writes the manifest even if it is empty */
 #define STOP_AT_LOST_OBJECT 6 /* a missing manifest is not taken for an empty one */
+#define RESTART_RECOVERS    7 /* a replica that has not caught up since its start is recovering, even after a clean election */
+#define TAKEOVER            8 /* a leader reads and writes the manifest before it ends its recovery or uploads */
 
 #define NONE 2
 #define RECORDS_MAX 3
@@ -27,7 +29,8 @@
 byte logs[2];
 byte isr = 3;
 byte leader = 0;
-bit isRecovering, hasTakenOver, hasManifest;
+byte mayLack; /* the replicas whose logs are not known to be complete */
+bit isRecovering, hasTakenOver, hasManifest, wasRestored;
 byte records, elections;
 
 byte manifest, version;
@@ -60,7 +63,7 @@ proctype replica(byte b) {
        logs[1 - b] = (isr == 3 -> committed : logs[1 - b])
      }
   :: d_step { leader == 1 - b && isr == 3 -> isr = 1 << leader }                   /* It leaves the ISR. */
-  :: d_step { leader == 1 - b && IS_SERVING -> logs[b] = logs[leader]; isr = 3 }   /* It catches up. */
+  :: d_step { leader == 1 - b && IS_SERVING -> logs[b] = logs[leader]; isr = 3; mayLack = 0 } /* It catches up. */
   :: d_step { leader == b -> depose() }
   :: d_step { /* It crashes, and recovery finds that the last record is lost. */
        leader != b && logs[b] != 0 ->
@@ -70,22 +73,23 @@ proctype replica(byte b) {
   :: d_step { /* A clean election. */
        leader == NONE && (isr & (1 << b)) != 0 && elections < ELECTIONS_MAX ->
        assert(IS_PREFIX(committed, logs[b]));
-       leader = b; elections++
+       leader = b; elections++; isRecovering = (mayLack & (1 << b)) != 0
      }
   :: d_step { /* An unclean election. */
        leader == NONE && (isr & (1 << b)) == 0 && elections < ELECTIONS_MAX ->
-       leader = b; elections++; isr = 1 << b; committed = logs[b]; isRecovering = HAS(RECOVERING)
+       leader = b; elections++; isr = 1 << b; committed = logs[b]; isRecovering = HAS(RECOVERING);
+       mayLack = mayLack | (isRecovering << b)
      }
   :: d_step { /* The takeover. If the manifest changes between its read and its write, the leader repeats it. */
        leader == b && !hasTakenOver && !(isManifestLost && hasManifest && HAS(STOP_AT_LOST_OBJECT)) ->
        if
-       :: IS_PREFIX(manifest, logs[b]) && (manifest != 0 || HAS(EMPTY_MANIFEST)) -> writeManifest(manifest)
-       :: !IS_PREFIX(manifest, logs[b]) && HAS(MANIFEST_WINS) ->
+       :: HAS(TAKEOVER) && IS_PREFIX(manifest, logs[b]) && (manifest != 0 || HAS(EMPTY_MANIFEST)) -> writeManifest(manifest)
+       :: HAS(TAKEOVER) && !IS_PREFIX(manifest, logs[b]) && HAS(MANIFEST_WINS) ->
           logs[b] = manifest; committed = manifest; isr = 1 << b; writeManifest(manifest)
-       :: !IS_PREFIX(manifest, logs[b]) && !HAS(MANIFEST_WINS) -> writeManifest(logs[b])
+       :: HAS(TAKEOVER) && !IS_PREFIX(manifest, logs[b]) && !HAS(MANIFEST_WINS) -> writeManifest(logs[b])
        :: else
        fi;
-       takenVersion = version; hasTakenOver = 1; hasManifest = 1; isRecovering = 0
+       takenVersion = version; hasTakenOver = 1; hasManifest = 1; isRecovering = 0; mayLack = mayLack & ~(1 << b)
      }
   :: d_step { /* It begins an upload. */
        leader == b && hasTakenOver && pending == 0 && takenVersion == version && LENGTH(logs[b]) > LENGTH(manifest) ->
@@ -108,6 +112,10 @@ init {
        pending = 0; pendingVersion = 0; isPendingOwn = 0
      }
   :: d_step { hasManifest && !isManifestLost && version < 4 -> isManifestLost = 1; manifest = 0; version++ }
+  :: d_step { /* The disks and the metadata are restored from a backup of the empty partition. The bucket is not. */
+       !wasRestored ->
+       depose(); wasRestored = 1; logs[0] = 0; logs[1] = 0; committed = 0; isr = 3; mayLack = (HAS(RESTART_RECOVERS) -> 3 : 0)
+     }
   :: d_step { IS_SERVING && !IS_PREFIX(uploaded, logs[leader]) -> assert(false) } /* 4 */
   od
 }
