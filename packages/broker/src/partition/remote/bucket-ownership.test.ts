@@ -72,6 +72,7 @@ for (const level of [4, 5]) {
     const metadata = started(['original'], level === 5 ? NO_HISTORY : null)
     const copied = started(['copy', 'original'], level === 5 ? metadata.history : null)
     const [original, copy] = [start(metadata), start(copied)]
+    await run(31, [original])
     assert.deepEqual(await run(100, [original, copy]), [true, false])
     assert.deepEqual(await run(600, [copy]), [false])
     await assert.rejects(copy.assertOwner({ mayBeWaiting: true }), /ottla bucket claim STORE --cluster c/)
