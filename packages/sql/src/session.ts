@@ -7,11 +7,9 @@ import type { Client } from '@ottla/client'
 import { listTopics } from '@ottla/client/admin'
 import { Database } from './database.ts'
 import { PrivateDirectory } from './files.ts'
-import { comparisonsOf } from './query/comparisons.ts'
 import { identifier, literal } from './query/sql-text.ts'
 import { QueryResult, RESULT_NAME, RESULT_TABLE } from './result.ts'
 import { Statement } from './statement.ts'
-import type { Typing } from './text-times.ts'
 import { type Notice, VIEWS } from './topic-snapshot.ts'
 import {
   heldBackNotices,
@@ -44,7 +42,8 @@ interface Execution {
   readonly references: readonly TopicReference[]
   readonly states: ReadonlyMap<string, TopicState>
   readonly narrows: boolean
-  readonly typing: Typing
+  /** Whether JSON strings may be read as times. */
+  readonly typesTimes: boolean
   readonly signal: AbortSignal
 }
 
@@ -53,9 +52,8 @@ interface Bound {
   readonly views: readonly string[]
   readonly notices: readonly Notice[]
   readonly isPartial: boolean
-  readonly readsTimes: boolean
-  /** Whether a string is read as a time. */
-  readonly typesTimes: boolean
+  /** Whether a JSON string is read as a time. */
+  readonly hasTimes: boolean
 }
 
 const SETUP = `${VIEWS.map((view) => `create schema ${view};`).join(' ')}
@@ -113,18 +111,21 @@ export class SqlSession implements Disposable {
       for (const { topic } of references) {
         if (!states.has(topic)) states.set(topic, await this.#tables.stateOf(topic, { signal }))
       }
-      // Disable pushdown if the statement uses a view or macro, whose body is not analyzed and may read any row of the same topic.
-      const narrows =
-        this.#options.narrows && !statement.tokens.some(({ text }) => this.#definitions.has(text.toLowerCase()))
+      const narrows = this.#options.narrows && !this.#usesDefinitions(statement)
       const outcome =
         states.size === 0
           ? await this.#execute(statement, signal)
-          : await this.#executeOnTopics({ statement, topics, references, states, narrows, typing: 'differing', signal })
+          : await this.#executeOnTopics({ statement, topics, references, states, narrows, typesTimes: true, signal })
       if (statement.definedName !== null) this.#definitions.set(statement.definedName, statement)
       return outcome ?? (await QueryResult.open(this.#database))
     } catch (error) {
       throw explained(error as Error, { sql, topics })
     }
+  }
+
+  /** The body of a view or macro is not analyzed, so it may do anything with any row of the same topic. */
+  #usesDefinitions({ tokens }: Statement): boolean {
+    return tokens.some(({ text }) => this.#definitions.has(text.toLowerCase()))
   }
 
   /** Includes the tables that the statement reads through views and macros. The user's own tables shadow topics. */
@@ -168,7 +169,7 @@ export class SqlSession implements Disposable {
       bound = null
       return await this.#executeOnTopics(next).catch((later) => {
         // Reading times as text is the last resort, so the error to report is the one that DuckDB gives on a file.
-        throw next.typing === 'none' && !signal.aborted ? error : later
+        throw !next.typesTimes && !signal.aborted ? error : later
       })
     } finally {
       for (const text of new Set(bound?.notices.map((notice) => notice.text))) this.#options.onNotice(text)
@@ -182,15 +183,14 @@ export class SqlSession implements Disposable {
     const reading = { ...execution, narrowing, projection } as const
     const topicByView = new Map<string, string>()
     const notices = references.flatMap((one) => [...hiddenTopicNotices(one, topics), ...heldBackNotices(one, reading)])
-    const queries = await Array.fromAsync(this.#withDefinitions(statement), (one) => one.firstQuery())
-    const comparisons = comparisonsOf(queries.filter((query) => query !== null))
-    const question = { ...reading, database: this.#database, comparisons }
+    const operands = this.#usesDefinitions(statement) ? 'all' : statement.operands
+    const timeReading = { ...reading, database: this.#database, operands } as const
     const noticeOptions = { database: this.#database, columns: projection, isStrict: this.#options.isStrict } as const
     const bindings = await this.#tables.bind(references, reading)
     const allTimes: Times[] = []
     for (const binding of bindings) {
       const { references: group, snapshot } = binding
-      const times = await this.#tables.timesOf(binding, question)
+      const times = await this.#tables.timesOf(binding, timeReading)
       allTimes.push(times)
       notices.push(...times.notices)
       for (const { topic, view, schema, name } of group) {
@@ -209,8 +209,7 @@ export class SqlSession implements Disposable {
       views: [...topicByView.keys()],
       notices,
       isPartial: bindings.some(({ isPartial }) => isPartial),
-      readsTimes: allTimes.some(({ areRead }) => areRead),
-      typesTimes: allTimes.some(({ types }) => types.size > 0),
+      hasTimes: allTimes.some(({ types }) => types.size > 0),
     }
   }
 
@@ -240,14 +239,11 @@ export class SqlSession implements Disposable {
 
 /** Returns how to run a statement again that failed because of the types of its columns, or null. */
 function nextAttempt(execution: Execution, { bound, error }: { bound: Bound; error: Error }): Execution | null {
-  const kind = /^(Binder|Conversion) Error/.exec(error.message)?.[1]
-  if (kind === undefined) return null
-  // The statement may call a date function on a string.
-  if (execution.typing === 'differing' && kind === 'Binder' && bound.readsTimes) return { ...execution, typing: 'all' }
-  // It may also use the string as text, as LIKE does.
-  if (bound.typesTimes) return { ...execution, typing: 'none' }
-  // It may need a nested field or type that occurs only in the skipped records.
-  return bound.isPartial ? { ...execution, narrows: false, typing: 'differing' } : null
+  if (!/^(Binder|Conversion) Error/.test(error.message)) return null
+  // The statement may need a nested field or type that occurs only in the skipped records.
+  if (bound.isPartial) return { ...execution, narrows: false }
+  // It may use a time as text, as LIKE does.
+  return bound.hasTimes ? { ...execution, typesTimes: false } : null
 }
 
 function listingOf(topics: readonly string[]): string {

@@ -1,7 +1,7 @@
 /** Analyzes one statement with DuckDB's parser: whether it returns rows, and which tables it reads under which conditions. */
 import type { Database } from './database.ts'
 import { type Narrowing, narrowingOf } from './query/narrowing.ts'
-import { type Projection, projectionOf } from './query/projection.ts'
+import { operandsOf, type Projection, projectionOf } from './query/projection.ts'
 import { literal, outlineOf, possibleTables, type Token, tokensOf } from './query/sql-text.ts'
 import { type Path, type SyntaxNode, tablesIn } from './query/syntax-tree.ts'
 
@@ -70,17 +70,9 @@ export class Statement {
     return query === null ? 'all' : projectionOf(query)
   }
 
-  /** The syntax tree of a query, or of the first query in another statement, such as COPY, INSERT or CREATE VIEW. */
-  async firstQuery(): Promise<SyntaxNode | null> {
-    if (this.#tree !== null) return this.#tree
-    const words = this.outline.split(' ')
-    const first = words.findIndex((word) => /^(select|from|with)$/.test(word))
-    if (first < 0) return null
-    let [end, depth] = [first, 0]
-    for (; end < words.length && (depth > 0 || words[end] !== ')'); end++)
-      depth += Number(words[end] === '(') - Number(words[end] === ')')
-    const query = this.sql.slice(this.tokens[first]!.start, this.tokens[end]?.start)
-    return (await serialized(this.#database, query)).statements?.[0]?.node ?? null
+  /** The columns that the statement may do more with than print. */
+  get operands(): Projection {
+    return this.#tree === null ? 'all' : operandsOf(this.#tree)
   }
 
   /** Must be called in the same transaction as the statement, so that `now()` returns the same value in both. */

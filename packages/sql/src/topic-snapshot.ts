@@ -120,7 +120,6 @@ export class TopicSnapshot implements Disposable {
     const read = this.#columns.filter(({ name }) => covers(columns, new Set([name.toLowerCase()])))
     return read.flatMap(({ name, field }) =>
       timeTextsIn(field.shape).map(({ steps, shape }) => ({
-        name: (steps.findLast((step) => step !== null) ?? name).toLowerCase(),
         column: name.toLowerCase(),
         path: [name, ...steps].map((step) => (step === null ? '[]' : identifier(step))).join('.'),
         values: steps.reduce<string>(

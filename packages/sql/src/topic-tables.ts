@@ -11,14 +11,7 @@ import type { Path } from './query/syntax-tree.ts'
 import type { RegistrySource } from './rows/schema-decoders.ts'
 import { RECORD_COLUMNS } from './rows/sql-type.ts'
 import { fullPlan, type Needs, narrowedPlan, offsetCountOf, type ScanPlan, type ScanProgress } from './scan.ts'
-import {
-  decideTimes,
-  involves,
-  type TimeDecision,
-  type TimeField,
-  type TimeQuestion,
-  type TimeTypes,
-} from './text-times.ts'
+import { type Querying, type TimeField, type TimeTypes, timeTypesOf } from './text-times.ts'
 import { type Notice, TopicSnapshot, VIEWS, type View } from './topic-snapshot.ts'
 
 export interface TopicReference {
@@ -49,9 +42,14 @@ export interface Binding {
 /** How a statement reads the strings of a topic that look like times. */
 export interface Times {
   readonly types: TimeTypes
-  /** Whether the statement reads any such string. */
-  readonly areRead: boolean
   readonly notices: readonly Notice[]
+}
+
+interface TimeReading extends Reading, Querying {
+  /** The columns that the statement may do more with than print. */
+  readonly operands: Projection
+  /** False if the statement has failed with typed times. */
+  readonly typesTimes: boolean
 }
 
 export interface TopicTablesOptions {
@@ -148,39 +146,37 @@ export class TopicTables {
     return bindings
   }
 
-  async timesOf(binding: Binding, question: TimeQuestion & Reading): Promise<Times> {
+  /** A time that the statement only prints keeps its text, so that an export has the zones and digits of the records. */
+  async timesOf(binding: Binding, reading: TimeReading): Promise<Times> {
     const { references, snapshot } = binding
-    const { comparisons, typing, projection } = question
+    const { operands, projection, typesTimes } = reading
     const isDecoded = references.some(({ view }) => view === 'topics' || view === 'latest')
     const read = isDecoded ? snapshot.timeFields(projection) : []
-    const compared = read.filter((field) => comparisons.some((comparison) => involves(comparison, field)))
-    const asked = { differing: compared, all: read, none: [] }[typing]
-    const { types, alike } = await this.#decide(asked, { ...question, binding })
-    const notices = compared
-      .filter(({ path }) => !alike.has(path) && !types.has(path))
+    const fields = read.filter(({ column }) => operands === 'all' || operands.has(column))
+    const types = await this.#typesOf(typesTimes ? fields : [], { ...reading, binding })
+    const reason = typesTimes ? 'its strings do not all have one ISO 8601 form' : 'the statement is invalid for times'
+    const notices = fields
+      .filter(({ path }) => !types.has(path))
       .map(({ path }) => ({
-        text: `The field ${path} of ${identifier(references[0]!.topic)} has dates or times, but the query compares them as text. Cast it with ::timestamptz, ::date or ::time`,
+        text: `The field ${path} of ${identifier(references[0]!.topic)} is read as text, because ${reason}. Where it is compared or sorted, cast it with ::timestamptz, ::date or ::time`,
         isLoss: false,
       }))
-    return { types, areRead: read.length > 0, notices }
+    return { types, notices }
   }
 
   /** Like the other types, those of times come from all records. If the scan was narrowed, a second one fetches the fields in question. */
-  async #decide(
-    fields: readonly TimeField[],
-    question: TimeQuestion & Reading & { binding: Binding },
-  ): Promise<TimeDecision> {
-    const { binding, states, signal } = question
-    if (fields.length === 0 || binding.isFull || binding.isPartial) return await decideTimes(fields, question)
+  async #typesOf(fields: readonly TimeField[], reading: TimeReading & { binding: Binding }): Promise<TimeTypes> {
+    const { binding, states, signal } = reading
+    if (fields.length === 0 || binding.isFull || binding.isPartial) return await timeTypesOf(fields, reading)
     const { topic } = binding.references[0]!
     const projection = new Set(fields.map(({ column }) => column))
     const plan = fullPlan(states.get(topic)!.extent.ranges)
     const options = { ...this.#options, plan, path: this.#newPath(), projection, isRaw: false }
     using whole = await TopicSnapshot.take({ client: this.#options.client, topic, signal }, options)
     const paths = new Set(fields.map(({ path }) => path))
-    return await decideTimes(
+    return await timeTypesOf(
       whole.timeFields(projection).filter(({ path }) => paths.has(path)),
-      question,
+      reading,
     )
   }
 

@@ -193,6 +193,22 @@ const TIME_QUERIES = [
   'select rank() over (order by t) from TABLE order by id',
   'select t::date from TABLE',
   `select date_trunc('day', t), count(*) from TABLE group by 1 order by 1`,
+  'select distinct t from TABLE order by 1',
+  'select t as u from TABLE order by u',
+  'select t, count(*) from TABLE group by all order by t',
+  'select id, t::varchar from TABLE',
+  'select list_position(list_sort(list(t)), first(t order by id)) from TABLE',
+  'select id from TABLE order by o, id',
+  'select id from TABLE order by (t, id)',
+  'select isEarlier(t, o.other) from TABLE',
+  'select count(columns(*)) from (pivot (select t, id from TABLE) on t using min(id))',
+  'pivot (select t, id from TABLE) on id using max(t)',
+]
+/** Each of these leaves its answer in the table `copied`. */
+const TIME_STATEMENTS = [
+  'create or replace table copied as select id, t from TABLE',
+  'update copied set id = id + 10 where t > (select min(t) from TABLE)',
+  'delete from copied using TABLE source where copied.t < source.o.other and source.id = 2',
 ]
 
 for (const texts of TIME_TEXTS) {
@@ -203,6 +219,16 @@ for (const texts of TIME_TEXTS) {
     const topic = await topicOf(lines)
     writeFileSync(directory.of(`${topic}.jsonl`), lines.join('\n'))
     await duckdb.run(`create or replace view reference as from read_ndjson('${directory.of(`${topic}.jsonl`)}')`)
+    const runOnBoth = async (statement: string) => {
+      await session.run(statement.replaceAll('TABLE', topic), { signal })
+      await duckdb.run(statement.replaceAll('TABLE', 'reference'))
+    }
+    await runOnBoth('create or replace macro isEarlier(a, b) as a < b')
+    for (const statement of TIME_STATEMENTS) {
+      await runOnBoth(statement)
+      const [own, reference] = await answersOf('from copied order by t, id', topic)
+      assert.deepEqual(own, reference, statement)
+    }
     let compared = 0
     for (const query of TIME_QUERIES) {
       const [own, reference] = await answersOf(query, topic)

@@ -174,7 +174,7 @@ test('an integer beyond 64 bits is divided as an integer', async () => {
   assert.deepEqual(await csv('select h // 2 as half from hashes'), ['half', '9223372036854775807', '0'])
 })
 
-test('a JSON time keeps its text, unless the answer needs its type', async () => {
+test('a JSON time has its type, unless the query only prints it or is invalid for times', async () => {
   await fill('visits', [
     '{"seen":"2026-05-01T20:00:00Z","left":"2026-05-01T21:00:00Z","day":"02-05-2026"}',
     '{"seen":"2026-05-01T23:30:00+09:00","left":"2026-05-01T15:00:00Z","day":"01-06-2026"}',
@@ -182,10 +182,10 @@ test('a JSON time keeps its text, unless the answer needs its type', async () =>
   const copy = directory.of('visits.csv')
   const answers = {
     'select seen from visits limit 1': '2026-05-01T20:00:00Z',
-    'select max("left") from visits': '2026-05-01T21:00:00Z',
-    [`select "left" from visits where "left" > '2026-05-01' order by 1 limit 1`]: '2026-05-01T15:00:00Z',
-    [`select seen from visits where seen like '%+09:00'`]: '2026-05-01T23:30:00+09:00',
-    [`select min(seen[:10]) from visits where seen >= '2026-05'`]: '2026-05-01',
+    'select seen as s from visits order by "left" limit 1': '2026-05-01T23:30:00+09:00',
+    'select * exclude ("left", day, _key, _timestamp, _partition, _offset, _headers) from visits limit 1':
+      '2026-05-01T20:00:00Z',
+    'select seen as s from visits order by s limit 1': '2026-05-01 14:30:00+00',
     'select max(seen) from visits': '2026-05-01 20:00:00+00',
     'select max(seen) from visits where _offset = 0': '2026-05-01 20:00:00+00',
     'select max(hour("left")) from visits': '21',
@@ -193,9 +193,16 @@ test('a JSON time keeps its text, unless the answer needs its type', async () =>
     'create table t(o int); insert into t select _offset from visits order by seen limit 1; from t': '1',
     [`copy (select _offset from visits order by (seen) limit 1) to '${copy}'; from '${copy}'`]: '1',
   }
-  for (const [query, answer] of Object.entries(answers)) assert.deepEqual((await csv(query)).slice(1), [answer], query)
-  for (const query of ['select max(day) from visits', `select max(seen) from visits where seen like '2%'`])
-    assert.match((await csv(query))[0]!, /compares them as text/, query)
+  for (const [query, answer] of Object.entries(answers)) assert.deepEqual((await csv(query)).at(-1), answer, query)
+  const warned = {
+    'select max(day) from visits': ['one ISO 8601 form', '02-05-2026'],
+    [`select seen from visits where seen like '%+09:00'`]: ['invalid for times', '2026-05-01T23:30:00+09:00'],
+    [`select min(seen[:10]) from visits where seen >= '2026-05'`]: ['invalid for times', '2026-05-01'],
+  }
+  for (const [query, [reason, answer]] of Object.entries(warned)) {
+    const lines = await csv(query)
+    assert.deepEqual([lines[0]!.includes(reason!), lines.at(-1)], [true, answer], query)
+  }
   assert.match(await ottla(['sql', 'select hour(seen), nothing from visits'], { code: 1 }), /"nothing" not found/)
 })
 

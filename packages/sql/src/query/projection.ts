@@ -9,6 +9,8 @@ export type Projection = ReadonlySet<string> | 'all'
 
 /** Other table functions, such as `query_table` and `histogram`, may read a topic. */
 const SIMPLE_TABLE_FUNCTION = /^(unnest|range|generate_series|read_\w+)$/i
+/** The members of a `*` that neither replaces nor renames a column. */
+const PLAIN_STAR_MEMBERS = ['class', 'type', 'columns', 'relation_name', 'exclude_list']
 
 export function projectionOf(query: SyntaxNode): Projection {
   const nodes = nodesIn(query)
@@ -27,6 +29,34 @@ export function projectionOf(query: SyntaxNode): Projection {
     ...paths.flat(),
     ...nodes.flatMap((node) => node.using_columns ?? []).map((name) => name.toLowerCase()),
   ])
+}
+
+/**
+ * Like `projectionOf`, without the columns that the query only prints: those that are items of a plain SELECT, and occur nowhere else. Their
+ * types cannot affect which rows the result has, or their order.
+ */
+export function operandsOf(query: SyntaxNode): Projection {
+  if (!isPlainSelect(query)) return projectionOf(query)
+  const items = query.select_list!
+  const mentioned = new Set(nodesIn(query).flatMap((node) => pathOf(node).map((part) => part.toLowerCase())))
+  const isPrinted = (item: SyntaxNode): boolean =>
+    item.class === 'COLUMN_REF'
+      ? !mentioned.has(item.alias?.toLowerCase() ?? '')
+      : item.class === 'STAR' && Object.keys(item).every((member) => PLAIN_STAR_MEMBERS.includes(member))
+  return projectionOf({ ...query, select_list: items.filter((item) => !isPrinted(item)) })
+}
+
+/** Whether no clause refers to the select list other than by a name, as DISTINCT, GROUP BY 1 and ORDER BY ALL do. */
+function isPlainSelect(query: SyntaxNode): boolean {
+  const isNamed = (key: SyntaxNode): boolean => key.class === 'COLUMN_REF' || key.class === 'FUNCTION'
+  const isPlain = ({ type, orders = [] }: SyntaxNode): boolean =>
+    type === 'LIMIT_MODIFIER' || (type === 'ORDER_MODIFIER' && orders.every(({ expression }) => isNamed(expression)))
+  return (
+    query.type === 'SELECT_NODE' &&
+    query.aggregate_handling === 'STANDARD_HANDLING' &&
+    query.group_expressions === undefined &&
+    (query.modifiers ?? []).every(isPlain)
+  )
 }
 
 export function covers(projection: Projection, other: Projection): boolean {

@@ -28,8 +28,6 @@ export interface SyntaxNode {
   readonly children?: readonly SyntaxNode[]
   readonly column_names?: readonly string[]
   readonly column_name_alias?: readonly string[]
-  /** The column names of a CTE. */
-  readonly aliases?: readonly string[]
   readonly using_columns?: readonly string[]
   /** The kind of a join, such as `NATURAL`. */
   readonly ref_type?: string
@@ -37,17 +35,7 @@ export interface SyntaxNode {
   readonly function?: SyntaxNode
   readonly function_name?: string
   readonly arguments?: readonly { readonly expression: SyntaxNode }[]
-  readonly type_expr?: { readonly type_name?: string }
   readonly group_expressions?: readonly SyntaxNode[]
-  readonly distinct_on_targets?: readonly SyntaxNode[]
-  /** Whether an aggregate has DISTINCT. */
-  readonly distinct?: boolean
-  readonly partitions?: readonly SyntaxNode[]
-  readonly setop_type?: string
-  readonly setop_all?: boolean
-  readonly case_checks?: readonly { readonly then_expr: SyntaxNode }[]
-  readonly else_expr?: SyntaxNode
-  readonly subquery?: { readonly node: SyntaxNode }
   readonly literal?: { readonly kind: string; readonly text?: string }
 }
 
