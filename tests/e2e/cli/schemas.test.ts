@@ -260,12 +260,17 @@ test('compare reports each difference from the source registry', async () => {
   }
   await inTarget(['schema', 'compatibility', 'order', '--set', 'NONE'])
   await inTarget(['schema', 'delete', ':.eu:proto'])
+  await post(`${target.registryUrl}/subjects/order/versions`, { schema: avro({ title: 'string' }) })
+  const config = { method: 'PUT', headers: { 'content-type': 'application/json' }, body: '{"validateFields":true}' }
+  await fetch(`${source.registryUrl}/config/list`, config)
   const report = await compare(1)
   for (const line of [
     ':.eu:proto@1: the version is soft-deleted',
     'missing@1: the version with id 3 is missing',
     'moved@1: id is 4 instead of 3',
     'order: compatibilityLevel is "NONE" instead of "BACKWARD"',
+    'order@2: the source does not have this version',
+    'list: validateFields is not set instead of true',
     'other@1: id 3 has another schema',
   ])
     assert.ok(report.includes(`${line}\n`), `${line} is not in ${report}`)

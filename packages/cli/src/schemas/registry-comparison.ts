@@ -35,12 +35,13 @@ interface SourceVersion {
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** The settings that determine whether a registration succeeds. Modes are left out, because a migration changes them. */
+/** The settings that determine whether a registration succeeds. Modes and `validateNewSchemas` are left out, because a migration changes them. */
 const SETTINGS = [
   'compatibilityLevel',
   'compatibilityPolicy',
   'compatibilityGroup',
   'normalize',
+  'validateFields',
   'alias',
   'defaultMetadata',
   'overrideMetadata',
@@ -66,6 +67,9 @@ export async function compareRegistries(registries: Registries): Promise<Compari
       const messages = await versionDifferences(registries, one, targetLive.includes(version))
       differences.push(...messages.map((message) => ({ subject, version, message })))
     }
+    // Serializers that use the latest version would switch to such a version.
+    for (const version of targetLive.filter((one) => !all.includes(one)))
+      differences.push({ subject, version, message: 'the source does not have this version' })
     versions += all.length
   }
   return { subjects: subjects.length, versions, differences }
