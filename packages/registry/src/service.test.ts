@@ -353,3 +353,16 @@ test('deleting a context deletes its config and mode', async () => {
   assert.deepEqual(await registry.ok('GET /contexts/.eu/config'), { compatibilityLevel: 'BACKWARD' })
   assert.deepEqual(await registry.ok('GET /contexts/.eu/mode'), { mode: 'READWRITE' })
 })
+
+test('a response has the media type that the request accepts', async () => {
+  await using registry = await RegistryFixture.start()
+  const cases = {
+    '*/*': 'application/vnd.schemaregistry.v1+json',
+    'application/json, text/plain, */*': 'application/json',
+    'application/json, application/vnd.schemaregistry.v1+json': 'application/vnd.schemaregistry.v1+json',
+    'application/json; q=.5, application/vnd.schemaregistry+json; q=0.9': 'application/vnd.schemaregistry+json',
+  }
+  for (const [accept, type] of Object.entries(cases)) {
+    for (const url of ['/subjects', '/schemas/ids/1']) assert.equal(await registry.mediaTypeOf(url, accept), type)
+  }
+})

@@ -15,7 +15,12 @@ import { FingerprintCache } from './rules/candidate.ts'
 import { RegistryStore } from './store/store.ts'
 
 const REQUEST_MS_MAX = 30_000
-const HEADERS = { 'content-type': 'application/vnd.schemaregistry.v1+json' }
+/** The media types of a response, in order of preference. */
+const MEDIA_TYPES = [
+  'application/vnd.schemaregistry.v1+json',
+  'application/vnd.schemaregistry+json',
+  'application/json',
+]
 
 export interface RegistryPorts {
   readonly runCheck: RunCheck
@@ -42,13 +47,16 @@ export function serveRegistry(context: ServiceContext, ports: RegistryPorts): vo
   }
   for (const [path, methods] of methodsByPath) {
     const allow = methods.join(', ')
-    context.routes.all(path, () =>
+    context.routes.all(path, ({ req }) =>
       errorResponse(new RegistryError('METHOD_NOT_ALLOWED', `Method not allowed. Allowed methods: ${allow}`), {
+        ...headersFor(req.raw),
         allow,
       }),
     )
   }
-  context.routes.all('*', () => errorResponse(new RegistryError('ROUTE_NOT_FOUND', 'HTTP 404 Not Found')))
+  context.routes.all('*', ({ req }) =>
+    errorResponse(new RegistryError('ROUTE_NOT_FOUND', 'HTTP 404 Not Found'), headersFor(req.raw)),
+  )
 }
 
 interface Received {
@@ -86,6 +94,7 @@ class Registry {
   }
 
   async respond(route: Route, received: Received): Promise<Response> {
+    const headers = headersFor(received.request)
     const deadline = new AbortController()
     const timedOut = deferred<never>()
     const timeout = this.#ports.timers.after(REQUEST_MS_MAX, () => {
@@ -96,9 +105,9 @@ class Registry {
     try {
       const result = await Promise.race([this.#handle(route, received, deadline.signal), timedOut.promise])
       if (result === undefined) return new Response(null, { status: 204 })
-      return new Response(result instanceof PlainText ? result.text : JSON.stringify(result), { headers: HEADERS })
+      return new Response(result instanceof PlainText ? result.text : JSON.stringify(result), { headers })
     } catch (error) {
-      return errorResponse(this.#registryErrorOf(error, received.caller))
+      return errorResponse(this.#registryErrorOf(error, received.caller), headers)
     } finally {
       timeout.cancel()
     }
@@ -143,9 +152,16 @@ function rejectBody(error: unknown): never {
   throw new RegistryError(error.status === 400 ? 'BAD_REQUEST' : 'TOO_LARGE', error.message)
 }
 
-function errorResponse(
-  { status, code, message }: RegistryError,
-  headers: Readonly<Record<string, string>> = {},
-): Response {
-  return new Response(JSON.stringify({ error_code: code, message }), { status, headers: { ...HEADERS, ...headers } })
+/** As in Confluent's registry, the response has the media type that `Accept` prefers. If it names none of them, the first one applies. */
+function headersFor(request: Request): Record<string, string> {
+  const weights = MEDIA_TYPES.map(() => 0)
+  for (const range of request.headers.get('accept')?.toLowerCase().split(',') ?? []) {
+    const index = MEDIA_TYPES.indexOf(range.split(';')[0]!.trim())
+    if (index >= 0) weights[index] = Number(/;\s*q=(\d?\.?\d+)/.exec(range)?.[1] ?? 1)
+  }
+  return { 'content-type': MEDIA_TYPES[weights.indexOf(Math.max(...weights))]! }
+}
+
+function errorResponse({ status, code, message }: RegistryError, headers: Readonly<Record<string, string>>): Response {
+  return new Response(JSON.stringify({ error_code: code, message }), { status, headers })
 }

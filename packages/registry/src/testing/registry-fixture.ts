@@ -48,6 +48,14 @@ export class RegistryFixture implements AsyncDisposable {
     return { status: response.status, text: Buffer.from(response.body as Uint8Array).toString() }
   }
 
+  async mediaTypeOf(url: string, accept: string): Promise<string> {
+    const request = { method: 'GET', url, headers: { accept }, isLocal: true, body: new Uint8Array() }
+    const gone = new AbortController()
+    const response = await (await this.#runtime).handle(request, gone.signal)
+    gone.abort()
+    return response.contentType
+  }
+
   /** Asserts success, and returns the parsed response. */
   async ok<T = Record<string, unknown>>(line: string, body?: unknown): Promise<T> {
     const { status, text } = await this.send(line, body)
