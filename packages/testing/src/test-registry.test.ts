@@ -11,13 +11,14 @@ const order = (...names: string[]): object => {
 
 async function importSchema(
   { registryUrl }: TestCluster,
-  { subject, id, schema }: { subject: string; id: number; schema: object },
+  { subject, id, schema, force }: { subject: string; id: number; schema: object; force: boolean },
 ): Promise<void> {
   const headers = { 'content-type': 'application/json' }
   const mode = { url: new URL(`${registryUrl}/mode/${subject}`), body: '{"mode":"IMPORT"}' }
   await httpRequest({ ...mode, method: 'PUT', headers })
   const body = JSON.stringify({ id, schema: JSON.stringify(schema) })
-  const response = await httpRequest({ url: new URL(`${registryUrl}/subjects/${subject}/versions`), headers, body })
+  const url = new URL(`${registryUrl}/subjects/${subject}/versions?force=${force}`)
+  const response = await httpRequest({ url, headers, body })
   assert.equal(response.status, 200, response.body)
 }
 
@@ -88,7 +89,7 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   const subject = () => ':.eu:orders-value'
   const named = (field: string) => ({ ...order(field), name: 'Item' })
   await registry.avro(named('buyer')).encode({ buyer: 'Ann' }, part)
-  await importSchema(cluster, { subject: subject(), id: 1, schema: named('book') })
+  await importSchema(cluster, { subject: subject(), id: 1, schema: named('book'), force: true })
   const bytes = (await registry.avro(named('book'), { subject }).encode({ book: 'Emma' }, part)) as Buffer
   await assert.rejects(async () => await registry.avro().decode(bytes, part), {
     code: 'invalid',
@@ -104,36 +105,34 @@ test('a value is decoded in the context that wrote it, or not at all', async () 
   assert.deepEqual(await list.decode((await list.encode([{ book: 'Emma' }], part)) as Buffer, part), [{ book: 'Emma' }])
 })
 
-test('a running consumer decodes the records of a context in which its subject is registered later', async () => {
+for (const subject of ['topic', 'record', 'topic-record'] as const) {
+  test(`a running consumer decodes the records of a later context, with the ${subject} strategy`, async () => {
+    await using cluster = await TestCluster.start()
+    await using kafka = new Kafka({ brokers: cluster.bootstrap })
+    const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
+    const part = { topic: 'orders', part: 'value' as const, headers: [] }
+    const running = (await connect()).avro()
+    const first = (await (await connect()).avro(order('buyer'), { subject }).encode({ buyer: 'Ann' }, part)) as Buffer
+    assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
+
+    const inContext = await connect('/contexts/.eu')
+    const loan = { ...order('book'), name: 'Loan', namespace: 'shop' }
+    const second = (await inContext.avro(loan, { subject }).encode({ book: 'Emma' }, part)) as Buffer
+    // Only the topic's own subject leads a consumer to another context.
+    if (subject === 'topic') assert.deepEqual(await running.decode(second, part), { book: 'Emma' })
+    else await assert.rejects(async () => await running.decode(second, part), /the registry has no schema/)
+    assert.deepEqual(await inContext.avro().decode(second, part), { book: 'Emma' })
+    assert.deepEqual(await (await connect()).avro().decode(first, part), { buyer: 'Ann' })
+  })
+}
+
+test('an import needs force=true to give an id that a consumer may have cached to another schema', async () => {
   await using cluster = await TestCluster.start()
-  await using kafka = new Kafka({ brokers: cluster.bootstrap })
-  const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
-  const part = { topic: 'orders', part: 'value' as const, headers: [] }
-  const running = (await connect()).avro()
-  const first = (await (await connect()).avro(order('buyer')).encode({ buyer: 'Ann' }, part)) as Buffer
-  assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
-
-  const inContext = await connect('/contexts/.eu')
-  const second = (await inContext.avro(order('book')).encode({ book: 'Emma' }, part)) as Buffer
-  assert.deepEqual(await running.decode(second, part), { book: 'Emma' })
-  assert.deepEqual(await (await connect()).avro().decode(first, part), { buyer: 'Ann' })
-})
-
-test('a running consumer does not decode with a cached schema whose id an import has made ambiguous', async (t) => {
-  await using cluster = await TestCluster.start()
-  await using kafka = new Kafka({ brokers: cluster.bootstrap })
-  const connect = (path = '') => kafka.registry({ url: `${cluster.registryUrl}${path}` })
-  const part = { topic: 'orders', part: 'value' as const, headers: [] }
-  const running = (await connect()).avro()
-  const first = (await (await connect()).avro(order('buyer')).encode({ buyer: 'Ann' }, part)) as Buffer
-  assert.deepEqual(await running.decode(first, part), { buyer: 'Ann' })
-
-  await importSchema(cluster, { subject: ':.eu:orders-value', id: 1, schema: order('book') })
-  const inContext = await connect('/contexts/.eu')
-  const second = (await inContext.avro(order('book')).encode({ book: 'Emma' }, part)) as Buffer
-  const restarted = (await connect()).avro()
-  await assert.rejects(async () => await restarted.decode(second, part), { code: 'invalid' })
-  assert.deepEqual(await inContext.avro().decode(second, part), { book: 'Emma' })
-  t.todo('A running consumer keeps a cached schema after an import has made its id ambiguous')
-  await assert.rejects(async () => await running.decode(second, part), { code: 'invalid' })
+  const imported = (subject: string, field: string) =>
+    importSchema(cluster, { subject, id: 1, schema: order(field), force: false })
+  await imported('orders-value', 'buyer')
+  for (const subject of [':.eu:orders-value', ':.eu:Order', ':.eu:orders-Order'])
+    await assert.rejects(imported(subject, 'book'), /42205.*\?force=true/, subject)
+  await imported(':.copy:orders-value', 'buyer')
+  await imported(':.us:loans-value', 'book')
 })

@@ -23,9 +23,9 @@ export const SUBJECT_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/subjects/:subject/versions',
     bodyBytesMax: SCHEMA_BODY_BYTES_MAX,
-    query: ['normalize', 'format'],
+    query: ['normalize', 'format', 'force'],
     about:
-      'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written, unless `version` is -1 and the schema is not the latest.',
+      'Registers a schema, and returns its id and version. If the subject already has the schema, nothing is written, unless `version` is -1 and the schema is not the latest. `force` lets an import make its id ambiguous between contexts.',
     async handle(call) {
       const { state, subject } = await call.open('write')
       const submission = await submissionOf(call, subject)
@@ -156,7 +156,8 @@ async function submissionOf(call: Call, subject: string): Promise<Submission> {
   const request = schemaRequestOf(await call.body())
   const referenced = request.references.map((reference) => qualify(reference.subject, contextOf(subject)))
   await call.permissions.requireAllReadable(referenced)
-  return new Submission({ subject, request, normalize: call.flag('normalize'), checking: call.checking })
+  const flags = { normalize: call.flag('normalize'), force: call.flag('force') }
+  return new Submission({ subject, request, ...flags, checking: call.checking })
 }
 
 async function requestedVersion(call: Call, visibility = call.visibility): Promise<[RegistryState, Version]> {

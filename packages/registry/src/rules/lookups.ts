@@ -70,25 +70,6 @@ export function namesakesOf(state: RegistryState, name: string, visibility: Visi
   return subjects.filter((subject) => visibleVersions(state, subject, visibility).length > 0)
 }
 
-/**
- * Returns the ids that denote other schemas in the subjects with the same name in other contexts. The subject must not get one of them: a
- * record names no context, and a consumer that has cached the id would not notice that it has become ambiguous. This applies only to the
- * subjects of topics, because only their names show that they share records. Other subjects are numbered as in Confluent's registry.
- */
-export function idsTakenByNamesakes(
-  state: RegistryState,
-  subject: string,
-  added: Pick<Version['schema'], 'guid' | 'references'>,
-): Set<number> {
-  const { context: own, name } = splitSubject(subject)
-  if (!/-(key|value)$/.test(name)) return new Set()
-  const namesakes = [...state.contexts()].flatMap((context) => (context === own ? [] : joinSubject({ context, name })))
-  const versions = namesakes.flatMap((one) => [...state.versionsOf(one), ...state.versionsOf(resolveAlias(state, one))])
-  // The same references may denote different schemas in each context.
-  const others = versions.filter(({ schema }) => schema.guid !== added.guid || added.references.length > 0)
-  return new Set(others.map(({ schema }) => schema.id))
-}
-
 /** Returns the schemas that a record with this id may have been written with. The first one is the response. */
 export function findId(state: RegistryState, id: number, lookup: LookupScope): Registered[] {
   const own = state.byId(contextOf(lookup.scope), id)

@@ -66,9 +66,11 @@ export function checkUnambiguous(state: RegistryState, references: readonly Refe
   }
 }
 
+type InContext = Pick<Registered, 'schema' | 'context'>
+
 /** Whether a record is decoded in the same way with both schemas, which may be in different contexts. */
-export function decodesAlike(state: RegistryState, one: Registered, other: Registered): boolean {
-  const textsOf = ({ schema, context }: Registered): string[] => [
+export function decodesAlike(state: RegistryState, one: InContext, other: InContext): boolean {
+  const textsOf = ({ schema, context }: InContext): string[] => [
     schema.type,
     schema.text,
     ...dependenciesOf(state, schema.references, context).flatMap(({ name, schema }) => [name, schema.text]),

@@ -15,7 +15,7 @@ const inline = (async (check: Check) => runCheck(check)) as RunCheck
 
 function submission(subject: string, body: Body, run = inline): Submission {
   const checking = { run, fingerprints: new FingerprintCache(), signal: new AbortController().signal }
-  return new Submission({ subject, request: schemaRequestOf(body), normalize: false, checking })
+  return new Submission({ subject, request: schemaRequestOf(body), normalize: false, force: false, checking })
 }
 
 function apply(state: RegistryState, entries: readonly Entry[]): void {

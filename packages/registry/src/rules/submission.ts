@@ -2,7 +2,7 @@
 import { getOrInsert } from '@ottla/base'
 import { RegistryError } from '../errors.ts'
 import { nextId } from '../store/id-gap.ts'
-import { type Entry, INT32_MAX } from '../store/records.ts'
+import { type Entry, INT32_MAX, type StoredSchema } from '../store/records.ts'
 import { guidOf, type Reference, type SchemaContent, sortedByName } from '../store/schema-content.ts'
 import type { RegistryState, Version } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
@@ -11,7 +11,8 @@ import { Candidate, type Checking, type CompatibilityResult } from './candidate.
 import { type Contract, contractOf, isSamePart, versionIn, withVersion } from './data-contract.ts'
 import { tombstoneOf } from './deletion.ts'
 import { reservedFieldErrors, strictFault } from './field-validation.ts'
-import { idsTakenByNamesakes, requireVersions, type Visibility, visibleVersions } from './lookups.ts'
+import { clashOf } from './id-clashes.ts'
+import { requireVersions, type Visibility, visibleVersions } from './lookups.ts'
 import { checkReferable, checkUnambiguous, pinReferences } from './references.ts'
 import {
   checkNotNamedAsAlias,
@@ -38,6 +39,8 @@ export interface SubmissionOptions {
   readonly request: SchemaRequest
   /** Whether the request enables normalization. The config of the subject can also enable it. */
   readonly normalize: boolean
+  /** Whether an import may make its id ambiguous between contexts. */
+  readonly force: boolean
   readonly checking: Checking
 }
 
@@ -172,10 +175,9 @@ export class Submission {
       ({ context, schema }) => context === this.#context && hasContract(schema, content),
     )
     const deleted = visibleVersions(state, subject, 'deleted').filter(({ schema }) => hasContract(schema, content))
-    const taken = idsTakenByNamesakes(state, subject, content)
-    const reusable = [...twins, ...deleted].filter(({ schema }) => !taken.has(schema.id))
+    const reusable = [...twins, ...deleted].filter(({ schema }) => clashOf(state, { subject, schema }) === undefined)
     const known = await resolved.candidate.findAmong(state, reusable)
-    const schema = known?.schema ?? { ...content, id: this.#newId(state, { idGap, taken }) }
+    const schema = known?.schema ?? this.#withNewId(state, content, idGap)
     return { subject, version, schema, isDeleted: false }
   }
 
@@ -198,13 +200,27 @@ export class Submission {
         `Version ${version} of subject '${subject}' already exists with id ${takenBy}. To replace the version, permanently delete it first`,
       )
     }
-    return { subject, version, schema: owner?.schema ?? { ...content, id }, isDeleted: false }
+    const schema = owner?.schema ?? { ...content, id }
+    const clash = this.#options.force ? undefined : clashOf(state, { subject, schema })
+    if (clash !== undefined) {
+      throw notPermitted(
+        `Id ${id} denotes another schema in the context "${contextOf(clash.subject)}", so running consumers could decode the records of '${subject}' to wrong values. Name the context in their registry URL, or keep the contexts in separate topics. Then import with ?force=true`,
+      )
+    }
+    return { subject, version, schema, isDeleted: false }
   }
 
-  #newId(state: RegistryState, { idGap, taken }: { idGap: number; taken: ReadonlySet<number> }): number {
-    let id = nextId(state, this.#context, idGap)
-    while (taken.has(id) || state.isClaimed(id)) id++
-    return inRange(id, 'id')
+  #withNewId(state: RegistryState, content: Omit<StoredSchema, 'id'>, idGap: number): StoredSchema {
+    const { subject } = this.#options
+    const clashing = new Set<string>()
+    for (let id = nextId(state, this.#context, idGap); ; id++) {
+      // After one clash, all ids of that context are skipped, because examining each would block the event loop.
+      if (state.isClaimed(id) || clashing.values().some((context) => state.byId(context, id) !== undefined)) continue
+      const schema = { ...content, id: inRange(id, 'id') }
+      const clash = clashOf(state, { subject, schema })
+      if (clash === undefined) return schema
+      clashing.add(contextOf(clash.subject))
+    }
   }
 
   #nextVersion(state: RegistryState): number {
