@@ -6,7 +6,7 @@ import { canonicalKey } from '../encoding/keys.ts'
 import { decodeValue, encodeValue, isPlainObject } from '../encoding/values.ts'
 import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts'
 import type { Item, Receiver } from '../operators/item.ts'
-import { changed, fanOut, mergeInputs, NOWHERE, relay, type Scope } from '../operators/operator.ts'
+import { changed, fanOut, isPromise, mergeInputs, NOWHERE, relay, type Scope } from '../operators/operator.ts'
 import { decodeState, Process, type ProcessOptions } from '../operators/process.ts'
 import {
   type AnyTopic,
@@ -121,6 +121,7 @@ export function handled(
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   const policy = checkedPolicy(options)
   const invoke = (item: Item): unknown => handle(item.value, item)
+  const attempt = label === 'flatMap' ? (item: Item) => iterated(invoke(item)) : invoke
   const store = options.unordered === undefined ? undefined : storeOfCalls(flow, options.unordered)
   const port = flow.graph.add({
     label,
@@ -134,7 +135,7 @@ export function handled(
       const calls: CallingOptions<unknown> = {
         concurrency,
         idOf: idOfKey,
-        call: hasPolicy ? (item) => attempts.run(item, invoke) : invoke,
+        call: hasPolicy ? (item) => attempts.run(item, attempt) : invoke,
         deliver: (item, result) =>
           hasPolicy && result instanceof Failure ? attempts.divert(result) : deliver(next!, item, result),
         next: failed === NOWHERE ? next! : fanOut([next!, failed!]),
@@ -143,6 +144,13 @@ export function handled(
     },
   })
   return { ...flow, port }
+}
+
+/** A generator runs only when it is iterated, which must be a part of the attempt for its errors to be retried. */
+function iterated(result: unknown): unknown {
+  if (isPromise(result)) return result.then(iterated)
+  const isLazy = typeof result === 'object' && result !== null && Symbol.iterator in result && !Array.isArray(result)
+  return isLazy ? Array.from(result as Iterable<unknown>) : result
 }
 
 function storeOfCalls({ graph }: Flow, name: unknown): StoreDefinition {

@@ -28,6 +28,22 @@ for (const isAsync of [false, true]) {
   })
 }
 
+for (const isAsync of [false, true]) {
+  test(`retries a generator that flatMap() ${isAsync ? 'resolves with' : 'returns'}, and emits nothing of a failed attempt`, async () => {
+    let attemptCount = 0
+    function* parts(value: string): Generator<string> {
+      yield 'first'
+      if (value === 'bad' || attemptCount++ === 0) throw new Error('broken')
+      yield 'second'
+    }
+    const fixture = new AppFixture((app) => {
+      const mapped = app.stream(LEFT).flatMap(isAsync ? async (value) => parts(value) : parts, { retries: 1 })
+      return mapped.merge(mapped.failed().map(({ reason }) => reason))
+    })
+    assert.equal(await fixture.send('l:a:good:1 l:a:bad:2'), 'a=first@1 a=second@1 a=broken@2')
+  })
+}
+
 test('a timeout aborts the signal of the attempt, and ends it even if the handler ignores the signal', async () => {
   const signals: AbortSignal[] = []
   const fixture = new AppFixture((app) => {
