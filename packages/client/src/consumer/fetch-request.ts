@@ -76,6 +76,8 @@ export async function fetchFrom(
   const version = connection.versionOf(Fetch, bounds)
   const timeoutMs = settings.fetchWaitMs + RESPONSE_MARGIN_MS
   const rows = requested.map((one) => rowOf(one, settings, version >= EPOCHS_VERSION_MIN))
+  // The broker omits a partition whose end offsets it has already sent, so a position that replaces another would never learn them.
+  if (requested.some(({ position }) => position.responseCount === 0 && session.has(position))) session.lost()
   for (;;) {
     const request = session.next(rows, { usesIds: version > BY_NAME_VERSION_MAX })
     const options = { timeoutMs, waitMs: settings.fetchWaitMs, signal, ...bounds }

@@ -63,6 +63,11 @@ export class FetchSession {
     }
   }
 
+  /** Whether the last request contained this partition. */
+  has({ topic, partition }: Pick<SessionRow, 'topic' | 'partition'>): boolean {
+    return this.#known.has(`${topic} ${partition}`)
+  }
+
   /** Records the session id and partition count of a response. An id of 0 means that the broker created no session. */
   onResponse(sessionId: number, partitionCount: number): void {
     const isComplete = this.#epoch > FIRST_EPOCH || partitionCount === this.#known.size
