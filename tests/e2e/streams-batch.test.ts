@@ -14,6 +14,7 @@ import {
   collect,
   distinct,
   first,
+  hopping,
   last,
   type Stream,
   StreamsApp,
@@ -22,6 +23,7 @@ import {
   sum,
   topN,
   tumbling,
+  type Windowed,
 } from '@ottla/streams'
 import { openClientOn, RuntimeFixture } from '@ottla/streams/testing/runtime-fixture.ts'
 
@@ -51,9 +53,15 @@ async function inBatch(events: readonly Event[], queries: readonly string[]): Pr
   return results
 }
 
-/** The second application reads the final results of the first. */
-function chained(options: Partial<StreamsAppOptions> = {}): StreamsApp[] {
-  const [upstream, downstream] = [new StreamsApp({ id: 'upstream', ...options }), new StreamsApp({ id: 'downstream' })]
+async function resultsOf({ client }: RuntimeFixture): Promise<string[]> {
+  const assignments = [{ topic: RESULTS.name, partition: 0, from: 'beginning', until: 'end' } as const]
+  await using reader = await AssignedConsumer.open(client, { assignments, isolation: 'read_committed' })
+  return await Array.fromAsync(reader.records(), ({ value }) => String(value))
+}
+
+/** The second application reads the final results of the first. Both have the default options. */
+function chained(): StreamsApp[] {
+  const [upstream, downstream] = [new StreamsApp({ id: 'upstream' }), new StreamsApp({ id: 'downstream' })]
   const totals = upstream
     .stream(EVENTS, { time: ({ ms }) => ms })
     .groupBy(({ name }) => name)
@@ -129,9 +137,7 @@ for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
         fixture.events.filter(({ type }) => type === 'late'),
         [],
       )
-      const assignments = [{ topic: RESULTS.name, partition: 0, from: 'beginning', until: 'end' } as const]
-      await using reader = await AssignedConsumer.open(fixture.client, { assignments, isolation: 'read_committed' })
-      run = { ...disturbed, results: await Array.fromAsync(reader.records(), ({ value }) => String(value)) }
+      run = { ...disturbed, results: await resultsOf(fixture) }
     })
     const totals = `SELECT ms - ms % 2000 AS start, sum(amount) AS total FROM events WHERE ms < ${run.endMs} GROUP BY name, 1`
     const [expected] = await inBatch(run.events, [
@@ -139,48 +145,6 @@ for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
     ])
     assert.ok(expected!.length > 5)
     assert.deepEqual(run.results.filter((row) => Number.parseInt(row, 10) < run.endMs).sort(), expected)
-  })
-}
-
-for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
-  test(`the last result of each window equals a batch computation if partitions upload in turns, and one is empty (seed ${seed})`, async () => {
-    const random = seededRandom(seed)
-    const events: Event[] = []
-    const results = new Map<string, string>()
-    let endMs = 0
-    await RuntimeFixture.run(async (fixture) => {
-      const { time } = fixture.broker
-      await createTopics(fixture.client, [{ name: EVENTS.name, partitions: 3 }, { name: TOTALS.name }])
-      const start = () => chained({ partitionWait: '2s' })[0]!.start(fixture.options(`${random.below(2)}`))
-      let running = await start()
-      await using producer = new Producer(fixture.client)
-      const nextMs = [time.wallMs(), time.wallMs()]
-      for (const partition of [0, 1, 0, 1]) {
-        await time.sleep(partition === 0 ? 5000 : 1)
-        const count = events.length
-        for (; nextMs[partition]! < time.wallMs(); nextMs[partition]! += 1 + random.below(900))
-          events.push({
-            id: events.length,
-            name: `user ${random.below(6)}`,
-            amount: 1 + random.below(99),
-            ms: nextMs[partition]!,
-          })
-        await Promise.all(events.slice(count).map((value) => EVENTS.send(producer, { partition, value })))
-        if (random.below(2) === 0) running = await running.close().then(start)
-        await time.sleep(9000)
-      }
-      await running.close()
-      endMs = nextMs[0]! - (nextMs[0]! % 2000) - 2000
-      const assignments = [{ topic: TOTALS.name, partition: 0, from: 'beginning', until: 'end' } as const]
-      await using reader = await AssignedConsumer.open(fixture.client, { assignments, isolation: 'read_committed' })
-      const all = (await Array.fromAsync(reader.records())).filter(({ timestampMs }) => timestampMs < endMs)
-      for (const { key, value, timestampMs } of all) results.set(`${key},${timestampMs}`, String(value))
-      assert.ok(all.length > results.size, 'some results are corrections')
-    })
-    const [expected] = await inBatch(events, [
-      `SELECT name, ms - ms % 2000 + 1999, sum(amount) FROM events WHERE ms < ${endMs} GROUP BY 1, 2`,
-    ])
-    assert.deepEqual(Array.from(results, String).sort(), expected)
   })
 }
 
@@ -278,6 +242,137 @@ const OPERATORS: readonly {
     sql: 'SELECT id, label FROM events LEFT JOIN (SELECT range AS amount, range * 2 AS label FROM range(10)) USING (amount)',
   },
 ]
+
+const HOUR_MS = 3_600_000
+const HOURLY_SQL = `(SELECT name, ms - ms % ${HOUR_MS} AS hour, sum(amount) AS total FROM events GROUP BY 1, 2)`
+const DAILY_SQL = `SELECT '', hour - hour % ${DAY_MS}, sum(total) FROM ${HOURLY_SQL} GROUP BY 2`
+/** The batch equivalent of each result of `inTurns`. */
+const TURNS_SQL = {
+  sessions: `SELECT name, min(ms), sum(amount) FROM ${runs(`<= ${HOUR_MS}`)} GROUP BY name, run`,
+  days: `SELECT name, epoch_ms(timezone('Asia/Kathmandu', date_trunc('day', timezone('Asia/Kathmandu', to_timestamp(ms / 1000))))),
+    sum(amount) FROM events GROUP BY 1, 2`,
+  hops: `SELECT name, ms - ms % ${HOUR_MS} - range * ${HOUR_MS}, sum(amount) FROM events, range(3) GROUP BY 1, 2`,
+  rollup: DAILY_SQL,
+  chained: DAILY_SQL,
+  unmatched: `SELECT '', ms - ms % ${DAY_MS}, sum(amount) FROM events l WHERE id % 2 = 0 AND NOT EXISTS
+    (FROM events r WHERE r.id % 2 = 1 AND r.name = l.name AND abs(r.ms - l.ms) <= ${HOUR_MS}) GROUP BY 2`,
+}
+
+interface Turns {
+  readonly seed: number
+  /** One for each turn, in random order. */
+  readonly faults: string[]
+  readonly options: Partial<StreamsAppOptions>
+}
+
+/** Two chained applications with results that cannot be corrected, or that would be counted twice if they were. */
+function inTurns(options: Partial<StreamsAppOptions>): StreamsApp[] {
+  const [upstream, downstream] = [new StreamsApp({ id: 'upstream', ...options }), new StreamsApp({ id: 'downstream' })]
+  const write = (name: string, results: Stream<string, Windowed<number>>) =>
+    results.map(({ start, value }, { key }) => `${name} ${key},${start},${value}`).to(RESULTS)
+  const writeDaily = (name: string, values: Stream<unknown, number>) => {
+    const days = values.groupBy(() => '').window(tumbling('1d', { grace: 0 }))
+    write(name, days.aggregate(name, sum(Number)).final())
+  }
+  const events = upstream
+    .stream(EVENTS, { time: ({ ms }) => ms })
+    .keyBy(({ name }) => name)
+    .repartition('by-name')
+  const [names, amounts] = [events.groupByKey(), sum(({ amount }: Event) => amount)]
+  const windows = {
+    sessions: session('1h', { grace: 0 }),
+    days: calendar('day', { timeZone: 'Asia/Kathmandu', grace: 0 }),
+    hops: hopping('3h', { advance: '1h', grace: 0 }),
+  }
+  for (const [name, shape] of Object.entries(windows)) write(name, names.window(shape).aggregate(name, amounts).final())
+  const hours = names.window(tumbling('1h', { grace: 0 })).aggregate('hours', amounts)
+  const totals = hours.final().map(({ value }) => value)
+  totals.to(TOTALS)
+  writeDaily('rollup', totals)
+  writeDaily('chained', downstream.stream(TOTALS))
+  const { even, rest } = events.branch({ even: ({ id }) => id % 2 === 0 })
+  const joined = even.leftJoin('pairs', rest, {
+    within: '1h',
+    grace: 0,
+    combine: (left, right) => (right ? 0 : left.amount),
+  })
+  writeDaily(
+    'unmatched',
+    joined.filter((amount) => amount > 0),
+  )
+  return [upstream, downstream]
+}
+
+/**
+ * Each partition has its own producer, which falls up to days of event time behind the others. Partition 0 stays empty. Returns the results
+ * that the continuous runs have emitted, and all results after the end of the input.
+ */
+async function uploadInTurns(fixture: RuntimeFixture, { seed, faults, options }: Turns) {
+  const [apps, random] = [inTurns(options), seededRandom(seed)]
+  const { time } = fixture.broker
+  const optionsOf = (index: number) => ({ ...fixture.options(`${index} ${random.below(2)}`), commitIntervalMs: 2000 })
+  const start = (index: number) => apps[index]!.start(optionsOf(index))
+  const events: Event[] = []
+  const nextMs = new Map<number, number>()
+  let nowMs = time.wallMs() - 6 * DAY_MS
+  const upload = async (partition: number): Promise<void> => {
+    const count = events.length
+    let ms = nextMs.get(partition) ?? nowMs
+    for (; ms <= nowMs; ms += 1 + random.below(HOUR_MS))
+      events.push({ id: events.length, name: `user ${random.below(4)}`, amount: 1 + random.below(99), ms })
+    nextMs.set(partition, ms)
+    await using client = await openClientOn(fixture.broker, `producer ${count} ${time.wallMs()}`)
+    await using producer = new Producer(client)
+    await Promise.all(events.slice(count).map((value) => EVENTS.send(producer, { partition, value })))
+  }
+  for (const partition of [1, 2]) await upload(partition)
+  const running = [await start(0), await start(1)]
+  for (let turn = 0; faults.length > 0; turn++) {
+    const [fault] = faults.splice(random.below(faults.length), 1)
+    const index = ['upstream', 'downstream'].indexOf(fault!)
+    await running[index]?.close()
+    nowMs += 12 * HOUR_MS + random.below(12 * HOUR_MS)
+    if (fault === 'partition') {
+      await createPartitions(fixture.client, [{ name: EVENTS.name, total: 4 }])
+      await upload(3)
+    }
+    await upload(1 + ((turn + random.below(2)) % nextMs.size))
+    await time.sleep(index >= 0 ? random.below(40_000) : 0)
+    if (index >= 0) running[index] = await start(index)
+    await time.sleep(65_000)
+  }
+  for (const partition of nextMs.keys()) await upload(partition)
+  await time.sleep(90_000)
+  for (const one of running) await one.close()
+  const early = await resultsOf(fixture)
+  for (const [index, app] of apps.entries()) await app.run({ ...optionsOf(index), until: 'end' })
+  await time.sleep(100)
+  return { events, early, results: await resultsOf(fixture) }
+}
+
+async function compareTurns(turns: Turns): Promise<void> {
+  let run = { events: [] as Event[], early: [] as string[], results: [] as string[] }
+  const produce = async (fixture: RuntimeFixture): Promise<void> => {
+    const topics = [EVENTS, TOTALS].map(({ name }) => ({ name, partitions: 3 }))
+    await createTopics(fixture.client, [...topics, { name: RESULTS.name }])
+    run = await uploadInTurns(fixture, turns)
+  }
+  await RuntimeFixture.run(produce, { withinMs: 900_000 })
+  const expected = await inBatch(run.events, Object.values(TURNS_SQL))
+  for (const [index, name] of Object.keys(TURNS_SQL).entries()) {
+    const own = (rows: string[]) => rows.filter((row) => row.startsWith(name)).map((row) => row.slice(name.length + 1))
+    assert.deepEqual(own(run.results).sort(), expected[index], `${name} differ`)
+    assert.ok(own(run.early).length >= expected[index]!.length / 3, `${name} wait for the empty partition`)
+  }
+}
+
+for (let seed = FROM_SEED; seed < TO_SEED; seed++) {
+  test(`each result is emitted once and equals a batch computation if partitions upload in turns, and one is empty (seed ${seed})`, () =>
+    compareTurns({ seed, faults: ['upstream', 'downstream', 'partition', 'none'], options: {} }))
+}
+
+test('uploads in turns differ from a batch computation if quiet partitions are passed', () =>
+  assert.rejects(compareTurns({ seed: 0, faults: ['none'], options: { partitionWait: '30s' } }), /sessions differ/))
 
 test('calendar windows, selecting aggregators, distinct, expiry, collections and global tables equal a batch computation', async () => {
   const random = seededRandom(FROM_SEED)

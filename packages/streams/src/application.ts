@@ -8,7 +8,7 @@ import { type Flow, Graph } from './dsl/graph.ts'
 import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
-import { type Duration, durationMs, positiveMs } from './duration.ts'
+import { type Duration, positiveMs } from './duration.ts'
 import { idlenessOf } from './legacy/deprecated-options.ts'
 import type { TimeOptions } from './operators/operator.ts'
 import { Instance } from './runtime/instance.ts'
@@ -17,8 +17,7 @@ import { runInstance } from './runtime/run.ts'
 import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
-const PARTITION_WAIT_MS = 30_000
-const CORRECTION_PERIOD_MS = 24 * 3_600_000
+const EMPTY_PARTITION_WAIT_MS = 30_000
 const FUTURE_TOLERANCE_MS = 3_600_000
 
 export interface StreamsAppOptions {
@@ -29,14 +28,10 @@ export interface StreamsAppOptions {
   readonly id: string
   /**
    * How long an input partition without new records holds back event time. After that, windows close by the records of the other
-   * partitions. Event time never passes the newest record. Default: 30 s.
+   * partitions, and its records for those windows are late. Event time never passes the newest record. Default: 30 s for a partition that
+   * has never had a record, and `'forever'` for the others.
    */
   readonly partitionWait?: Duration | 'forever'
-  /**
-   * How far, in event time, a quiet partition may fall behind the others and still correct the windows and joins that closed without it.
-   * Their state is kept until it has caught up, or for this long. Default: 24 h.
-   */
-  readonly correctionPeriod?: Duration
   /**
    * Advances the event time of a partition with the wall clock once it has had no records for this long, so that windows close and timers
    * fire without input. Records that a producer delivers after a longer pause are then late, and are dropped. Replaces `partitionWait`.
@@ -64,7 +59,6 @@ export class StreamsApp {
     checkOptions('StreamsApp', options, [
       'id',
       'partitionWait',
-      'correctionPeriod',
       'advanceByClockAndDropLateAfter',
       'futureTolerance',
       'idle',
@@ -156,21 +150,14 @@ function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
     (one) => options[one] !== undefined,
   )
   if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
-  const idleness = idlenessIn(options)
-  // Advancing by the clock gives up on a quiet partition, so it leaves nothing to correct.
-  if (idleness.usesClock && options.correctionPeriod !== undefined)
-    throw new TypeError(`StreamsApp takes only one of the options ${names[0]} and correctionPeriod`)
-  const { correctionPeriod = idleness.usesClock ? 0 : CORRECTION_PERIOD_MS } = options
-  return { ...idleness, correctionMs: durationMs(correctionPeriod, 'correctionPeriod'), futureMsMax }
+  return { ...idlenessIn(options), passesOnlyEmpty: names.length === 0, futureMsMax }
 }
 
 function idlenessIn(options: StreamsAppOptions): Pick<TimeOptions, 'idleMs' | 'usesClock'> {
-  const { partitionWait = PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait, idle } = options
+  const { partitionWait = EMPTY_PARTITION_WAIT_MS, advanceByClockAndDropLateAfter: clockWait, idle } = options
   if (idle !== undefined) return idlenessOf(idle)
   if (clockWait !== undefined)
     return { idleMs: positiveMs(clockWait, 'advanceByClockAndDropLateAfter'), usesClock: true }
-  return {
-    idleMs: partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait'),
-    usesClock: false,
-  }
+  const idleMs = partitionWait === 'forever' ? Infinity : positiveMs(partitionWait, 'partitionWait')
+  return { idleMs, usesClock: false }
 }

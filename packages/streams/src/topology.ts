@@ -178,11 +178,11 @@ export interface InputPosition {
 }
 
 /**
- * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, and the other
- * events every time.
+ * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, `stalled`
+ * repeatedly while an operator waits for a quiet input, and the other events every time.
  */
 export type TaskEvent =
-  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed'; readonly source: string }
+  | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
 /** How far an input partition has been fetched. */
@@ -232,8 +232,6 @@ export interface ChannelUpdate {
   readonly topic: string
   readonly channel: number
   readonly watermarkMs: number
-  /** The watermark without passing any idle input. */
-  readonly settledMs: number
   readonly status: ChannelStatus
   /** Whether a record may have several events. */
   readonly packsEvents: boolean

@@ -202,7 +202,10 @@ export class MemoryCluster implements StateAccess {
         one.wasWoken = true
         one.woken.resolve()
       },
-      report: (event) => void this.events.push(event),
+      report: (event) => {
+        // A test advances the clock in jumps, so a stall is no sign of a problem.
+        if (event.type !== 'stalled') this.events.push(event)
+      },
     })
     const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)
     return {

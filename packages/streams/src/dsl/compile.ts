@@ -5,14 +5,7 @@ import type { Receiver } from '../operators/item.ts'
 import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
-import {
-  type RepartitionReader,
-  type Subtopology,
-  type TaskContext,
-  type Topology,
-  UNORDERED_KIND,
-  WATERMARK_KINDS,
-} from '../topology.ts'
+import type { RepartitionReader, Subtopology, TaskContext, Topology } from '../topology.ts'
 import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode, Port } from './graph.ts'
 
 export function compile(graph: Graph): Topology {
@@ -120,24 +113,7 @@ function analyze(
       return inputsOf(group).length === 1 && !operatorsOf(group).some(({ needsSingleEvents }) => needsSingleEvents)
     },
     inputsBefore: (topic) => inputsOf(writersOf(topic)).map(({ reads }) => reads),
-    feedsState: (port) => feedsState(port, nodes),
   }
-}
-
-/** This also follows the topics that the application both writes and reads. */
-function feedsState({ node, index }: Port, nodes: readonly Node[]): boolean {
-  const reached = new Set<Node>(
-    operatorsOf(nodes).filter(({ parents }) => parents.some((port) => port.node === node && port.index === index)),
-  )
-  for (const from of reached) {
-    const follows = (one: Node): boolean =>
-      'reads' in one ? 'parents' in from && from.writes === one.reads : parentsOf(one).includes(from)
-    for (const one of nodes.filter(follows)) reached.add(one)
-  }
-  const passingKinds = [...WATERMARK_KINDS, UNORDERED_KIND]
-  return operatorsOf([...reached]).some(
-    ({ store }) => store !== undefined && !passingKinds.includes(store.descriptor.kind),
-  )
 }
 
 interface TaskPlan {
@@ -184,7 +160,7 @@ function createTask(nodes: readonly Node[], { context, facts, time }: TaskPlan &
     else inputs.unshift(node.createInput(scope, outputs, facts))
   }
   // A topic that lacks this partition must not hold back the event time of the other inputs. This occurs only in a stateless sub-topology.
-  for (const receiver of absent) receiver.advance(Infinity, null, Infinity)
+  for (const receiver of absent) receiver.advance(Infinity, null)
   return new StreamTask(scope, inputs, { roots, count: nodes.length })
 }
 

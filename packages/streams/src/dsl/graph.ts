@@ -65,8 +65,6 @@ export interface GraphAnalysis {
   allowsPacks(topic: string): boolean
   /** The inputs of the sub-topology that writes a repartition topic. */
   inputsBefore(topic: string): readonly string[]
-  /** Whether the records of an output reach a stateful operator, which would count a corrected result twice. */
-  feedsState(port: Port): boolean
 }
 
 /** The partitioning of a stream in which all records of a key go to the same task. */

@@ -14,7 +14,7 @@ import {
   tableJoin,
 } from '../operators/table-joins.ts'
 import { TableLookup, type View } from '../operators/tables.ts'
-import type { Flow, Port } from './graph.ts'
+import type { Flow } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
 import {
   append,
@@ -76,16 +76,14 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
   const target = left.partitioning === null ? right : left
   const first = alignedWith(left, { name: `${name}-left`, store: name, target })
   const second = alignedWith(right, { name: `${name}-right`, store: name, target })
-  const port: Port = left.graph.add({
+  const port = left.graph.add({
     label: `${kind} join ${name}`,
     outputs: ['', 'late'],
     parents: [first.port, second.port],
     store: placed(store, first, second),
     usesTime: true,
-    create(scope, [next, late], facts) {
-      // Only a left or outer join emits a result that a later match contradicts.
-      const corrects = kind === 'inner' || !facts.feedsState(port)
-      const join = new StreamJoin(scope, { name, kind, combine, corrects, ...window, next: next!, late: late! })
+    create(scope, [next, late]) {
+      const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })
       return mergeInputs([(item) => join.push(item, 'l'), (item) => join.push(item, 'r')], { scope, next: join })
     },
   })

@@ -1,5 +1,5 @@
 /** Adds the nodes of tables and aggregations to the graph. A table is a flow of changes, and a view of one store. */
-import { keyId } from '../encoding/keys.ts'
+import { END, keyId } from '../encoding/keys.ts'
 import { deduplicating, expiring } from '../operators/expiring-rows.ts'
 import { FixedWindows } from '../operators/fixed-windows.ts'
 import type { Item, Receiver } from '../operators/item.ts'
@@ -8,10 +8,10 @@ import { SessionWindows } from '../operators/session-windows.ts'
 import { SlidingWindows } from '../operators/sliding-windows.ts'
 import { coalescing, synchronous } from '../operators/stateless.ts'
 import { aggregating, materializing, regrouping, VersionedTable, type View } from '../operators/tables.ts'
-import { type WindowShape, windowId } from '../operators/windowed.ts'
+import type { Windowed, WindowShape } from '../operators/windowed.ts'
 import type { StoreDefinition } from '../topology.ts'
 import { foldOf } from './aggregators.ts'
-import type { Flow, Port } from './graph.ts'
+import type { Flow } from './graph.ts'
 import { checkedFunction, checkOptions } from './options.ts'
 import { append, byKey, output, type Partitioned, placed, repartitioned } from './plan-streams.ts'
 import { type QueriedState, serveRows, serveWindows } from './queries.ts'
@@ -165,17 +165,15 @@ export function windowed(
   }[shape.kind]
   const keyed = byKey(flow, name)
   const { graph, port: parent, partitioning } = keyed
-  const port: Port = graph.add({
+  const port = graph.add({
     label: `aggregate ${name}, ${window}`,
     outputs: ['updates', 'final', 'late'],
     parents: [parent],
     store: placed(store, keyed),
     usesTime: true,
-    create(scope, [updates, final, late], facts) {
-      // A corrected session could have other bounds, so it would not replace the earlier result.
-      const corrects = shape.kind !== 'session' && !facts.feedsState({ ...port, index: 1 })
-      return [new Operator(scope, { name, shape, fold, corrects, updates: updates!, final: final!, late: late! })]
-    },
+    create: (scope, [updates, final, late]) => [
+      new Operator(scope, { name, shape, fold, updates: updates!, final: final!, late: late! }),
+    ],
   })
   const updates = { graph, port, partitioning }
   const state = { store: name, view: fold.result, keyFormat: partitioning.keyFormat }
@@ -187,4 +185,9 @@ export function updatesOf(flow: Flow, options: { coalesce?: boolean }, of: 'rows
   if (options.coalesce !== true) return flow
   const idOf = of === 'rows' ? ({ key }: Item) => keyId(key) : windowId
   return append(flow, { label: 'coalesce', create: (scope, next) => coalescing(scope, { idOf, next }) })
+}
+
+function windowId({ key, value }: Item): string {
+  const { start, end } = value as Windowed<unknown>
+  return `${keyId(key)}${END}${start} ${end}`
 }

@@ -599,10 +599,7 @@ export class WindowedTable<K, R, V, Retracted = never> implements Queryable<Wind
     this.#flows = flows
   }
 
-  /**
-   * One result for each window, when it closes. Its timestamp is the last instant of the window. If a window closed without a quiet
-   * partition that later has records for it, a corrected result follows.
-   */
+  /** One result for each window, when it closes. Its timestamp is the last instant of the window. */
   final(): Stream<K, Windowed<R>> {
     return new Stream(this.#flows.final)
   }

@@ -177,9 +177,9 @@ class Gate implements Receiver {
     else this.#next.push(item)
   }
 
-  advance(watermarkMs: number, idleAsOfMs: number | null, settledMs: number): void {
-    if (this.isClosed) this.#hold(this.advance.bind(this, watermarkMs, idleAsOfMs, settledMs))
-    else this.#next.advance(watermarkMs, idleAsOfMs, settledMs)
+  advance(watermarkMs: number, idleAsOfMs: number | null): void {
+    if (this.isClosed) this.#hold(this.advance.bind(this, watermarkMs, idleAsOfMs))
+    else this.#next.advance(watermarkMs, idleAsOfMs)
   }
 
   readonly barrier = (): void => {

@@ -9,15 +9,14 @@ import { firstIndex } from '@ottla/base'
 
 /** The history has one sample for each interval of this length. */
 const SAMPLE_MS = 100
-/** A full history drops every other sample of its older half, which can only delay the watermark. */
 const SAMPLES_MAX = 1024
+/** A full history drops samples until they are up to this share of their age apart, which delays the watermark by that share at most. */
+const GAP_PER_AGE = 1 / 16
 
 export interface InputTime {
   watermarkMs: number
   /** The wall-clock time up to which the input is confirmed to be idle, or null if it is active. */
   idleAsOfMs: number | null
-  /** The watermark without passing any idle input. It is never above `watermarkMs`. */
-  settledMs: number
 }
 
 export class CombinedTime {
@@ -30,9 +29,7 @@ export class CombinedTime {
    */
   of(inputs: readonly InputTime[], readMs: number): InputTime {
     let [activeMs, idleMs, confirmedMs, newestMs] = [Infinity, Infinity, Infinity, -Infinity]
-    let settledMs = Infinity
-    for (const { watermarkMs, idleAsOfMs, settledMs: ownMs } of inputs) {
-      settledMs = Math.min(settledMs, ownMs)
+    for (const { watermarkMs, idleAsOfMs } of inputs) {
       if (watermarkMs !== Infinity) newestMs = Math.max(newestMs, watermarkMs)
       if (idleAsOfMs === null) activeMs = Math.min(activeMs, watermarkMs)
       else {
@@ -41,9 +38,9 @@ export class CombinedTime {
       }
     }
     this.#record(newestMs, readMs)
-    if (confirmedMs === Infinity) return { watermarkMs: activeMs, idleAsOfMs: null, settledMs }
+    if (confirmedMs === Infinity) return { watermarkMs: activeMs, idleAsOfMs: null }
     const watermarkMs = Math.min(activeMs, Math.max(idleMs, this.reachedBy(confirmedMs)))
-    return { watermarkMs, idleAsOfMs: activeMs === Infinity ? confirmedMs : null, settledMs }
+    return { watermarkMs, idleAsOfMs: activeMs === Infinity ? confirmedMs : null }
   }
 
   /** The highest event time that any input is known to have reached by a wall-clock time. */
@@ -60,7 +57,13 @@ export class CombinedTime {
       last.readMs = Math.max(last.readMs, readMs)
       last.watermarkMs = watermarkMs
     } else if (this.#history.push({ readMs, watermarkMs }) > SAMPLES_MAX) {
-      this.#history = this.#history.filter((_, index) => index % 2 === 0 || index >= SAMPLES_MAX / 2)
+      let keptMs = -Infinity
+      this.#history = this.#history.filter((sample, index, all) => {
+        const nextMs = all[index + 1]?.readMs ?? Infinity
+        if (nextMs - keptMs <= (readMs - nextMs) * GAP_PER_AGE) return false
+        keptMs = sample.readMs
+        return true
+      })
     }
   }
 }

@@ -59,7 +59,7 @@ class ExpiringRows extends TimedOperator implements Receiver {
   #forwardedMs = 0
 
   constructor(scope: Scope, options: ExpiryOptions) {
-    super(scope, { name: options.name, graceMs: 0, corrects: false })
+    super(scope, options.name, 0)
     this.#options = options
   }
 
@@ -107,7 +107,7 @@ class ExpiringRows extends TimedOperator implements Receiver {
 
   protected forward(_timeMs: number, idleAsOfMs: number | null): void {
     this.#forwardedMs = Math.max(this.#forwardedMs, this.watermarkMs)
-    this.forwardInputTime(this.#options.writer, idleAsOfMs)
+    this.#options.writer.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 
   /** A quiet table must not hold back the operators after it until its last row has expired. */

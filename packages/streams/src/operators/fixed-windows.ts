@@ -45,8 +45,6 @@ export class FixedWindows extends WindowOperator {
   #cursor = (this.store.get(CURSOR_KEY) as StoreKey | undefined) ?? WINDOWS
   /** No window closes before this time, so the store need not be read. */
   #nextCloseMs = -Infinity
-  /** The same for deleting windows, by the settled time. */
-  #nextPurgeMs = -Infinity
 
   push(item: Item): void {
     if (item.key === null) return this.scope.skip(this.name)
@@ -72,31 +70,16 @@ export class FixedWindows extends WindowOperator {
     entry[0] = this.fold.add(entry[0], item.value, item.timestampMs)
     if (item.timestampMs > entry[1]) entry[1] = item.timestampMs
     this.store.put(key, entry)
-    const isCorrection = this.settledMs < this.watermarkMs && key < this.#cursor
-    if (!this.wantsUpdates && !isCorrection) return
-    const end = this.#grid.endMs(start)
-    if (this.wantsUpdates) this.emitUpdate(item.key, { start, end, value: this.fold.result(entry[0]) }, entry[1])
-    if (isCorrection) this.emitCorrection(item.key, { start, end, value: entry[0] }, end - 1)
+    if (!this.wantsUpdates) return
+    this.emitUpdate(item.key, { start, end: this.#grid.endMs(start), value: this.fold.result(entry[0]) }, entry[1])
   }
 
   protected expire(timeMs: number): boolean {
-    if (timeMs === -Infinity) return true
+    if (timeMs < this.#nextCloseMs || timeMs === -Infinity) return true
     const { graceMs } = this.shape
-    if (timeMs >= this.#nextCloseMs) {
-      const lastStartMs = this.#grid.endedStartMs(timeMs - graceMs)
-      if (!this.#close(lastStartMs)) return false
-      this.#nextCloseMs = this.#grid.nextEndMs(this.watermarkMs - graceMs) + graceMs
-      this.#nextPurgeMs = -Infinity
-      // An idle input can still bring new keys for the closed windows, and their results are corrections too.
-      if (this.settledMs < this.watermarkMs) this.#moveCursor(WINDOWS + timeKey(lastStartMs + 1))
-    }
-    return this.settledMs < this.#nextPurgeMs || this.#purge()
-  }
-
-  #moveCursor(to: StoreKey): void {
-    if (to <= this.#cursor) return
-    this.#cursor = to
-    this.store.put(CURSOR_KEY, to)
+    if (!this.#close(this.#grid.endedStartMs(timeMs - graceMs)) || !this.#purge()) return false
+    this.#nextCloseMs = this.#grid.nextEndMs(this.watermarkMs - graceMs) + graceMs
+    return true
   }
 
   #close(lastStartMs: number): boolean {
@@ -114,7 +97,7 @@ export class FixedWindows extends WindowOperator {
         this.reach(window.end + graceMs)
         this.#cursor = keyAfter(key)
       }
-      if (isFuture || (retentionMs === 0 && window.end + graceMs <= this.settledMs)) this.store.delete(key)
+      if (retentionMs === 0 || isFuture) this.store.delete(key)
       this.emitFinal(keyOf(key.slice(1 + TIME_LENGTH)), window, window.end - 1)
       if (!this.scope.isSaturated) continue
       isDone = false
@@ -130,13 +113,10 @@ export class FixedWindows extends WindowOperator {
    */
   #purge(): boolean {
     const { graceMs, retentionMs } = this.shape
-    const expiredMs = Math.min(this.settledMs, this.watermarkMs - retentionMs) - graceMs
-    const to = WINDOWS + timeKey(this.#grid.endedStartMs(expiredMs) + 1)
+    const to = WINDOWS + timeKey(this.#grid.endedStartMs(this.watermarkMs - graceMs - retentionMs) + 1)
     const page = this.store.range({ from: WINDOWS, to, limit: PAGE_ENTRIES })
     for (const [key] of page) this.store.delete(key)
-    if (page.length === PAGE_ENTRIES) return false
-    this.#nextPurgeMs = this.#grid.nextEndMs(this.settledMs - graceMs) + graceMs
-    return true
+    return page.length < PAGE_ENTRIES
   }
 
   protected hasPendingResults(): boolean {

@@ -27,9 +27,6 @@ export interface Receiver {
    * Propagates the watermark. Infinity marks the end of a bounded run. An idle input reports the wall-clock time up to which it is
    * confirmed to be idle, and an active input reports null. The event time can decrease when an idle input becomes active, so an operator
    * that acts on time keeps its own maximum.
-   *
-   * `settledMs` is what the watermark would be if no idle input had been passed. A record that is in order can be older than the watermark,
-   * but not older than this time.
    */
-  advance(watermarkMs: number, idleAsOfMs: number | null, settledMs: number): void
+  advance(watermarkMs: number, idleAsOfMs: number | null): void
 }

@@ -20,7 +20,7 @@ export function changed(item: Item, key: unknown, value: unknown): Item {
 
 /** An operator that acts on each record and forwards event time. */
 export function relay(next: Receiver, push: (item: Item) => void): Receiver {
-  return { push, advance: (watermarkMs, idleAsOfMs, settledMs) => next.advance(watermarkMs, idleAsOfMs, settledMs) }
+  return { push, advance: (watermarkMs, idleAsOfMs) => next.advance(watermarkMs, idleAsOfMs) }
 }
 
 export function fanOut(receivers: readonly Receiver[]): Receiver {
@@ -29,8 +29,8 @@ export function fanOut(receivers: readonly Receiver[]): Receiver {
     push(item) {
       for (const receiver of receivers) receiver.push(item)
     },
-    advance(watermarkMs, idleAsOfMs, settledMs) {
-      for (const receiver of receivers) receiver.advance(watermarkMs, idleAsOfMs, settledMs)
+    advance(watermarkMs, idleAsOfMs) {
+      for (const receiver of receivers) receiver.advance(watermarkMs, idleAsOfMs)
     },
   }
 }
@@ -40,16 +40,15 @@ export function mergeInputs(
   pushes: readonly ((item: Item) => void)[],
   { scope, next }: { scope: Scope; next: Pick<Receiver, 'advance'> },
 ): Receiver[] {
-  const times = pushes.map((): InputTime => ({ watermarkMs: -Infinity, idleAsOfMs: null, settledMs: -Infinity }))
+  const times = pushes.map((): InputTime => ({ watermarkMs: -Infinity, idleAsOfMs: null }))
   const combinedTime = new CombinedTime()
   return times.map((time, index) => ({
     push: pushes[index]!,
-    advance(watermarkMs, idleAsOfMs, settledMs) {
+    advance(watermarkMs, idleAsOfMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
-      time.settledMs = settledMs
       const combined = combinedTime.of(times, scope.mergeReadMs)
-      next.advance(combined.watermarkMs, combined.idleAsOfMs, combined.settledMs)
+      next.advance(combined.watermarkMs, combined.idleAsOfMs)
     },
   }))
 }
@@ -62,10 +61,10 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
 export interface TimeOptions {
   /** How long an input is waited for while it has no records. Infinity if it is never passed. */
   readonly idleMs: number
+  /** Whether an input that has ever had a record is waited for regardless of `idleMs`. */
+  readonly passesOnlyEmpty: boolean
   /** Whether the wall clock advances the event time of an idle input. */
   readonly usesClock: boolean
-  /** How far the watermark may pass an idle input before the state that its records could change is deleted. */
-  readonly correctionMs: number
   /** An event time is far in the future if it is more than this ahead of both the wall clock and its partition's watermark. */
   readonly futureMsMax: number
 }

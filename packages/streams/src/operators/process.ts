@@ -130,7 +130,7 @@ export class Process extends TimedOperator implements Receiver {
   #isDraining = false
 
   constructor(scope: Scope, options: ProcessPlan) {
-    super(scope, { name: options.name, graceMs: 0, corrects: false })
+    super(scope, options.name, 0)
     const { next, failed } = options
     this.#handlers = options.handlers
     this.#format = options.format
@@ -174,6 +174,7 @@ export class Process extends TimedOperator implements Receiver {
   push(item: Item): void {
     if (this.#endMs !== null) this.store.delete(END_KEY)
     this.#endMs = null
+    this.observe(item)
     if (item.key === null) this.scope.skip(this.name)
     else this.#calls.submit({ id: keyId(item.key), timeMs: this.watermarkMs, record: item, subject: item, emitted: [] })
   }
@@ -201,17 +202,17 @@ export class Process extends TimedOperator implements Receiver {
   }
 
   protected forward(timeMs: number, idleAsOfMs: number | null): void {
-    if (this.#calls.isEmpty) return this.#outputs.advance(timeMs, idleAsOfMs, this.inputSettledMs)
+    if (this.#calls.isEmpty) return this.#outputs.advance(timeMs, idleAsOfMs)
     if (this.#isWaiting) return
     // Handlers in flight may still set timers before `timeMs`. Once they finish, each such timer is either in the schedule or belongs to a
     // queued job. The watermark is forwarded only after those jobs.
     this.#isWaiting = true
-    const [reachedMs, settledMs] = [this.watermarkMs, this.inputSettledMs]
+    const reachedMs = this.watermarkMs
     this.#calls.afterEarlier(() => {
       const safeMs = Math.min(reachedMs, this.#timers.firstMs)
       this.#calls.afterEarlier(() => {
         this.#isWaiting = false
-        this.#outputs.advance(safeMs, null, Math.min(safeMs, settledMs))
+        this.#outputs.advance(safeMs, null)
         this.scope.deferred.add(this)
       })
     })

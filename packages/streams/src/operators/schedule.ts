@@ -52,10 +52,6 @@ export class Schedule {
     if (this.#keys.length > CACHED_KEYS_MAX) this.#cachedTo = this.#keys.pop()!
   }
 
-  has(timeMs: number, subject: string): boolean {
-    return timeMs >= this.firstMs && this.#store.get(this.#section + timeKey(timeMs) + subject) !== undefined
-  }
-
   remove(timeMs: number, subject: string): void {
     const key = this.#section + timeKey(timeMs) + subject
     this.#store.delete(key)

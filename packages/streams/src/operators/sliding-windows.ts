@@ -57,29 +57,25 @@ export class SlidingWindows extends WindowOperator {
     const end = start + this.shape.sizeMs
     const key = WINDOWS + id + END + timeKey(start)
     let entry = this.store.get(key) as WindowEntry | undefined
-    // A window that the watermark has passed is corrected, unless it is still waiting to be closed.
-    const isClosed = end < this.watermarkMs - this.shape.graceMs && !this.#closing.has(end, id)
     if (entry === undefined) {
       const inside = records.filter(([timeMs]) => timeMs >= start && timeMs <= end)
       if (inside.length === 0) return
       entry = [this.fold.start(), inside.at(-1)![0]]
       for (const [timeMs, values] of inside)
         for (const value of values) entry[0] = this.fold.add(entry[0], value, timeMs)
-      if (isClosed) this.#expiring.add(end + this.shape.retentionMs, key)
-      else this.#closing.add(end, id)
+      this.#closing.add(end, id)
     } else {
       if (start > item.timestampMs) return
       entry = [this.fold.add(entry[0], item.value, item.timestampMs), Math.max(entry[1], item.timestampMs)]
     }
     this.store.put(key, entry)
     if (this.wantsUpdates) this.emitUpdate(item.key, { start, end, value: this.fold.result(entry[0]) }, entry[1])
-    if (isClosed) this.emitCorrection(item.key, { start, end, value: entry[0] }, end)
   }
 
   protected expire(timeMs: number): boolean {
     const { graceMs } = this.shape
     if (!this.takeDue(this.#closing, timeMs - graceMs, (entry) => this.#close(entry))) return false
-    return this.takeDue(this.#expiring, this.settledMs - graceMs, ({ subject }) => this.store.delete(subject))
+    return this.takeDue(this.#expiring, this.watermarkMs - graceMs, ({ subject }) => this.store.delete(subject))
   }
 
   #close({ timeMs: end, subject: id }: Scheduled): void {
@@ -87,9 +83,8 @@ export class SlidingWindows extends WindowOperator {
     const start = end - sizeMs
     const key = WINDOWS + id + END + timeKey(start)
     const [accumulator] = this.store.get(key) as WindowEntry
-    const isFuture = this.isFuture(start)
-    if (!isFuture) this.reach(end + graceMs + 1)
-    if (retentionMs === 0 && (isFuture || end + graceMs < this.settledMs)) this.store.delete(key)
+    if (!this.isFuture(end - sizeMs)) this.reach(end + graceMs + 1)
+    if (retentionMs === 0) this.store.delete(key)
     else this.#expiring.add(end + retentionMs, key)
     this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
   }

@@ -27,9 +27,9 @@ export function calling<Result>(scope: Scope, options: CallingOptions<Result>): 
   scope.stage.hold = (pass) => calls.afterEarlier(pass)
   return {
     push: (item) => calls.submit(item),
-    advance(watermarkMs, idleAsOfMs, settledMs) {
-      if (calls.isEmpty) next.advance(watermarkMs, idleAsOfMs, settledMs)
-      else calls.queueWatermark(next.advance.bind(next, watermarkMs, idleAsOfMs, settledMs))
+    advance(watermarkMs, idleAsOfMs) {
+      if (calls.isEmpty) next.advance(watermarkMs, idleAsOfMs)
+      else calls.queueWatermark(next.advance.bind(next, watermarkMs, idleAsOfMs))
     },
   }
 }
@@ -54,8 +54,8 @@ export function branching(predicates: readonly Handler[], outputs: readonly Rece
       const index = predicates.findIndex((accepts) => synchronous(accepts(item.value, item), 'branch()'))
       outputs.at(index)!.push(item)
     },
-    advance(watermarkMs, idleAsOfMs, settledMs) {
-      for (const output of outputs) output.advance(watermarkMs, idleAsOfMs, settledMs)
+    advance(watermarkMs, idleAsOfMs) {
+      for (const output of outputs) output.advance(watermarkMs, idleAsOfMs)
     },
   }
 }
@@ -63,7 +63,7 @@ export function branching(predicates: readonly Handler[], outputs: readonly Rece
 /** Keeps only the last record of each id until the commit, as the record cache of Kafka Streams does. */
 export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): string; next: Receiver }): Receiver {
   const latest = new Map<string, Item>()
-  const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null, settledMs: -Infinity }
+  const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null }
   const flush = (): void => {
     if (latest.size === 0) return
     for (const item of latest.values()) {
@@ -71,7 +71,7 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
       next.push(item)
     }
     latest.clear()
-    next.advance(time.watermarkMs, time.idleAsOfMs, time.settledMs)
+    next.advance(time.watermarkMs, time.idleAsOfMs)
   }
   scope.stage.flushes.push(flush)
   return {
@@ -79,11 +79,10 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
       latest.set(idOf(item), item)
       if (latest.size >= COALESCED_KEYS_MAX) flush()
     },
-    advance(watermarkMs, idleAsOfMs, settledMs) {
+    advance(watermarkMs, idleAsOfMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
-      time.settledMs = settledMs
-      if (latest.size === 0) next.advance(watermarkMs, idleAsOfMs, settledMs)
+      if (latest.size === 0) next.advance(watermarkMs, idleAsOfMs)
     },
   }
 }

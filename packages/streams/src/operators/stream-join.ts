@@ -1,7 +1,7 @@
 /**
  * Joins the records of two streams that have the same key and are close in time. A record is late if it is more than the grace period
  * behind event time. Matching records that are not late are therefore always joined. A record is emitted unmatched only when no match can
- * arrive, except from an idle input.
+ * arrive.
  *
  * Records are stored in time buckets of the same length as the join window, so a lookup reads at most two buckets, and needs no range read.
  *
@@ -35,7 +35,6 @@ export interface JoinWindow {
 
 export interface StreamJoinOptions extends JoinOptions, JoinWindow {
   readonly name: string
-  readonly corrects: boolean
   readonly late: Receiver
 }
 
@@ -46,7 +45,7 @@ export class StreamJoin extends TimedOperator {
   #purgedBucket = -Infinity
 
   constructor(scope: Scope, options: StreamJoinOptions) {
-    super(scope, options)
+    super(scope, options.name, options.graceMs)
     this.#options = options
     this.#bucketMs = options.beforeMs + options.afterMs + 1
   }
@@ -136,7 +135,7 @@ export class StreamJoin extends TimedOperator {
    * because every record that could match it is late or closed.
    */
   #purge(): boolean {
-    const bucket = Math.floor((this.settledMs - this.#options.graceMs) / this.#bucketMs) - 1
+    const bucket = Math.floor((this.watermarkMs - this.#options.graceMs) / this.#bucketMs) - 1
     if (bucket <= this.#purgedBucket) return true
     const page = this.store.range({ from: BUCKETS, to: this.#bucketKey(bucket, ''), limit: PAGE_ENTRIES })
     for (const [key] of page) this.store.delete(key)
@@ -144,11 +143,11 @@ export class StreamJoin extends TimedOperator {
     return page.length < PAGE_ENTRIES
   }
 
-  protected forward(timeMs: number, idleAsOfMs: number | null, settledMs: number): void {
+  protected forward(timeMs: number, idleAsOfMs: number | null): void {
     const { kind, beforeMs, afterMs, graceMs, next, late } = this.#options
     const heldMs = kind === 'inner' ? 0 : Math.max(afterMs, kind === 'outer' ? beforeMs : 0)
-    next.advance(timeMs - graceMs - heldMs, idleAsOfMs, settledMs - graceMs - heldMs)
-    this.forwardInputTime(late, idleAsOfMs)
+    next.advance(timeMs - graceMs - heldMs, idleAsOfMs)
+    late.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 
   protected hasPendingResults(): boolean {

@@ -49,15 +49,14 @@ export function streamTableJoin(table: TableLookup, options: JoinOptions & { ski
 
 /** Makes the versioned table in `store` retain the versions that a lagging joined stream still needs. */
 export function retainingVersions(scope: Scope, { store, join }: { store: string; join: Receiver }): Receiver {
-  const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null, settledMs: -Infinity }
+  const time: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null }
   getOrInsert(scope.joinedTimes, store, () => []).push(time)
   return {
     push: (item) => join.push(item),
-    advance(watermarkMs, idleAsOfMs, settledMs) {
+    advance(watermarkMs, idleAsOfMs) {
       time.watermarkMs = watermarkMs
       time.idleAsOfMs = idleAsOfMs
-      time.settledMs = settledMs
-      join.advance(watermarkMs, idleAsOfMs, settledMs)
+      join.advance(watermarkMs, idleAsOfMs)
     },
   }
 }

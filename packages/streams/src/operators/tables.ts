@@ -91,7 +91,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
   readonly #versions = new Schedule(this.store, 'x')
 
   constructor(scope: Scope, { name, historyMs, next }: { name: string; historyMs: number; next: Receiver }) {
-    super(scope, { name, graceMs: historyMs, corrects: true })
+    super(scope, name, historyMs)
     this.#historyMs = historyMs
     this.#next = next
   }
@@ -118,7 +118,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
     // While a backlog is processed, a repartitioned stream can lag the table by any amount, and still needs the versions at its own event
     // time.
     const streams = this.scope.joinedTimes.get(this.name) ?? []
-    const own = { watermarkMs: this.settledMs, idleAsOfMs: null, settledMs: this.settledMs }
+    const own = { watermarkMs: this.watermarkMs, idleAsOfMs: null }
     const timeMs = this.#retainedTime.of([own, ...streams], this.scope.readMs).watermarkMs
     return this.takeDue(this.#versions, timeMs - this.#historyMs, (version) => this.#expireBefore(version))
   }
@@ -131,7 +131,7 @@ export class VersionedTable extends TimedOperator implements Receiver {
   }
 
   protected forward(_timeMs: number, idleAsOfMs: number | null): void {
-    this.forwardInputTime(this.#next, idleAsOfMs)
+    this.#next.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 
   protected hasPendingResults(): boolean {

@@ -20,7 +20,7 @@ import type { Scope } from './operator.ts'
 import type { CallingOptions } from './stateless.ts'
 
 const RECORDS = 'q'
-const NO_TIME: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null, settledMs: -Infinity }
+const NO_TIME: InputTime = { watermarkMs: -Infinity, idleAsOfMs: null }
 
 type StoredRecord = Omit<Item, 'signal'>
 
@@ -75,10 +75,10 @@ export class UnorderedCalls<Result> implements Receiver {
     this.#calls.submit(job)
   }
 
-  advance(watermarkMs: number, idleAsOfMs: number | null, settledMs: number): void {
+  advance(watermarkMs: number, idleAsOfMs: number | null): void {
     this.#resume()
-    this.#time = { watermarkMs, idleAsOfMs, settledMs }
-    if (this.#jobs.size === 0) this.#next.advance(watermarkMs, idleAsOfMs, settledMs)
+    this.#time = { watermarkMs, idleAsOfMs }
+    if (this.#jobs.size === 0) this.#next.advance(watermarkMs, idleAsOfMs)
   }
 
   #resume(): void {
@@ -97,8 +97,8 @@ export class UnorderedCalls<Result> implements Receiver {
     this.#jobs.delete(job)
     if (job.text === null) this.#store.delete(job.storeKey)
     const [oldest] = this.#jobs
-    const { watermarkMs, idleAsOfMs, settledMs } = oldest?.before ?? this.#time
-    this.#next.advance(watermarkMs, idleAsOfMs, settledMs)
+    const { watermarkMs, idleAsOfMs } = oldest?.before ?? this.#time
+    this.#next.advance(watermarkMs, idleAsOfMs)
   }
 
   #save(): void {

@@ -1,9 +1,7 @@
 /** The base of the aggregations over all window types: their outputs, and the watermark that they forward to each output. */
-import { END, keyId } from '../encoding/keys.ts'
 import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
 import { NOWHERE } from './operator.ts'
-import { coalescing } from './stateless.ts'
 import { TimedOperator } from './timed.ts'
 
 /** The internal aggregator interface that operators call. `result` returns a snapshot that later `add` calls do not modify. */
@@ -42,7 +40,6 @@ export interface WindowOptions {
   readonly name: string
   readonly shape: WindowShape
   readonly fold: Fold
-  readonly corrects: boolean
   readonly updates: Receiver
   readonly final: Receiver
   readonly late: Receiver
@@ -58,27 +55,16 @@ export interface WindowQuery {
   readonly toMs: number
 }
 
-/** Identifies the key and window of a result. */
-export function windowId({ key, value }: Item): string {
-  const { start, end } = value as Windowed<unknown>
-  return `${keyId(key)}${END}${start} ${end}`
-}
-
 export abstract class WindowOperator extends TimedOperator implements Receiver {
   protected readonly shape: WindowShape
   protected readonly fold: Fold
   readonly #options: WindowOptions
-  readonly #corrections: Receiver
 
   constructor(scope: Scope, options: WindowOptions) {
-    super(scope, { name: options.name, graceMs: options.shape.graceMs, corrects: options.corrects })
+    super(scope, options.name, options.shape.graceMs)
     this.shape = options.shape
     this.fold = options.fold
     this.#options = options
-    this.#corrections = coalescing(scope, {
-      idOf: windowId,
-      next: { ...NOWHERE, push: (item) => options.final.push(item) },
-    })
   }
 
   abstract push(item: Item): void
@@ -97,23 +83,16 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
     this.#options.final.push(this.scope.result(key, { start, end, value: this.fold.result(accumulator) }, lastMs))
   }
 
-  /** Replaces a final result. A commit has one correction at most for each key and window. */
-  protected emitCorrection(key: unknown, { start, end, value: accumulator }: Windowed<unknown>, lastMs: number): void {
-    if (this.#options.final === NOWHERE) return
-    this.#corrections.push(this.scope.result(key, { start, end, value: this.fold.result(accumulator) }, lastMs))
-  }
-
   protected emitLate(item: Item): void {
     this.reportLate()
     this.#options.late.push(item)
   }
 
-  protected override forward(timeMs: number, idleAsOfMs: number | null, settledMs: number): void {
+  protected override forward(timeMs: number, idleAsOfMs: number | null): void {
     const { kind, sizeMs, graceMs } = this.shape
     const { updates, final, late } = this.#options
-    updates.advance(timeMs - graceMs - sizeMs, idleAsOfMs, settledMs - graceMs - sizeMs)
-    const heldMs = graceMs + (kind === 'session' ? sizeMs : 0)
-    final.advance(timeMs - heldMs, idleAsOfMs, settledMs - heldMs)
-    this.forwardInputTime(late, idleAsOfMs)
+    updates.advance(timeMs - graceMs - sizeMs, idleAsOfMs)
+    final.advance(timeMs - graceMs - (kind === 'session' ? sizeMs : 0), idleAsOfMs)
+    late.advance(this.inputWatermarkMs, idleAsOfMs)
   }
 }

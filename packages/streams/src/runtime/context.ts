@@ -6,8 +6,10 @@ import type { Settings, StreamsEvent } from './options.ts'
 
 /** A failing request is reported at most this often, in ms. */
 const RETRY_REPORT_INTERVAL_MS = 30_000
+/** The same for a stalled operator. */
+const STALL_REPORT_INTERVAL_MS = 3_600_000
 
-type CountedType = Exclude<TaskEvent['type'], 'mispartitioned'> | 'past-retention'
+type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | 'past-retention'
 
 export class InstanceContext {
   readonly client: Client
@@ -15,6 +17,7 @@ export class InstanceContext {
   readonly settings: Settings
   readonly counters = { processedRecords: 0, restoredRecords: 0, commits: 0, rollbacks: 0, rebalances: 0 }
   readonly dropped = new Map<string, { readonly type: string; readonly source: string; count: number }>()
+  readonly #stallReportedMs = new Map<string, number>()
 
   constructor(client: Client, { topology, settings }: { topology: Topology; settings: Settings }) {
     this.client = client
@@ -35,7 +38,19 @@ export class InstanceContext {
   report(event: TaskEvent): void {
     const { type, source } = event
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
+    if (type === 'stalled') return this.#reportStall(source)
     this.count({ type, source }, { count: 1, text: null })
+  }
+
+  #reportStall(source: string): void {
+    const nowMs = this.client.ports.clock.monotonicMs()
+    if (nowMs - (this.#stallReportedMs.get(source) ?? -Infinity) < STALL_REPORT_INTERVAL_MS) return
+    this.#stallReportedMs.set(source, nowMs)
+    const message =
+      `The results of "${source}" wait for an input partition whose event time has stopped behind the others; metrics() has the ` +
+      "watermark of each task. If it is normal for a partition to be quiet, set partitionWait, for example to '30s'. " +
+      'Records that it delivers for closed windows are then late'
+    this.emit({ type: 'stalled', source, level: 'warn', message })
   }
 
   /** Counts records, and warns about the first of each type and source. */
@@ -77,9 +92,9 @@ function describe(type: CountedType, source: string): string {
   if (type === 'failed') return `A handler of "${source}" has failed, and its record was sent to failed()`
   if (type === 'late') {
     const causes =
-      "it was out of order by more than grace, a run with until: 'end' has closed its window, or its partition was quiet for longer than " +
-      'partitionWait and the result cannot be corrected, or no longer after correctionPeriod'
-    return `A record was late at "${source}": ${causes}`
+      'it was out of order by more than grace (raise grace), its window closed while its partition was empty or idle ' +
+      "(set partitionWait: 'forever'), or a run with until: 'end' has closed its window (use until: 'caught-up')"
+    return `A record was late at "${source}": ${causes}. To keep such records, consume late()`
   }
   if (type !== 'future') return `A record was ${type} at "${source}"`
   const advice = 'To divert such records, consume undecodable() of the input. To accept them, raise futureTolerance'

@@ -5,6 +5,7 @@ import { listOffsets } from '@ottla/client'
 import { createPartitions } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { StreamsApp, type StreamsAppOptions, tumbling } from '../index.ts'
+import { CombinedTime } from '../operators/combined-time.ts'
 import { LEFT, OUT, RIGHT } from '../testing/app-fixture.ts'
 import { COUNTS, openClientOn, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
 
@@ -28,7 +29,7 @@ function at(partition: number, ...times: number[]) {
   return times.map((timeMs) => ({ partition, value: String(timeMs) }))
 }
 
-test('stops waiting for a quiet partition, but does not pass the newest record', async () => {
+test('stops waiting for an empty partition, but does not pass the newest record', async () => {
   const driver = windowed(LEFT, OUT).app.test({ partitions: 2 })
   await driver.send(LEFT, at(0, 100, 200, 1100))
   await driver.advance('29s')
@@ -42,8 +43,82 @@ test('stops waiting for a quiet partition, but does not pass the newest record',
   assert.deepEqual(await driver.read(OUT), [])
 })
 
-test('after a pause, one input may deliver its backlog up to partitionWait after another', async () => {
+for (const [options, results, lateCount] of [
+  [{}, ['4'], 0],
+  [{ partitionWait: '30s' }, ['3'], 1],
+] as const) {
+  test(`a partition that has had a record is ${lateCount === 0 ? 'waited for by default' : 'passed after partitionWait'}`, async () => {
+    const driver = windowed(LEFT, OUT, options).app.test({ partitions: 3 })
+    await driver.send(LEFT, [...at(0, 100, 200, 1100), ...at(1, 300)])
+    await driver.restart()
+    await driver.advance('30d')
+    await driver.send(LEFT, at(1, 400, 1200))
+    await driver.advance('1m')
+    assert.deepEqual(
+      (await driver.read(OUT)).map(({ value }) => value),
+      results,
+    )
+    assert.equal(driver.events.length, lateCount)
+  })
+}
+
+test('the first records of an empty partition are late if their window has closed, which is not emitted again', async () => {
+  const driver = windowed(LEFT, OUT).app.test({ partitions: 2 })
+  await driver.send(LEFT, at(0, 100, 1100))
+  await driver.advance('1m')
+  await driver.send(LEFT, at(1, 200, 1200))
+  await driver.end()
+  assert.deepEqual(
+    (await driver.read(OUT)).map(({ value }) => value),
+    ['1', '2'],
+  )
+  assert.deepEqual(driver.events, [{ type: 'late', source: 'counts' }])
+})
+
+test('a partition with only tombstones, which have no event time, counts as empty', async () => {
   const app = new StreamsApp({ id: 'app' })
+  const all = app.stream(LEFT, { time: Number, tombstones: true }).groupBy(() => 'all')
+  all
+    .window(tumbling('1s', { grace: 0 }))
+    .count('counts')
+    .final()
+    .map(({ start }) => String(start))
+    .to(OUT)
+  const driver = app.test({ partitions: 2 })
+  await driver.send(LEFT, [{ partition: 1, key: 'a', value: null }, ...at(0, 1100, 2100)])
+  await driver.advance('1m')
+  assert.equal((await driver.read(OUT)).at(-1)?.value, '1000')
+})
+
+test('warns once when results have waited two minutes for a quiet partition, but not when all partitions pause', () =>
+  RuntimeFixture.run(
+    async (fixture) => {
+      await using producer = new Producer(fixture.client)
+      await using _running = await windowed().app.start({ ...fixture.options(), commitIntervalMs: 5000 })
+      const counts: number[] = []
+      for (const records of [[...at(0, 100, 60_000), ...at(1, 200)], at(0, 600_000), []]) {
+        if (records.length > 0) await producer.sendBatch(WORDS.name, records)
+        await fixture.broker.time.sleep(135_000)
+        counts.push(fixture.events.filter(({ type }) => type === 'stalled').length)
+      }
+      assert.deepEqual(counts, [0, 1, 1])
+      assert.match(fixture.events.find(({ type }) => type === 'stalled')!.message, /"counts".*set partitionWait/)
+    },
+    { withinMs: 500_000 },
+  ))
+
+test('an idle input trails the others by about partitionWait, however long that is', () => {
+  const waitMs = 3_600_000
+  const combined = new CombinedTime()
+  for (let nowMs = 0; nowMs < 3 * waitMs; nowMs += 100) {
+    const idle = { watermarkMs: -Infinity, idleAsOfMs: nowMs - waitMs }
+    const { watermarkMs } = combined.of([{ watermarkMs: nowMs, idleAsOfMs: null }, idle], nowMs)
+    if (nowMs >= waitMs) assert.ok(nowMs - watermarkMs >= waitMs && nowMs - watermarkMs < 1.1 * waitMs, `at ${nowMs}`)
+  }
+})
+
+test('after a pause, one input may deliver its backlog up to partitionWait after another', async () => {
+  const app = new StreamsApp({ id: 'app', partitionWait: '30s' })
   const merged = app.stream(LEFT).merge(app.stream(RIGHT))
   merged
     .groupByKey()
@@ -90,6 +165,16 @@ test('runs that stop when they are caught up leave their windows open, and do no
     assert.deepEqual(outputs, [[], [], ['all=4']])
   }))
 
+test('runs that stop when they are caught up wait for a partition that had records in an earlier run', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await using producer = new Producer(fixture.client)
+    for (const records of [[...at(0, 100), ...at(1, 200)], at(0, 1100), at(1, 300, 1200)]) {
+      await producer.sendBatch(WORDS.name, records)
+      await windowed().app.run({ ...fixture.options(), until: 'caught-up' })
+    }
+    assert.deepEqual(await fixture.output(), ['all=3'])
+  }))
+
 test('the records of an added partition are not late', () =>
   RuntimeFixture.run(async (fixture) => {
     const { time } = fixture.broker
@@ -105,6 +190,18 @@ test('the records of an added partition are not late', () =>
     }
     assert.ok((await fixture.output()).length >= 8)
     assert.deepEqual(running.metrics().dropped, [])
+  }))
+
+test('an empty partition becomes idle again after its task was reopened for an added partition', () =>
+  RuntimeFixture.run(async (fixture) => {
+    await using _running = await windowed(WORDS, COUNTS, { partitionWait: '1s' }).app.start(fixture.options())
+    await fixture.broker.time.sleep(1000)
+    await createPartitions(fixture.client, [{ name: WORDS.name, total: 3 }])
+    await fixture.broker.time.sleep(5000)
+    await using producer = new Producer(fixture.client)
+    await producer.sendBatch(WORDS.name, at(1, 100, 1100))
+    await fixture.broker.time.sleep(6000)
+    assert.deepEqual(await fixture.output(), ['all=1'])
   }))
 
 test('an instance sends the watermarks of all its tasks in one record a second for each partition', () =>

@@ -101,6 +101,8 @@ export type StreamsEventData =
   | { readonly type: 'unused-topic' | 'recreated-topic'; readonly topic: string }
   /** This instance has no tasks, because most instances run another topology, or a bounded run is in progress. */
   | { readonly type: 'waiting' }
+  /** The windows or timers of an operator have waited two minutes for a quiet partition. Reported at most once an hour. */
+  | { readonly type: 'stalled'; readonly source: string }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | {
       readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned' | 'future' | 'failed' | 'past-retention'

@@ -113,8 +113,8 @@ function changedRepartitions(topology: Topology, catalog: Catalog): Risk[] {
     'Unprocessed records could be lost or processed twice, so pause the producers, let the previous version process all records, and ' +
     'resume the producers after the deployment. Windows and timers before a repartition emit records without input, so also wait until ' +
     "they have finished. Alternatively, stop all instances and run the previous version with until: 'end', which fires the timers early " +
-    'and closes all windows, so that later records for those windows are late or cause corrections. The stored state remains valid ' +
-    'only if every key stays in its partition'
+    'and closes all windows, so that later records for those windows are late. The stored state remains valid only if every ' +
+    'key stays in its partition'
   return Array.from(catalog).flatMap(([topic, entry]) => {
     if (entry.type !== 'repartition' || entry.reader === undefined) return []
     const after = topology.repartitionReaders.get(topic)

@@ -38,21 +38,18 @@ export type Event = [
   headers?: RecordHeader[],
 ]
 /** A watermark is null until the channel has one. */
-type ChannelTime = [channel: number, watermarkMs: number | null, status: ChannelStatus]
-/** The settled time is omitted if it equals the watermark. */
-export type ChannelReport = [...ChannelTime, settledMs?: number | null | undefined]
+export type ChannelReport = [channel: number, watermarkMs: number | null, status: ChannelStatus]
 /** A reader that ignores `others` only advances its watermark later. */
 export type Pack = [
   version: number,
-  ...own: ChannelTime,
+  ...own: ChannelReport,
   beforeMs: number | null,
   events: Event[],
   baseMs: number,
   others?: ChannelReport[],
-  ownSettledMs?: number | null,
 ]
 
-type Header = Pick<ChannelUpdate, 'channel' | 'watermarkMs' | 'settledMs' | 'status'>
+type Header = Pick<ChannelUpdate, 'channel' | 'watermarkMs' | 'status'>
 
 const NO_EVENTS: UnsentEvents = { texts: [], length: 0, baseMs: 0, beforeMs: -Infinity }
 
@@ -65,18 +62,13 @@ export function packOf(
   { texts, beforeMs, baseMs }: UnsentEvents,
   others: readonly Header[] = [],
 ): string {
-  const reports = others.map((other) => `[${reportOf(other)}${settledOf(other)}]`).join()
-  const rest = reports === '' && settledOf(header) === '' ? '' : `,[${reports}]${settledOf(header)}`
+  const rest = others.length === 0 ? '' : `,[${others.map((other) => `[${reportOf(other)}]`).join()}]`
   // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until the commit.
   return `[${PACK_VERSION},${reportOf(header)},${JSON.stringify(beforeMs)},[${texts.join()}],${baseMs}${rest}]`
 }
 
 function reportOf({ channel, watermarkMs, status }: Header): string {
   return `${channel},${JSON.stringify(watermarkMs)},${JSON.stringify(status)}`
-}
-
-function settledOf({ watermarkMs, settledMs }: Header): string {
-  return settledMs < watermarkMs ? `,${JSON.stringify(settledMs)}` : ''
 }
 
 /** What a partition has last received from this instance. */
@@ -113,10 +105,9 @@ function packsFor(
   { target, partition, nowMs, isUrgent }: { target: Target; partition: number; nowMs: number; isUrgent: boolean },
 ): string[] {
   const resendsEnd = Math.floor(nowMs / END_RESEND_MS) !== Math.floor(target.sentMs / END_RESEND_MS)
-  const changed = channels.filter(({ channel, watermarkMs, settledMs, status }) => {
+  const changed = channels.filter(({ channel, watermarkMs, status }) => {
     const sent = target.headers.get(channel)
-    if (sent?.watermarkMs !== watermarkMs || sent.settledMs !== settledMs) return true
-    return sent.status !== status || (status === 'ended' && resendsEnd)
+    return sent?.watermarkMs !== watermarkMs || sent.status !== status || (status === 'ended' && resendsEnd)
   })
   const batches = batchesFor(channels, partition)
   if (batches.length === 0) {
@@ -124,8 +115,7 @@ function packsFor(
     if (changed.length === 0 || !isDue) return []
     batches.push({ header: changed[0]!, events: NO_EVENTS })
   }
-  for (const { channel, watermarkMs, settledMs, status } of changed)
-    target.headers.set(channel, { channel, watermarkMs, settledMs, status })
+  for (const { channel, watermarkMs, status } of changed) target.headers.set(channel, { channel, watermarkMs, status })
   target.sentMs = nowMs
   return batches.map(({ header, events }, index) =>
     packOf(header, events, index === batches.length - 1 ? changed.filter((one) => one !== header) : []),

@@ -25,7 +25,7 @@ interface Channels {
   sentMs: number
   /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
   isFinished: boolean
-  readonly channels: { watermarkMs: number; settledMs: number; status: ChannelStatus }[]
+  readonly channels: { watermarkMs: number; status: ChannelStatus }[]
 }
 
 export interface WriterOptions {
@@ -55,7 +55,6 @@ class PackWriter {
   readonly #options: WriterOptions
   #unsent: (UnsentEvents | null)[]
   #watermarkMs = -Infinity
-  #settledMs = -Infinity
   #status: ChannelStatus = 'active'
 
   constructor(scope: Scope, options: WriterOptions) {
@@ -88,19 +87,17 @@ class PackWriter {
     if (unsent.length > PACK_LENGTH_MAX) this.#flush(partition, this.#header)
   }
 
-  advance(watermarkMs: number, idleAsOfMs: number | null, settledMs: number): void {
+  advance(watermarkMs: number, idleAsOfMs: number | null): void {
     if (watermarkMs === Infinity) this.#status = 'ended'
     else if (!this.#options.sendsTime) this.#status = 'active'
     else {
       this.#status = idleAsOfMs ?? 'active'
       this.#watermarkMs = watermarkMs
-      this.#settledMs = settledMs
     }
   }
 
   get #header() {
-    const channel = this.#scope.context.partition
-    return { channel, watermarkMs: this.#watermarkMs, settledMs: this.#settledMs, status: this.#status }
+    return { channel: this.#scope.context.partition, watermarkMs: this.#watermarkMs, status: this.#status }
   }
 
   #flush(partition: number, header: Parameters<typeof packOf>[0]): void {
@@ -140,8 +137,7 @@ export class RepartitionInput extends Input {
     this.#key = `i${options.topic}`
     const stored = scope.store(options.store).get(this.#key) as Channels | undefined
     const channels = Array.from({ length: options.channelCount }, (_, index) => {
-      const { watermarkMs = -Infinity, settledMs = watermarkMs, status = 'active' } = stored?.channels[index] ?? {}
-      return { watermarkMs, settledMs, status }
+      return { watermarkMs: -Infinity, status: 'active' as ChannelStatus, ...stored?.channels[index] }
     })
     this.watermarkMs = stored?.watermarkMs ?? -Infinity
     this.#state = {
@@ -164,7 +160,7 @@ export class RepartitionInput extends Input {
   }
 
   step(): number {
-    const [, index, afterMs, status, beforeMs, events, baseMs, others = [], settledMs] = this.#pack!
+    const [, index, afterMs, status, beforeMs, events, baseMs, others = []] = this.#pack!
     const { scope } = this
     const { signal } = scope.context
     const origin = this.head!
@@ -186,7 +182,7 @@ export class RepartitionInput extends Input {
       this.next.push(item)
     }
     this.shift()
-    this.#update([index, afterMs, status, settledMs])
+    this.#update([index, afterMs, status])
     for (const other of others) this.#update(other)
     if (events.length > 0) this.#state.isFinished = false
     this.#isChanged = true
@@ -194,7 +190,7 @@ export class RepartitionInput extends Input {
     return Math.max(events.length, 1)
   }
 
-  #update([index, watermarkMs, status, settledMs = watermarkMs]: ChannelReport): void {
+  #update([index, watermarkMs, status]: ChannelReport): void {
     const { channels } = this.#state
     const channel = channels[index]
     if (status !== 'ended') this.#state.isFinished = false
@@ -202,7 +198,6 @@ export class RepartitionInput extends Input {
     if (status === 'active' && channels.every((one) => typeof one.status === 'number'))
       this.#trustsIdleFromMs = this.#nowMs + this.idleMs
     channel.watermarkMs = Math.max(channel.watermarkMs, watermarkMs ?? -Infinity)
-    channel.settledMs = Math.max(channel.settledMs, settledMs ?? -Infinity)
     channel.status = status
   }
 
@@ -220,9 +215,8 @@ export class RepartitionInput extends Input {
     this.#isChanged = false
     state.watermarkMs = this.watermarkMs
     state.isFinished ||= finishes
-    const channels = state.channels.map(({ watermarkMs, settledMs, status }) => ({
+    const channels = state.channels.map(({ watermarkMs, status }) => ({
       watermarkMs,
-      settledMs,
       status: state.isFinished ? 'active' : status,
     }))
     epoch.inputStates.push({ store: this.#store, key: this.#key, value: { ...state, channels } })
@@ -236,14 +230,13 @@ export class RepartitionInput extends Input {
     const { context, time, readMs } = this.scope
     const trustsIdle = !time.usesClock || context.stopsAtMs !== null || this.#nowMs >= this.#trustsIdleFromMs!
     const { channels, sentMs } = this.#state
-    const times = channels.map(({ watermarkMs, settledMs, status }) => ({
+    const times = channels.map(({ watermarkMs, status }) => ({
       watermarkMs: status === 'ended' ? Infinity : watermarkMs,
-      settledMs: status === 'ended' ? Infinity : settledMs,
       idleAsOfMs: typeof status === 'number' && trustsIdle ? status : null,
     }))
     // Use the writers' send time, so that the watermark also advances while a backlog is processed. Cap it at the local time, in case a
     // writer's clock is ahead.
-    let { watermarkMs, idleAsOfMs, settledMs } = this.#combinedTime.of(times, Math.min(sentMs, readMs))
+    let { watermarkMs, idleAsOfMs } = this.#combinedTime.of(times, Math.min(sentMs, readMs))
     if (this.#mayGainChannels && watermarkMs !== Infinity) {
       // A partition that was just added is like an input that is idle until the partition count was last confirmed.
       const confirmedMs = context.partitionsConfirmedMs()
@@ -251,8 +244,7 @@ export class RepartitionInput extends Input {
       if (idleAsOfMs !== null) idleAsOfMs = Math.min(idleAsOfMs, confirmedMs)
     }
     if (watermarkMs !== Infinity) this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
-    watermarkMs = Math.max(this.watermarkMs, watermarkMs)
-    this.next.advance(watermarkMs, idleAsOfMs, Math.min(settledMs, watermarkMs))
+    this.next.advance(Math.max(this.watermarkMs, watermarkMs), idleAsOfMs)
   }
 
   #decode(): Pack {

@@ -1,6 +1,8 @@
 /**
  * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
  * highest event time so far, and is restored from the metadata of the offset.
+ *
+ * Invariant: by default, a partition that has a watermark is never idle. No operator then passes it, so its records in order are not late.
  */
 import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
@@ -145,13 +147,14 @@ export class SourceInput extends Input {
     if (this.#checksPartition) this.#checkPartition(record)
     if (this.#isFuture) scope.context.report({ type: 'future', source: this.topic })
     else {
-      this.#hadData ||= value !== null || this.#options.timeOf === undefined
-      this.#hasEverHadData ||= this.#hadData
+      const hasTime = value !== null || this.#options.timeOf === undefined
+      this.#hadData ||= hasTime
+      this.#hasEverHadData ||= hasTime
       scope.sourceMs = Math.max(scope.sourceMs, record.timestampMs)
       if (watermarkMs > this.watermarkMs || this.#idleAsOfMs !== null) {
-        this.watermarkMs = watermarkMs
+        if (hasTime) this.watermarkMs = watermarkMs
         this.#idleAsOfMs = null
-        this.#advance(watermarkMs)
+        this.#advance(this.watermarkMs)
         scope.current = item
       }
     }
@@ -163,7 +166,7 @@ export class SourceInput extends Input {
     const { stopsAtMs } = this.scope.context
     if (stopsAtMs !== null) {
       // A run that stops at the end of its input cannot wait for a partition, so a partition is idle if the run has no record from it.
-      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && this.idleMs !== Infinity ? stopsAtMs : null
+      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && this.#mayBeIdle ? stopsAtMs : null
       return this.#advance(this.watermarkMs)
     }
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
@@ -174,8 +177,13 @@ export class SourceInput extends Input {
     this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
   }
 
+  get #mayBeIdle(): boolean {
+    return this.idleMs !== Infinity && (this.watermarkMs === -Infinity || !this.scope.time.passesOnlyEmpty)
+  }
+
   /** Returns the time up to which the input counts as idle, or null if it is active. */
   #idleAsOf(nowMs: number): number | null {
+    if (!this.#mayBeIdle) return null
     if (this.#hadData || this.state !== 'caught-up') this.#clockFromMs = nowMs + this.idleMs
     this.#hadData = false
     // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
@@ -197,8 +205,8 @@ export class SourceInput extends Input {
 
   #advance(timeMs: number): void {
     this.scope.sourceMs = Math.max(this.scope.sourceMs, this.watermarkMs)
-    this.next.advance(timeMs, this.#idleAsOfMs, timeMs)
-    this.#options.undecodable.advance(timeMs, this.#idleAsOfMs, timeMs)
+    this.next.advance(timeMs, this.#idleAsOfMs)
+    this.#options.undecodable.advance(timeMs, this.#idleAsOfMs)
   }
 
   #decode(record: ConsumerRecord): Decoded {
