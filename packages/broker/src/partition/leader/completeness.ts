@@ -37,10 +37,18 @@ export class Completeness {
     hasCaughtUp: boolean
   }): void {
     const id = this.#brokerId
-    if (hasCaughtUp && before.isr.includes(id)) this.#isComplete = true
+    const isNext = after.partitionEpoch === before.partitionEpoch + 1
+    // The change that adds a replica to the ISR may also complete a reassignment, and elect that replica.
+    const isReassigned = isNext && isReassigning(before) && !isReassigning(after)
+    const hasJoined = after.isr.includes(id) && (after.isr.length > 1 || isReassigned)
+    if (hasCaughtUp && (before.isr.includes(id) || hasJoined)) this.#isComplete = true
     // An unclean election leaves only the leader in the ISR. If images were skipped, this replica may have left the ISR in between.
     const isElectedAlone = after.leader === id && after.leaderEpoch > before.leaderEpoch && after.isr.length === 1
-    const isClean = isTrusted(before, id) && after.partitionEpoch === before.partitionEpoch + 1
+    const isClean = isReassigned || (isNext && isTrusted(before, id))
     if (!isTrusted(after, id) || (isElectedAlone && !isClean)) this.#isComplete = false
   }
+}
+
+function isReassigning({ addingReplicas = [], removingReplicas = [] }: PartitionImage): boolean {
+  return addingReplicas.length + removingReplicas.length > 0
 }
