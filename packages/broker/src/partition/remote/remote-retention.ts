@@ -8,7 +8,8 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
   const { partition, parts } = remote
   const { log } = partition
   let isPermitted = false
-  for (let lookedUp = -1; remote.leads(leaderEpoch); ) {
+  // The log of a recovering leader may be stale, and does not grow.
+  for (let lookedUp = -1; remote.leads(leaderEpoch) && !partition.isRecovering; ) {
     const { segments, localFrom, copied } = allSegments(remote)
     const { logStartOffset, highWatermark } = partition
     const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
