@@ -48,6 +48,7 @@ export {
   isTieringWanted,
   parseAttachment,
   tieringChangeProblem,
+  usesFolder,
 } from './tiered-topics.ts'
 export { TopicConfig, topicConfigProblem } from './topic-config.ts'
 export { type IgnoredKey, reasonIgnored, reasonTopicSettingIgnored } from './unsupported.ts'

@@ -78,6 +78,11 @@ export function isTieringWanted(configs: Values): boolean {
   return isTrue(configs, ENABLE)
 }
 
+/** Whether the topic has objects in the object store, or has been told to delete them. */
+export function usesFolder(configs: Values): boolean {
+  return isTrue(configs, ENABLE) || isTrue(configs, 'remote.log.delete.on.disable')
+}
+
 export function isDiskless(configs: Values): boolean {
   return isTrue(configs, DISKLESS)
 }

@@ -15,7 +15,7 @@ async function fixture(folders: readonly string[]) {
   const objects = new MemoryObjectStore()
   for (const folder of folders) await objects.put(`cluster/${folder}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
   const logger = new MemoryLogger()
-  const now = { ms: 0, isReloaded: false, tierId: '' }
+  const now = { ms: 0, isReloaded: false, tierId: '', configs: new Map([['remote.log.delete.on.disable', 'true']]) }
   let topicsById = new Map<string, TopicImage>()
   const deleted = new DeletedTopics({
     store: objects,
@@ -28,7 +28,12 @@ async function fixture(folders: readonly string[]) {
     topicsById = new Map(
       names.map((name) => [
         idOf(name),
-        { id: idOf(name), name, ...(now.tierId !== '' && { tierId: idOf(now.tierId) }) } as TopicImage,
+        {
+          id: idOf(name),
+          name,
+          configs: now.configs,
+          ...(now.tierId !== '' && { tierId: idOf(now.tierId) }),
+        } as Partial<TopicImage> as TopicImage,
       ]),
     )
     return deleted.publish({ topicsById, isReloaded: now.isReloaded })
@@ -76,6 +81,17 @@ test('deletes the old folder when tiering is enabled again, but retains a folder
   await sweep()
   now.ms = 8 * DAY_MS
   assert.deepEqual(await sweep(), [])
+})
+
+test('retains the uploads that a restore has forgotten when tiering is then enabled in a new folder', async () => {
+  const { now, publish, sweep } = await fixture([idOf('t')])
+  now.configs = new Map()
+  publish('t')
+  Object.assign(now, { tierId: 'renewed', configs: new Map([['remote.storage.enable', 'true']]) })
+  publish('t')
+  await sweep()
+  now.ms = 4 * DAY_MS
+  assert.deepEqual(await sweep(), ['t'])
 })
 
 test('never deletes a folder whose name is not a topic id', async () => {

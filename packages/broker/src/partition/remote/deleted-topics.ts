@@ -7,13 +7,15 @@
  * missing.
  *
  * When tiering is enabled again, a topic moves to a new folder, and the old one is deleted in the same way. But if this broker has not seen
- * the move, the old folder is retained for as long as its topic exists, because a restore may have forgotten that it is in use.
+ * the move, or the topic was not known to use the old folder, that folder is retained for as long as its topic exists, because a restore
+ * may have forgotten that it is in use.
  */
 import { LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { hasFailed, isValidKey } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
+import { usesFolder } from '@ottla/config'
 import { folderOf, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { ORIGIN_NAME, readDescriptor, type TimedStore, topicIdsIn } from '@ottla/storage/remote'
 import { TopicFolders } from './topic-folders.ts'
@@ -52,7 +54,8 @@ export class DeletedTopics {
     const before = this.#topics ?? topics
     const gone = LayeredMap.changedKeys(before, topics).flatMap((id) => {
       const [old, now] = [before.get(id), topics.get(id)]
-      return old === undefined || (now !== undefined && folderOf(now) === folderOf(old)) ? [] : [folderOf(old)]
+      if (old === undefined) return []
+      return now === undefined || (folderOf(now) !== folderOf(old) && usesFolder(old.configs)) ? [folderOf(old)] : []
     })
     this.#topics = topics
     if (!isReloaded) for (const id of gone) this.#seen.add(id)
