@@ -32,14 +32,20 @@ export function noteOffsets({ partition, directory }: Held): void {
   checkpoints.noteStart({ topic: topicName, partition: index }, log.logStartOffset)
   const { hasRemoteStart, tiers } = partition.logStart
   if (!hasRemoteStart || tiers?.takeLowered()) checkpoints.remoteStarts.remove(topicName, index)
-  if (partition.isTiered ? partition.knownStartOffset !== null : hasRemoteStart) {
-    checkpoints.noteRemoteStart({ topic: topicName, partition: index }, partition.logStartOffset)
-  }
+  noteRemoteStart({ partition, directory })
   checkpoints.highWatermarks.set(topicName, index, partition.highWatermark)
   if (partition.removedTombstones.endOffset > 0) {
     checkpoints.removedTombstones.set(topicName, index, partition.removedTombstones.endOffset)
     checkpoints.cleanOffsets.set(topicName, index, partition.removedTombstones.cleanOffset)
   }
+}
+
+/** Records the partition's start offset, if it is known, and the tier that it belongs to. */
+export function noteRemoteStart({ partition, directory: { checkpoints } }: Omit<Held, 'segmentJitter'>): void {
+  const name = { topic: partition.topicName, partition: partition.index }
+  if (partition.isTiered ? partition.knownStartOffset !== null : partition.logStart.hasRemoteStart)
+    checkpoints.noteRemoteStart(name, partition.logStartOffset)
+  checkpoints.noteTier(name, partition.isTiered ? partition.rules : null)
 }
 
 /**

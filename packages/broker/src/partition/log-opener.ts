@@ -14,7 +14,15 @@ import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import { Scratch } from '@ottla/protocol/records'
 import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn } from '@ottla/storage'
 import { possibleLeaders } from '../cluster/controller/partition-change.ts'
-import { durableEndOf, type Held, hasJournalGap, keyOf, prepareOpened, topicAndIndexOf } from './held-partitions.ts'
+import {
+  durableEndOf,
+  type Held,
+  hasJournalGap,
+  keyOf,
+  noteRemoteStart,
+  prepareOpened,
+  topicAndIndexOf,
+} from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
 import { mayStartEmpty } from './maintenance/lost-files.ts'
 import { Partition, type PartitionCluster } from './partition.ts'
@@ -377,6 +385,7 @@ export class LogOpener implements AsyncDisposable {
       isReopened: !this.#isStarted || this.isOffline(topic.id, image.index),
       wasMoved: this.#opening.get(nameOf(replica))?.wasMoved === true,
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
+      hasEarlierTier: directory.checkpoints.hasEarlierTier({ topic: topic.name, partition: image.index }, topic.tierId),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
       cluster: this.#host.cluster(),
       log: {
@@ -409,6 +418,7 @@ export class LogOpener implements AsyncDisposable {
         )
         await prepareOpened(disk, { partition, directory, segmentJitter })
       }
+      if (partition.isTiered) noteRemoteStart({ partition, directory })
     } catch (error) {
       await partition[Symbol.asyncDispose]()
       throw error

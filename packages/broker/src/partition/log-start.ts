@@ -26,7 +26,7 @@ export class LogStart {
   readonly #onMoved: () => void
   #tiers: Tiers | null = null
 
-  /** The caller must call `openTiers` next. */
+  /** The caller must call `openTiers` or `startAtLog` next. */
   constructor(partition: StartingPartition, { remoteStorage, onMoved }: LogStartOptions) {
     this.#partition = partition
     this.#remoteStorage = remoteStorage
@@ -64,12 +64,17 @@ export class LogStart {
    * equals the local log start offset.
    */
   rulesChanged(before: TieredPartition['rules']): void {
-    const { rules, log } = this.#partition
+    const { rules } = this.#partition
     if (isTieredAs(before) === isTieredAs(rules) && before.tierId === rules.tierId) return
-    const { logStartOffset } = log
-    this.openTiers(logStartOffset)
-    log.leaderEpochs.truncateFromStart(logStartOffset)
+    this.startAtLog()
     this.#onMoved()
+  }
+
+  /** Like `openTiers`, for a partition that has no records below its local log. */
+  startAtLog(): void {
+    const { logStartOffset, leaderEpochs } = this.#partition.log
+    this.openTiers(logStartOffset)
+    leaderEpochs.truncateFromStart(logStartOffset)
   }
 
   /**

@@ -56,6 +56,8 @@ export interface PartitionOptions {
   readonly reserve?: DiskReserve
   /** See `LogDirectoryCheckpoints.remoteStarts`. */
   readonly remoteStartOffset?: number | undefined
+  /** Whether tiering was disabled and enabled again since `remoteStartOffset` was saved. */
+  readonly hasEarlierTier?: boolean
   /** The remote storage, or null if `remote.log.storage.system.enable` is false. */
   readonly remoteStorage?: RemoteStorage | null
   readonly cluster: PartitionCluster
@@ -187,7 +189,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     }
     const known = Math.max(options.highWatermark ?? 0, log.logStartOffset)
     this.#highWatermark = new HighWatermark(log, isAlone ? log.logEndOffset : Math.min(known, log.logEndOffset))
-    this.logStart.openTiers(options.remoteStartOffset ?? null)
+    if (options.hasEarlierTier) this.logStart.startAtLog()
+    else this.logStart.openTiers(options.remoteStartOffset ?? null)
     const isNew = options.isReopened !== true && this.leaderEpoch === 0 && log.logEndOffset === 0
     this.#completeness = new Completeness(this.#localBrokerId, {
       isNew: isNew && isTrusted(this.#image, this.#localBrokerId),

@@ -11,7 +11,7 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { BrokerConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage, type TopicImage } from '@ottla/metadata'
 import { DelayedRemovals, type LogDirectoryCheckpoints, type RememberedLog, stampOf } from '@ottla/storage'
-import { type Held, lowerCheckpoints, noteOffsets } from './held-partitions.ts'
+import { type Held, lowerCheckpoints, noteOffsets, noteRemoteStart } from './held-partitions.ts'
 import { LogOpener, type LogOpenerOptions, type Replica } from './log-opener.ts'
 import { DeletionGate } from './maintenance/deletion-gate.ts'
 import { DirectoryHealth } from './maintenance/directory-health.ts'
@@ -361,10 +361,10 @@ export class Partitions implements AsyncDisposable {
    * Checkpoints the partition's start offset. Another replica may upload older records, and without the checkpoint the offsets between
    * those records and this log would be treated as a gap after a crash.
    */
-  #saveRemoteStart({ partition, directory: { checkpoints } }: Held): void {
-    checkpoints.noteRemoteStart({ topic: partition.topicName, partition: partition.index }, partition.logStartOffset)
+  #saveRemoteStart(held: Held): void {
+    noteRemoteStart(held)
     // Ignore a failure: the periodic checkpoint retries the write, and logs the error.
-    checkpoints.remoteStarts.flush().catch(() => undefined)
+    held.directory.checkpoints.remoteStarts.flush().catch(() => undefined)
   }
 
   #wentOffline(partition: Partition): void {

@@ -1,5 +1,5 @@
 /**
- * Owns the text checkpoints: their common format, and the seven checkpoints of a log directory, which store one offset per partition.
+ * Owns the text checkpoints: their common format, and the eight checkpoints of a log directory, which store one offset per partition.
  *
  * | line | content                                                                   |
  * | ---- | ------------------------------------------------------------------------- |
@@ -8,7 +8,7 @@
  * | 3 …  | one entry, its fields separated by a space: here `topic partition offset` |
  *
  * Every line ends with a newline. Crash rule: a checkpoint is replaced atomically, so it holds either the old or the new entries. Reading a
- * file in any other format throws a CheckpointError. If one of the seven offset checkpoints is corrupt, it is treated as empty and the
+ * file in any other format throws a CheckpointError. If one of the eight offset checkpoints is corrupt, it is treated as empty and the
  * broker logs this. The logs are then recovered from their beginning, and start at their first segment.
  */
 import { assert } from '@ottla/base'
@@ -39,6 +39,11 @@ const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
  * the file.
  */
 export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
+/**
+ * For each tiered partition, the enabling of tiering that its entry in `REMOTE_START_NAME` belongs to. In place of an offset, it stores the
+ * first 48 bits of the topic's `tierId`, or 0 if there is none. This file is also specific to Ottla.
+ */
+const REMOTE_TIER_NAME = 'remote-tier-checkpoint'
 
 export class CheckpointError extends Error {
   override readonly name = 'CheckpointError'
@@ -175,7 +180,7 @@ export class OffsetCheckpoint {
 }
 
 /**
- * The seven checkpoints of one log directory.
+ * The eight checkpoints of one log directory.
  *
  * Two rules hold for each log:
  * 1. Before the log is truncated, its recovery point is durably lowered to at most the new log end offset, because the records that are
@@ -192,6 +197,9 @@ export class LogDirectoryCheckpoints {
   readonly removedTombstones: OffsetCheckpoint
   readonly cleanOffsets: OffsetCheckpoint
   readonly remoteStarts: OffsetCheckpoint
+  readonly #remoteTiers: OffsetCheckpoint
+  /** The partitions for which the file may still name an earlier tier. */
+  readonly #leftTiers = new Set<string>()
 
   constructor(ports: CheckpointPorts, logDirectory: string) {
     this.recoveryPoints = OffsetCheckpoint.load(ports, logDirectory, RECOVERY_POINT_NAME)
@@ -201,6 +209,7 @@ export class LogDirectoryCheckpoints {
     this.removedTombstones = OffsetCheckpoint.load(ports, logDirectory, REMOVED_DELETIONS_NAME)
     this.cleanOffsets = OffsetCheckpoint.load(ports, logDirectory, CLEAN_OFFSET_NAME)
     this.remoteStarts = OffsetCheckpoint.load(ports, logDirectory, REMOTE_START_NAME)
+    this.#remoteTiers = OffsetCheckpoint.load(ports, logDirectory, REMOTE_TIER_NAME)
   }
 
   /** The errors for the checkpoint files that could not be read. The next flush overwrites those files. */
@@ -210,6 +219,7 @@ export class LogDirectoryCheckpoints {
 
   remove(topic: string, partition: number): void {
     for (const checkpoint of this.#all()) checkpoint.remove(topic, partition)
+    this.#leftTiers.delete(`${topic} ${partition}`)
   }
 
   /** Replaces the partition's offsets with those in the checkpoints of another log directory. */
@@ -225,7 +235,7 @@ export class LogDirectoryCheckpoints {
   /** Lowers the partition's checkpointed offsets to at most `offset`. Resolves when that is durable. Rejects with DiskError. */
   async lower({ topic, partition }: PartitionName, offset: number): Promise<void> {
     // Records that were deleted from the object store stay deleted, even if the local log restarts from scratch.
-    for (const checkpoint of this.#all().filter((one) => one !== this.remoteStarts)) {
+    for (const checkpoint of this.#all().filter((one) => one !== this.remoteStarts && one !== this.#remoteTiers)) {
       if ((checkpoint.get(topic, partition) ?? 0) > offset) checkpoint.set(topic, partition, offset)
     }
     // Flush even the checkpoints that are already low enough in memory, because an earlier write may have failed.
@@ -260,19 +270,59 @@ export class LogDirectoryCheckpoints {
     this.remoteStarts.set(topic, partition, Math.max(this.remoteStarts.get(topic, partition) ?? 0, offset))
   }
 
+  /** Whether the partition's remote start offset belongs to an earlier enabling of tiering, whose objects are deleted. */
+  hasEarlierTier({ topic, partition }: PartitionName, tierId: string | undefined): boolean {
+    const saved = this.#remoteTiers.get(topic, partition)
+    return saved !== undefined && saved !== tierNumber(tierId)
+  }
+
+  /** Records the tier that the partition's remote start offset belongs to, or null if the partition is not tiered. */
+  noteTier(name: PartitionName, tier: { readonly tierId?: string | undefined } | null): void {
+    const { topic, partition } = name
+    const before = this.#remoteTiers.get(topic, partition)
+    if (tier === null) this.#remoteTiers.remove(topic, partition)
+    else this.#remoteTiers.set(topic, partition, tierNumber(tier.tierId))
+    if (before !== undefined && before !== this.#remoteTiers.get(topic, partition))
+      this.#leftTiers.add(`${topic} ${partition}`)
+  }
+
+  /**
+   * Resolves when the file no longer names an earlier tier. Local retention must wait for this: after a crash, the partition would
+   * otherwise start at its local log, and so lose the records of the new tier. Rejects with DiskError.
+   */
+  async saveTier({ topic, partition }: PartitionName): Promise<void> {
+    const key = `${topic} ${partition}`
+    while (this.#leftTiers.has(key)) {
+      const saving = this.#remoteTiers.get(topic, partition)
+      await this.#flushTiers()
+      if (this.#remoteTiers.get(topic, partition) === saving) this.#leftTiers.delete(key)
+    }
+  }
+
+  async #flushTiers(): Promise<void> {
+    await this.remoteStarts.flush()
+    await this.#remoteTiers.flush()
+  }
+
   /** Like `OffsetCheckpoint.flush`, but flushes all checkpoints. */
   async flush(): Promise<void> {
     // Flush the removed-tombstone offsets before the high watermarks. A log without a checkpointed high watermark is treated as a replica
     // that may lack any tombstone (log-opener.ts).
     await this.removedTombstones.flush()
-    const outcomes = await Promise.allSettled(this.#all().map((checkpoint) => checkpoint.flush()))
+    const outcomes = await Promise.allSettled(
+      this.#all().map((checkpoint) => (checkpoint === this.#remoteTiers ? this.#flushTiers() : checkpoint.flush())),
+    )
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
   }
 
   #all(): OffsetCheckpoint[] {
     return [
       ...[this.recoveryPoints, this.logStarts, this.highWatermarks],
-      ...[this.cleanerOffsets, this.removedTombstones, this.cleanOffsets, this.remoteStarts],
+      ...[this.cleanerOffsets, this.removedTombstones, this.cleanOffsets, this.remoteStarts, this.#remoteTiers],
     ]
   }
+}
+
+function tierNumber(tierId: string | undefined): number {
+  return tierId === undefined ? 0 : Buffer.from(tierId, 'base64url').readUIntBE(0, 6)
 }

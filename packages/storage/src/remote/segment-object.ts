@@ -50,6 +50,12 @@ export interface SegmentCopy extends Disposable {
   readonly sizes: PartSizes
 }
 
+/** The producer state at an offset. `producers` is null if there are no producers. */
+export interface ProducerSnapshot {
+  readonly offset: number
+  readonly producers: Buffer | null
+}
+
 /** The batches to upload, and their indexes. */
 export interface CopiedBatches {
   readonly log: ObjectSource
@@ -59,7 +65,8 @@ export interface CopiedBatches {
 /**
  * Returns the content of the object for a sealed, pinned segment that ends at `endOffset`. `abortedLater` lists the aborted transactions
  * that have records in this segment and whose marker is in a later segment. `merged` holds batches to copy in place of the segment's own
- * batches, and `isPartial` indicates that they end inside the segment. Rejects with DiskError.
+ * batches, and `isPartial` indicates that they end inside the segment. `uploadedState` replaces a corrupt producer snapshot. Rejects with
+ * DiskError, or with the error of `uploadedState`.
  */
 export async function copySegment(
   segment: Segment,
@@ -70,6 +77,7 @@ export async function copySegment(
     merged,
     isPartial,
     nowMs,
+    uploadedState,
   }: {
     readonly logFiles: LogFiles
     readonly endOffset: number
@@ -77,11 +85,14 @@ export async function copySegment(
     readonly merged: CopiedBatches | null
     readonly isPartial: boolean
     readonly nowMs: number
+    readonly uploadedState: () => Promise<ProducerSnapshot | null>
   },
 ): Promise<SegmentCopy> {
-  const producers = isPartial
-    ? await snapshotInside(segment, { logFiles, endOffset, nowMs })
-    : await snapshotAt(logFiles, endOffset)
+  const atEnd = isPartial ? null : await snapshotAt(logFiles, endOffset)
+  const producers =
+    atEnd === null || atEnd === 'corrupt'
+      ? await deriveSnapshot(segment, { logFiles, endOffset, nowMs, uploadedState })
+      : atEnd
   const abortedPath = segment.path(TRANSACTION_INDEX_SUFFIX)
   const abortedFile = logFiles.disk.exists(abortedPath) ? logFiles.open(abortedPath, { readOnly: true }) : null
   const abortedHere = abortedFile === null ? bytesPart(Buffer.alloc(0)) : wholeEntries(abortedFile)
@@ -95,7 +106,7 @@ export async function copySegment(
     offsetIndex: bytesPart(indexes.offset.entries.thinned(INDEX_ENTRIES_MAX)),
     timeIndex: bytesPart(indexes.time.entries.thinned(INDEX_ENTRIES_MAX)),
     aborted,
-    producers: bytesPart(typeof producers === 'string' ? Buffer.alloc(0) : producers),
+    producers: bytesPart(producers === 'absent' ? Buffer.alloc(0) : producers),
   }
   const sizes = {
     log: parts.log.size,
@@ -115,17 +126,19 @@ async function snapshotAt(logFiles: LogFiles, offset: number): Promise<Buffer | 
   return isSnapshot(bytes) ? bytes : 'corrupt'
 }
 
-/** Derives the producer state at an offset inside the segment from the state at its start. */
-async function snapshotInside(
+/** Derives the producer state at `endOffset` from the segment's batches, and the snapshot at its start or else the uploaded one. */
+async function deriveSnapshot(
   segment: Segment,
-  { logFiles, endOffset, nowMs }: { readonly logFiles: LogFiles; readonly endOffset: number; readonly nowMs: number },
-): ReturnType<typeof snapshotAt> {
+  options: Pick<Parameters<typeof copySegment>[1], 'logFiles' | 'endOffset' | 'nowMs' | 'uploadedState'>,
+): Promise<Buffer | 'absent'> {
+  const { logFiles, endOffset, nowMs, uploadedState } = options
   // Producers are expired later, by the replica that loads the snapshot.
   const producers = new ProducerStates(Number.POSITIVE_INFINITY)
   const atStart = await snapshotAt(logFiles, segment.baseOffset)
-  if (atStart === 'corrupt') return atStart
-  if (atStart !== 'absent') producers.loadSnapshot(atStart)
-  await replayProducers(segment, { offset: segment.baseOffset, endOffset, nowMs }, producers)
+  const local = { offset: segment.baseOffset, producers: typeof atStart === 'string' ? null : atStart }
+  const earlier = (atStart === 'corrupt' ? await uploadedState() : null) ?? local
+  if (earlier.producers !== null) producers.loadSnapshot(earlier.producers)
+  await replayProducers(segment, { offset: earlier.offset, endOffset, nowMs }, producers)
   return producers.count === 0 ? 'absent' : producers.toSnapshot()
 }
 

@@ -323,6 +323,7 @@ export class LogRetention implements AsyncDisposable {
         checkpoints.noteRemoteStart(place, partition.logStartOffset)
         await checkpoints.remoteStarts.flush()
       }
+      await checkpoints.saveTier(place)
       return endOffset
     } catch (error) {
       // The object store is unavailable, which has already been logged.

@@ -8,6 +8,7 @@ import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { DIRECTORY } from '@ottla/storage/testing/log-fixture.ts'
 import { appendOne, leader, manifestIn, namesIn, smallStore } from '../../testing/tiered-leader.ts'
+import { historyAfter } from './log-restart.ts'
 
 test('retries a failed manifest write with backoff, without uploading the segment again', async () => {
   const objects = new MemoryObjectStore()
@@ -139,3 +140,35 @@ test('a full object store stays readable, even for a new leader, and uploads res
   const { leaderEpoch, segments } = await manifestIn(objects)
   assert.deepEqual([leaderEpoch, segments.length], [2, 6])
 })
+
+/** Uploads four segments, each from another producer. Returns the size of the producer state in each object. */
+async function uploadedStateBytes(corruptOffsets: readonly number[]): Promise<number[]> {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: -1 })
+  const { log } = remote.partition
+  for (let producerId = 0; producerId < 5; producerId++) {
+    fixture.append(log, { leaderEpoch: 1, producerId, producerEpoch: 0, baseSequence: 0 })
+    await fixture.finished(log.whenSynced())
+  }
+  await fixture.time.run(1000)
+  Object.assign(remote.partition, { highWatermark: 5, lastStableOffset: 5 })
+  for (const offset of corruptOffsets) {
+    const file = fixture.disk.open(`${log.directory}/${String(offset).padStart(20, '0')}.snapshot`)
+    file.write(Buffer.from('junk'), file.size() - 4)
+    file.close()
+  }
+  await run()
+  const { segments } = await manifestIn(objects)
+  return await Array.fromAsync(segments, async (last) => {
+    const history = await fixture.finished(historyAfter(remote, segments, last))
+    return history!.producers?.length ?? 0
+  })
+}
+
+for (const corruptOffsets of [[1], [2], [2, 3], [1, 2, 3, 4]]) {
+  test(`uploads the state of all producers although the snapshots at offsets ${corruptOffsets} are corrupt`, async () => {
+    const intact = await uploadedStateBytes([])
+    assert.equal(new Set(intact).size, 4)
+    assert.deepEqual(await uploadedStateBytes(corruptOffsets), intact)
+  })
+}

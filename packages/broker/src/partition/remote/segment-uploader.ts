@@ -17,6 +17,7 @@ import {
   segmentName,
   segmentsFrom,
 } from '@ottla/storage/remote'
+import { historyAfter } from './log-restart.ts'
 import type { ObjectCleaner } from './object-cleaner.ts'
 import type { RemoteLog } from './remote-log.ts'
 import { unlistedNames } from './takeover-facts.ts'
@@ -157,7 +158,8 @@ export class SegmentUploader {
       const merged = await this.#merge(segment, naming.leaderEpoch)
       const { baseOffset, endOffset } = merged ?? next
       const end = { endOffset, isPartial: endOffset < next.endOffset, nowMs: parts.clock.wallMs() }
-      using copy = await copySegment(segment, { logFiles, abortedLater, merged, ...end })
+      const uploadedState = () => this.#uploadedState()
+      using copy = await copySegment(segment, { logFiles, abortedLater, merged, uploadedState, ...end })
       this.#remote.assertLeads(naming.leaderEpoch)
       const range = { startOffset: Math.max(baseOffset, Math.min(copiedEndOffset, endOffset - 1)), endOffset }
       const entry = {
@@ -173,6 +175,13 @@ export class SegmentUploader {
       parts.probes?.reach('remote.upload-finished')
       return { name, ...entry }
     })
+  }
+
+  /** The producer state at the manifest's end. Null if nothing is uploaded, or the last object is missing. */
+  async #uploadedState(): Promise<{ offset: number; producers: Buffer | null } | null> {
+    const last = this.#remote.knownSegments?.at(-1)
+    const history = last === undefined ? null : await historyAfter(this.#remote, [last], last)
+    return history && { offset: history.startOffset, producers: history.producers }
   }
 
   /**
