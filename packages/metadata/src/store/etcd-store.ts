@@ -171,11 +171,11 @@ export class EtcdStore implements MetadataStore {
     }
   }
 
-  async lease(ttlMs: number): Promise<Lease> {
+  async lease(ttlMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<Lease> {
     assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
     const requestedAtMs = this.#leases.time.nowMs()
     const ttlSeconds = Math.ceil(ttlMs / MS_PER_SECOND)
-    const id = await this.#grant(ttlSeconds)
+    const id = await this.#grant(ttlSeconds, AbortSignal.any([this.#disposed.signal, ...(signal ? [signal] : [])]))
     const put = { key: this.#leaseKey(id), value: '{}', lease: id }
     const outcome = await this.#transact({ compare: [], success: [{ put }] })
     if (typeof outcome !== 'string' && outcome.type === 'committed') {
@@ -299,15 +299,14 @@ export class EtcdStore implements MetadataStore {
     return typeof outcome !== 'string' && outcome.type === 'committed' ? outcome.revision : null
   }
 
-  async #grant(ttlSeconds: number): Promise<bigint> {
-    const options = { timeoutMs: REQUEST_MS_MAX, signal: this.#disposed.signal }
+  async #grant(ttlSeconds: number, signal: AbortSignal): Promise<bigint> {
+    const options = { timeoutMs: REQUEST_MS_MAX, signal }
     try {
       const { id } = await this.#requests.during(this.#channel.sendOnce(api.LEASE_GRANT, { ttlSeconds }, options))
       return id
     } catch (error) {
       // No cleanup is needed if etcd granted the lease despite the error: the lease has no keys attached, and simply expires.
-      const isPast =
-        this.#disposed.signal.aborted || isTransientError(error) || (await this.#permanentErrors.pauseAfter(error))
+      const isPast = signal.aborted || isTransientError(error) || (await this.#permanentErrors.pauseAfter(error))
       if (!isPast) throw explained(error)
       throw new StoreUnavailable(`Cannot acquire a lease: ${(error as Error).message}`, { cause: error })
     }

@@ -33,9 +33,10 @@ export interface MetadataStore extends AsyncDisposable {
   watch(after: number, options: { signal: AbortSignal }): AsyncIterable<WatchEvent>
   /**
    * Acquires a lease that ends when it is released, when this process has not renewed it for `ttlMs`, or when the store is disposed. When
-   * the lease ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable.
+   * the lease ends, the keys attached to it are deleted in one revision. Rejects with StoreUnavailable. The signal ends the wait for a
+   * store that does not respond.
    */
-  lease(ttlMs: number): Promise<Lease>
+  lease(ttlMs: number, options?: { signal?: AbortSignal }): Promise<Lease>
   /**
    * Allows the store to drop the history before this revision. A no-op for stores that bound their own history. Does not reject if the
    * store is unavailable.

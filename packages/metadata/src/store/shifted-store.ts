@@ -39,8 +39,8 @@ export class ShiftedStore implements MetadataStore {
     }
   }
 
-  lease(ttlMs: number): Promise<Lease> {
-    return this.#store.lease(ttlMs)
+  lease(ttlMs: number, options?: { signal?: AbortSignal }): Promise<Lease> {
+    return this.#store.lease(ttlMs, options)
   }
 
   async compact(before: number): Promise<void> {

@@ -57,6 +57,7 @@ export class ControllerElection {
     const { stopping, logger, timers } = this.#options
     const canRetry = (error: unknown): boolean => {
       if (!(error instanceof StoreUnavailable)) return false
+      if (stopping.aborted) return true
       logger.warn('Cannot participate in the controller election because the metadata store is unavailable; retrying', {
         event: 'controller.candidacy-failed',
         reason: error.message,
@@ -74,12 +75,12 @@ export class ControllerElection {
 
   /** Serves one term as controller, or waits until the current controller's term ends. */
   async #runElectionRound(): Promise<void> {
-    const { store, brokerId, config, timers } = this.#options
+    const { store, brokerId, config, timers, stopping } = this.#options
     if (this.#isIneligible(this.#options.watcher.image)) {
       await this.#until((image) => !this.#isIneligible(image))
       return
     }
-    const lease = await store.lease(config().int('broker.session.timeout.ms'))
+    const lease = await store.lease(config().int('broker.session.timeout.ms'), { signal: stopping })
     this.#lease = lease
     try {
       const outcome = await store.commit({

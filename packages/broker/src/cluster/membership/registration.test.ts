@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { aborted } from '@ottla/base'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import {
   brokerKey,
@@ -212,6 +213,45 @@ test('a broker whose registration was removed or replaced reports an error and s
     assert.equal(broker.image().sessions.has(2), false)
     await registration.leave(5000)
   }
+})
+
+test('a shutdown stops waiting for the handover of its partitions when the session is lost', async () => {
+  const store = new UnreachableStore()
+  await using broker = await controllerFixture({ store, others: [plaintext(2)] })
+  const topic = { name: 't', partitionCount: 2, replicationFactor: 2, assignments: [], configs: [] }
+  await broker.controller.createTopics([topic], { validateOnly: false })
+  store.isUnreachable = true
+  let hasLeft = false
+  const left = broker.registrations[0]!.leave(30_000).then(() => (hasLeft = true))
+  await broker.timers.run(1000)
+  assert.equal(hasLeft, false)
+  store.loseLease(BROKER_LEASE)
+  await broker.timers.run(1000)
+  assert.equal(hasLeft, true)
+  await left
+})
+
+test('a shutdown does not wait for a lease from a store that does not respond', async () => {
+  class SilentStore extends MemoryStore {
+    isSilent = false
+    waiting = 0
+
+    override async lease(ttlMs: number, options?: { signal?: AbortSignal }): Promise<Lease> {
+      if (!this.isSilent) return await super.lease(ttlMs)
+      this.waiting += 1
+      await aborted(options!.signal!)
+      this.waiting -= 1
+      throw new StoreUnavailable('The request was aborted')
+    }
+  }
+  const store = new SilentStore()
+  const broker = await controllerFixture({ store })
+  store.isSilent = true
+  for (const lease of [CONTROLLER_LEASE, BROKER_LEASE]) store.loseLease(lease)
+  await broker.timers.run(1000)
+  assert.equal(store.waiting, 2)
+  await broker[Symbol.asyncDispose]()
+  assert.equal(store.waiting, 0)
 })
 
 test('a broker can shut down while the metadata store is unavailable', async () => {

@@ -117,17 +117,19 @@ export class Registration implements AsyncDisposable {
 
   /**
    * Performs a controlled shutdown. Waits up to `timeoutMs` until other brokers have taken over every partition that another replica
-   * can lead. The session ends only when the registration is disposed.
+   * can lead. The wait also ends if the session is lost: either the controller fences this broker anyway, or the store is unreachable and
+   * nothing can move. Otherwise the session ends only when the registration is disposed.
    */
   async leave(timeoutMs: number): Promise<void> {
     const { watcher, timers, broker } = this.#options
     this.#isStopping = true
-    if (this.session.lease === null || !hasTransferableLeadership(watcher.image, broker.id)) return
+    const { lease } = this.session
+    if (lease?.isLive() !== true || !hasTransferableLeadership(watcher.image, broker.id)) return
     const enough = deferred<void>()
     const timer = timers.after(timeoutMs, enough.resolve)
     const moved = this.#untilMoved().catch(() => undefined)
     this.#renewing = Promise.all([this.#renewing, moved]).then(() => undefined)
-    await Promise.race([moved, enough.promise])
+    await Promise.race([moved, enough.promise, aborted(lease.lost)])
     timer.cancel()
   }
 
@@ -141,7 +143,7 @@ export class Registration implements AsyncDisposable {
     this.#stop.abort()
     // Wait for the renewal to finish, because a write in flight could recreate the session key after it has been removed.
     await this.#renewing
-    if (this.#isStopping && this.session.lease !== null) await this.#fenceItself()
+    if (this.#isStopping && this.session.lease?.isLive() === true) await this.#fenceItself()
     await this.session.lease?.release()
   }
 
@@ -236,10 +238,8 @@ export class Registration implements AsyncDisposable {
     const held = this.session.lease
     if (held?.isLive() === true) return held
     const { store, sessionMs } = this.#options
-    const lease = await retryWhileUnavailable(() => store.lease(sessionMs), {
-      ...this.#options,
-      signal: this.#stop.signal,
-    })
+    const { signal } = this.#stop
+    const lease = await retryWhileUnavailable(() => store.lease(sessionMs, { signal }), { ...this.#options, signal })
     this.session.renew(lease)
     return lease
   }
