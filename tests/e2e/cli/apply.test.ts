@@ -106,6 +106,15 @@ test('changes nothing if any entry cannot be applied', async () => {
   assert.equal(await shop.state(), before)
 })
 
+test('prunes no topic if one of them is protected', async () => {
+  await using shop = await cluster()
+  await shop.apply('topics: [{ name: a }, { name: b, settings: { deletion.protection: true } }]', ['--execute'])
+  const before = await shop.state()
+  const output = await shop.apply('topics: []', ['--prune', 'topics', '--execute'], { code: 1 })
+  assert.match(output, /Cannot prune topic "b": it has deletion\.protection=true/)
+  assert.equal(await shop.state(), before)
+})
+
 test('rejects a malformed file before it connects, and names the place', async () => {
   const cases: [file: string, message: RegExp][] = [
     ['', /expected a mapping with the fields topics, users, acls/],
@@ -118,6 +127,11 @@ test('rejects a malformed file before it connects, and names the place', async (
     ['topics: [{ name: a, partitions: 0 }]', /entry 1 of topics: "0" is not a whole number/],
     ['topics: [{ partitions: 1 }]', /"name" is missing/],
     ['topics: [{ name: a }, { name: a }]', /lists the topic "a" twice/],
+    ['topics: [{ name: a.b }, { name: a_b }]', /"a\.b" and "a_b" collide/],
+    ['{ "topics": [{ "name": null }] }', /"name" needs one value/],
+    ['acls: [{ principal: User:a, allow: read, topic: a, group: null }]', /"group" needs a value/],
+    ['topics: [{ name: a, settings: { retention.ms: } }]', /"retention\.ms" needs a value/],
+    ['users: [{ name: a, password:secret }]', /unknown field "password:…"/],
     ['users: [{ name: a, password: secret }]', /unknown field "password": .*passwordEnv/],
     ['acls: [{ principal: ann, allow: read, topic: a }]', /entry 1 of acls: .*use User:ann/],
     ['acls: [{ principal: User:a, allow: read, topic: "a*" }]', /cannot contain an asterisk/],

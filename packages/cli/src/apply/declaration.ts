@@ -49,14 +49,24 @@ export function parseDeclaration(bytes: Buffer, path: string): Declaration {
     if (seen.has(label)) throw file.error(`it lists ${label} twice`)
     seen.add(label)
   }
+  // The brokers validate each new topic alone, so they cannot see that two topics of the file exclude each other.
+  for (const [first, second] of Map.groupBy(topics ?? [], ({ name }) => name.replaceAll('.', '_')).values()) {
+    if (second !== undefined)
+      throw file.error(
+        `the topics "${first!.name}" and "${second.name}" collide, because "." and "_" count as the same`,
+      )
+  }
   const warnings = [...new Set(rules?.flatMap((rule) => rule.warnings))]
   return { topics, users, acls: rules?.flatMap((rule) => rule.acls) ?? null, warnings }
 }
 
-/** The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were written. */
+/**
+ * The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were written. Null is the
+ * exception: generated JSON has it for a missing value, and it must not become the name "null".
+ */
 function parseYaml(bytes: Buffer, path: string): unknown {
   try {
-    const document = parseDocument(decodeText(bytes).text, { schema: 'failsafe', merge: true })
+    const document = parseDocument(decodeText(bytes).text, { schema: 'failsafe', customTags: ['null'], merge: true })
     const [problem] = [...document.errors, ...document.warnings]
     if (problem !== undefined) throw problem
     return document.toJS({ mapAsMap: true })

@@ -1,4 +1,4 @@
-/** Reads the fields of a YAML mapping whose scalars are all text. Errors name the place in the file. */
+/** Reads the fields of a YAML mapping whose scalars are text or null. Errors name the place in the file. */
 import { parseWhole, UsageError } from '../arguments.ts'
 
 export class Fields {
@@ -11,7 +11,10 @@ export class Fields {
     if (!(value instanceof Map)) throw this.error(`expected a mapping with the fields ${known.join(', ')}`)
     this.#values = value
     for (const name of value.keys()) {
-      if (!known.includes(name)) throw this.error(`unknown field "${name}": expected one of ${known.join(', ')}`)
+      if (known.includes(name)) continue
+      // Without a space after the colon, the value becomes part of the name, and it may be a secret.
+      const shown = String(name).replace(/([:= ]).+/s, '$1…')
+      throw this.error(`unknown field "${shown}": expected one of ${known.join(', ')}`)
     }
   }
 
@@ -60,7 +63,7 @@ export class Fields {
 
   /** Reads a mapping of settings. A list becomes Kafka's comma-separated form. */
   settings(name: string): Map<string, string> {
-    const settings = this.#values.get(name) ?? new Map()
+    const settings = this.#values.has(name) ? this.#values.get(name) : new Map()
     if (!(settings instanceof Map)) throw this.error(`"${name}" must be a mapping, such as { retention.ms: 1000 }`)
     return new Map(
       Array.from(settings, ([key, value]) => {

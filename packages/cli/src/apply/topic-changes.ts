@@ -30,7 +30,8 @@ export async function topicChanges(declared: readonly DeclaredTopic[], planning:
   if (!prune.has('topics')) return changes
   // By convention, a name with a leading underscore belongs to a service, such as the schema registry's _schemas.
   const unlisted = [...existing.values()].filter(({ name, isInternal }) => !isInternal && !name.startsWith('_'))
-  return [...changes, ...unlisted.map((topic) => deletion(topic, planning))]
+  for (const topic of unlisted) changes.push(await deletion(topic, planning))
+  return changes
 }
 
 async function creation(declared: DeclaredTopic, { client, signal }: Planning): Promise<Change> {
@@ -91,9 +92,7 @@ async function settingChanges(
   { client, signal, prune }: Planning,
 ): Promise<Change[]> {
   const resource = { type: 'topic', name } as const
-  const { entries, error } = (await describeConfigs(client, [resource], { signal }))[0]!
-  throwFirst([error])
-  const overrides = new Map(entries.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]))
+  const overrides = await overridesOf(name, { client, signal })
   const differing = [...settings].filter(([key, value]) => overrides.get(key) !== value)
   const unlisted = [...overrides.keys()].filter((key) => !settings.has(key) && !CLUSTER_SPECIFIC_SETTINGS.test(key))
   const changes = [
@@ -114,7 +113,22 @@ async function settingChanges(
   return [{ action: 'alter', kind: 'topic', name, detail, execute: () => alter(false) }]
 }
 
-function deletion({ name, topicId }: TopicDescription, { client, signal }: Planning): Change {
+async function overridesOf(
+  name: string,
+  { client, signal }: Pick<Planning, 'client' | 'signal'>,
+): Promise<Map<string, string | null>> {
+  const { entries, error } = (await describeConfigs(client, [{ type: 'topic', name }], { signal }))[0]!
+  throwFirst([error])
+  return new Map(entries.filter(({ source }) => source === 'topic').map((one) => [one.name, one.value]))
+}
+
+/** Kafka cannot validate a deletion. Without this check, a protected topic would stop the command after other topics were deleted. */
+async function deletion({ name, topicId }: TopicDescription, { client, signal }: Planning): Promise<Change> {
+  const protection = (await overridesOf(name, { client, signal })).get('deletion.protection')
+  if (protection?.trim().toLowerCase() === 'true')
+    throw new CommandError(
+      `Cannot prune topic "${name}": it has deletion.protection=true. List it, or set that to false`,
+    )
   const execute = async (): Promise<void> => {
     const now = (await describeTopics(client, [name], { signal }))[0]!
     if (now.error?.error === 'UNKNOWN_TOPIC_OR_PARTITION') return
