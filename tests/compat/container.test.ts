@@ -238,6 +238,17 @@ test('startup fails if a mounted server.properties is unreadable, instead of run
   assert.equal((await run(SCRIPT, [], { env: { ...env, OTTLA_CONFIG: directory.of('none') } })).exitCode, 0)
 })
 
+test('a pod of the chart does not start without its settings file', async () => {
+  using directory = container()
+  const { env, file } = instead(directory, 'echo started')
+  const start = () => run(SCRIPT, [], { env: { ...env, OTTLA_CONFIG_REQUIRED: 'true' } })
+  const { exitCode, output, errors } = await start()
+  assert.deepEqual([exitCode, String(output)], [1, ''])
+  assert.match(errors, /raise the chart's value "brokers"/)
+  writeFileSync(file, 'node.id=3')
+  assert.equal(String((await start()).output), 'started\n')
+})
+
 test('startup fails if any parent directory of server.properties is not searchable by the broker’s user', async () => {
   using directory = container()
   const { env } = instead(directory, 'echo started')

@@ -60,6 +60,8 @@ spec:
                 fieldRef: { fieldPath: metadata.name }
             - name: OTTLA_CONFIG
               value: /mnt/shared/config/$(POD_NAME).properties
+            - name: OTTLA_CONFIG_REQUIRED
+              value: 'true'
             - name: OTTLA_HTTP
               value: 0.0.0.0:9644
             - name: OTTLA_BOOTSTRAP
