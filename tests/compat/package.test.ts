@@ -259,7 +259,8 @@ function usersEnvironment(): void {
 
 test('the package contains only the build output, the manual and the examples', () => {
   const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/.-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
-  const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path))
+  const isEntry = /^packages\/ottla\/entries\/\w+\.cjs$/
+  const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path) && !isEntry.test(path))
   assert.deepEqual(others.toSorted(), [
     'LICENSE',
     'README.md',

@@ -18,7 +18,8 @@ import { TestCluster } from 'ottla/testing'
 /** These timeouts only guard against hangs; an emulated processor is about twenty times slower. */
 const STEP_MS_MAX = 300_000
 const WAIT_MS_MAX = 120_000
-const OTTLA = join(dirname(createRequire(import.meta.url).resolve('ottla/package.json')), 'dist', 'ottla.cjs')
+const MANIFEST = createRequire(import.meta.url).resolve('ottla/package.json')
+const OTTLA = join(dirname(MANIFEST), createRequire(import.meta.url)(MANIFEST).bin.ottla)
 const SETTINGS = [
   'log.retention.check.interval.ms=500',
   'log.initial.task.delay.ms=0',

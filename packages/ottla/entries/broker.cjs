@@ -1,0 +1,7 @@
+'use strict'
+
+try {
+  module.exports = require('../../../dist/broker.cjs')
+} catch (error) {
+  throw require('./unbuilt.cjs').explained(error)
+}
