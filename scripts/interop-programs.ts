@@ -418,6 +418,20 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['Wine', 'MinGW’s linker', 'qemu-user', 'arm64’s C and C++ libraries'],
   },
   {
+    name: 'platforms-clone',
+    path: 'compat/platforms/clone.ts',
+    usage: '[--keep] wine|arm64 [COMMAND…]',
+    summary: 'Runs the README’s commands in a clone that is checked out as on Windows, under Wine or QEMU',
+    needs: ['what platforms needs', 'root for arm64'],
+  },
+  {
+    name: 'image',
+    path: 'compat/image/run.ts',
+    usage: 'DEBIAN_DIRECTORY',
+    summary: 'Builds the container image, and runs it as a random user with a read-only root',
+    needs: ['root', 'Buildah', 'debootstrap', 'iproute2', 'kcat'],
+  },
+  {
     name: 'chart',
     path: 'chaos/kubernetes/main.ts',
     usage: 'CRD_DIRECTORY [NAME…]',
