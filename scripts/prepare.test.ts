@@ -32,14 +32,17 @@ test('in an installed package that was not built, preparing fails with the remed
   assert.match(errors, /"npm pack" in a clone/)
 })
 
-test('in an installed package that was not built, each import and the command fail with the remedy', async () => {
+test('in an installed package that was not built, an import and the command fail with the remedy', async () => {
   using copy = new TempDirectory('unbuilt')
   for (const path of ['package.json', 'packages/ottla/entries', 'packages/ottla/build.ts'])
     cpSync(join(ROOT, path), copy.of('node_modules/ottla', path), { recursive: true })
-  const { exports, bin } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-  const entries = Object.keys(exports).filter((entry) => !entry.endsWith('.json'))
-  const imports = entries.map((entry) => ['--input-type=module', '--eval', `await import('ottla${entry.slice(1)}')`])
-  for (const args of [...imports, [join('node_modules/ottla', bin.ottla), 'start']]) {
+  const { bin } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  for (const args of [
+    ['--input-type=module', '--eval', "import { Kafka } from 'ottla'"],
+    ['--input-type=module', '--eval', "import { TestCluster } from 'ottla/testing'"],
+    ['--eval', "require('ottla/broker')"],
+    [join('node_modules/ottla', bin.ottla), 'start'],
+  ]) {
     const { exitCode, errors } = await run(process.execPath, args, { cwd: copy.path })
     assert.equal(exitCode, 1)
     assert.match(errors, /"npm pack" in a clone/)

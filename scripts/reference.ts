@@ -15,6 +15,7 @@ import { type Entry, EntryWriter } from './reference-entries.ts'
 import { Declarations, type Export } from './reference-exports.ts'
 import { httpPage } from './reference-http.ts'
 import { limitsPage } from './reference-limits.ts'
+import { loaderOf } from './reference-loaders.ts'
 import { metricsPage } from './reference-metrics.ts'
 import { settingsPage } from './reference-settings.ts'
 import { type Finding, readProject, type SourceUnit } from './tidy-source.ts'
@@ -123,12 +124,15 @@ const PAGES: readonly Page[] = [
   },
 ]
 
-const ENTRY_POINTS = [
-  ...['index', 'broker', 'registry'].map((name) => `packages/ottla/src/${name}.ts`),
-  'packages/testing/src/index.ts',
-  'packages/nestjs/src/index.ts',
-  'packages/streams/src/index.ts',
-]
+/** The source of each entry point, by its name in dist/. */
+const ENTRY_POINTS = {
+  index: 'packages/ottla/src/index.ts',
+  broker: 'packages/ottla/src/broker.ts',
+  registry: 'packages/ottla/src/registry.ts',
+  testing: 'packages/testing/src/index.ts',
+  nestjs: 'packages/nestjs/src/index.ts',
+  streams: 'packages/streams/src/index.ts',
+}
 
 interface Reference {
   /** The text of each page, by file name. */
@@ -139,7 +143,7 @@ interface Reference {
 
 export function referenceOf(units: readonly SourceUnit[]): Reference {
   const declarations = new Declarations(units)
-  const exported = ENTRY_POINTS.flatMap((path) => declarations.exportsOf(path))
+  const exported = Object.values(ENTRY_POINTS).flatMap((path) => declarations.exportsOf(path))
   const pageOf = new Map(exported.map((one) => [one.name, pageFor(one)]))
   const link = (name: string): string | null => {
     const page = pageOf.get(name)
@@ -162,7 +166,9 @@ async function allPages(
   api: Reference,
   { units, root }: { units: readonly SourceUnit[]; root: string },
 ): Promise<Map<string, string>> {
+  const declarations = new Declarations(units)
   return new Map([
+    ...Object.entries(ENTRY_POINTS).map(([name, path]) => loaderOf(name, declarations.exportsOf(path))),
     ...Array.from(api.pages, ([file, text]) => [`${FOLDER}/${file}`, text] as const),
     ['docs/reference/settings.md', settingsPage()],
     ['docs/reference/metrics.md', await metricsPage()],

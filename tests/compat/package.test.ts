@@ -429,6 +429,17 @@ test('an application can be bundled into a single ESM or CommonJS file', async (
   }
 })
 
+test('import and require give the same names', async () => {
+  const program = `
+    import assert from 'node:assert/strict'
+    import { createRequire } from 'node:module'
+    for (const name of ['ottla', 'ottla/broker', 'ottla/registry', 'ottla/testing', 'ottla/streams']) {
+      const { default: _, 'module.exports': __, ...imported } = await import(name)
+      assert.deepEqual(imported, { ...createRequire(import.meta.url)(name) })
+    }`
+  await succeed(process.execPath, [user.write('names.mjs', [program])])
+})
+
 test('the legacy main, types and typesVersions fields of package.json point to existing files', () => {
   const { main, types, typesVersions } = JSON.parse(readFileSync(user.of('node_modules/ottla/package.json'), 'utf8'))
   for (const path of [main, types, ...Object.values<string[]>(typesVersions['*']).flat()]) {
