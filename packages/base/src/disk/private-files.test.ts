@@ -15,7 +15,9 @@ const WAYS_TO_CREATE: readonly ((path: string) => unknown)[] = [
   (path) => disk.makeDirectory(path),
 ]
 
-test('creates files with owner-only permissions, regardless of the directory mode', async (t) => {
+test('creates files with owner-only permissions, regardless of the directory mode', {
+  skip: process.platform === 'win32' && 'Windows has no file modes',
+}, async (t) => {
   const root = mkdtempSync(`${tmpdir()}/ottla-private-`)
   t.after(() => rmSync(root, { recursive: true }))
   await eachSeed({ file: import.meta.url, count: 4 }, async (seed) => {

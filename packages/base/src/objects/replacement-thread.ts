@@ -1,6 +1,5 @@
 /** The worker thread that performs the replacements for directory-replacement.ts. */
 import { lockDirectory } from '../disk/directory-lock.ts'
-import type { DirectoryLock } from '../disk/disk.ts'
 import { fs } from '../node-modules.ts'
 import { serveBackgroundThread } from '../threads/node-background-thread.ts'
 import {
@@ -10,9 +9,11 @@ import {
   type ReplacementResponse,
 } from './directory-replacement.ts'
 
-/** The maximum number of attempts to acquire the lock. Other processes hold it only for the duration of one rename. */
-const LOCK_ATTEMPTS_MAX = 500
-const LOCK_INTERVAL_MS = 10
+/** The maximum number of attempts while the lock or the file is in use. Others hold them only for one rename or one read. */
+const ATTEMPTS_MAX = 500
+const INTERVAL_MS = 10
+/** Windows cannot replace a file while a reader has it open. */
+const OPEN_ELSEWHERE = process.platform === 'win32' ? ['EPERM', 'EBUSY'] : []
 
 serveBackgroundThread((host) => {
   host.onMessage = (message) => host.post(responseTo(message as ReplacementRequest))
@@ -28,24 +29,25 @@ function responseTo({ id, ...replacement }: ReplacementRequest): ReplacementResp
 }
 
 function replace({ locked, path, version, by }: Replacement): boolean {
-  const lock = lockWhenFree(locked)
+  const lock = whenFree(() => lockDirectory(locked), ['ELOCKED'])
   try {
     if (versionAt(path) !== version) return false
-    fs.renameSync(by, path)
+    whenFree(() => fs.renameSync(by, path), OPEN_ELSEWHERE)
     return true
   } finally {
     lock.release()
   }
 }
 
-function lockWhenFree(path: string): DirectoryLock {
+/** Retries the operation while it fails with one of the codes. */
+function whenFree<Result>(operation: () => Result, codes: readonly string[]): Result {
   const waiting = new Int32Array(new SharedArrayBuffer(4))
   for (let attempt = 1; ; attempt++) {
     try {
-      return lockDirectory(path)
+      return operation()
     } catch (error) {
-      if ((error as { readonly code?: unknown }).code !== 'ELOCKED' || attempt === LOCK_ATTEMPTS_MAX) throw error
-      Atomics.wait(waiting, 0, 0, LOCK_INTERVAL_MS)
+      if (!codes.includes((error as { readonly code: string }).code) || attempt === ATTEMPTS_MAX) throw error
+      Atomics.wait(waiting, 0, 0, INTERVAL_MS)
     }
   }
 }

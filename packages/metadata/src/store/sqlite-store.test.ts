@@ -10,9 +10,13 @@ import type { MetadataStore } from './metadata-store.ts'
 import { openSqliteStore } from './sqlite-store.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'ottla-metadata-'))
-after(() => rmSync(directory, { recursive: true }))
 const disk = new NodeDisk()
 const paths = new Map<MetadataStore, string>()
+after(async () => {
+  // Windows cannot remove the file of a store that is still open.
+  for (const store of paths.keys()) await store[Symbol.asyncDispose]()
+  rmSync(directory, { recursive: true })
+})
 
 async function open(path: string, options: { historyRevisionsMax?: number } = {}): Promise<MetadataStore> {
   const store = openSqliteStore({ path, disk, ...options })
@@ -92,7 +96,9 @@ it('defers deleting the keys of a released lease to the next commit if the datab
   )
 })
 
-it('makes its files readable only by their owner, even if an earlier version left them world-readable', async () => {
+it('makes its files readable only by their owner, even if an earlier version left them world-readable', {
+  skip: process.platform === 'win32' && 'Windows has no file modes',
+}, async () => {
   const path = join(directory, 'private.sqlite')
   const files = ['', '-wal', '-shm'].map((end) => `${path}${end}`)
   const modes = () => files.map((file) => (statSync(file).mode & 0o777).toString(8))

@@ -6,7 +6,7 @@ import type { AnyApi } from '../codec.ts'
 const FOLDER = join(import.meta.dirname, '../apis')
 
 const files = new NodeDisk().list(FOLDER).filter(({ name }) => /^\d\d-/.test(name))
-const modules = await Promise.all(files.map(({ name }) => import(join(FOLDER, name))))
+const modules = await Promise.all(files.map(({ name }) => import(`../apis/${name}`)))
 
 export const everyApi: ReadonlyMap<number, AnyApi> = new Map(
   modules.flatMap((module) => Object.values<AnyApi>(module)).map((api) => [api.key, api]),
