@@ -61,6 +61,15 @@ function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
   }))
 }
 
+/** On Windows only the unit tier can run. It is the default there, and any other test is refused. */
+function planOnWindows(args: readonly string[]): Tier[] {
+  const reason = 'The tiers other than "unit" need a POSIX system, such as WSL'
+  if (args.length === 0) console.log(`${reason}, and are left out.`)
+  const tiers = plan(args.length === 0 ? ['unit'] : args)
+  if (tiers.some(({ name }) => name !== 'unit')) throw new Error(`Cannot run these tests on Windows. ${reason}`)
+  return tiers
+}
+
 function plan(args: readonly string[]): Tier[] {
   const all = testFiles()
   const wantedTiers = TIER_NAMES.filter((tier) => args.length === 0 || args.includes(tier))
@@ -95,7 +104,7 @@ function abortWithoutParent(controller: AbortController): void {
   setInterval(check, PARENT_CHECK_INTERVAL_MS).unref()
 }
 
-const tiers = plan(process.argv.slice(2))
+const tiers = (process.platform === 'win32' ? planOnWindows : plan)(process.argv.slice(2))
 const report = new TestReport(tiers, console.log)
 const interruption = new AbortController()
 setMaxListeners(0, interruption.signal)

@@ -15,7 +15,7 @@ test('a state directory has private permissions, is locked by one instance at a 
     assert.throws(() => file.prepare('SELECT json(?)').get('{'), { code: 'state-directory' })
     file.close()
   }
-  assert.equal(statSync(join(directory, 'app')).mode & 0o777, 0o700)
+  if (process.platform !== 'win32') assert.equal(statSync(join(directory, 'app')).mode & 0o777, 0o700)
   writeFileSync(join(directory, 'app', 'state.sqlite'), 'This is not a database. '.repeat(100))
   await assert.rejects(openStateFile(directory, 'app'), { code: 'state-directory', message: /Delete the directory/ })
 })
