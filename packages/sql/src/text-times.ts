@@ -28,7 +28,7 @@ const FORMS: readonly (readonly [type: string, form: string])[] = [
   ['TIME', TIME],
   ['TIMESTAMP', String.raw`${DATE}T\d\d:\d\d:\d\d`],
   ['TIMESTAMP', String.raw`${DATE} \d\d:\d\d:\d\d`],
-  ['TIMESTAMP', String.raw`${DATE} \d\d:\d\d:\d\d\.\d+`],
+  ['TIMESTAMP', String.raw`${DATE} \d\d:\d\d:\d\d\.\d{1,6}`],
   ['TIMESTAMPTZ', String.raw`${DATE}[T ]${TIME}(Z|[+-]\d\d(:?\d\d)?)`],
 ]
 
