@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords, deleteTopics, incrementalAlterConfigs } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { OWNER_PREFIX } from '@ottla/storage/remote'
 import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
@@ -93,4 +94,26 @@ test('after a crash of all brokers, uploads resume at once', async () => {
   for (const id of cluster.ids) await cluster.startBroker(id)
   await cluster.time.run(5000)
   assert.deepEqual(await w.objects(), [0, 1, 2, 3])
+})
+
+test('a clone that has diverged does not tell its operator to discard the original’s records', async () => {
+  await using w = await tieredFixture({ replicas: [1] })
+  const { cluster } = w
+  await w.put(4)
+  await cluster.time.run(5000)
+  const copy = cluster.copy('copy')
+  await cluster.time.run(5000)
+  for (const id of copy.ids) await copy.startBroker(id)
+  const client = await copy.client()
+  const producer = new Producer(client)
+  await cluster.time.until(producer.send(TOPIC, { partition: 0, value: 'test' }))
+  await w.put(4)
+  await cluster.time.run(10_000)
+  const stops = copy.logger(1).lines.filter(({ fields }) => fields.event === 'tiering.stopped')
+  const { lastError } = [...copy.broker(1).partitions()].find(({ topicName }) => topicName === TOPIC)!.remote!
+  await cluster.time.until(Promise.resolve(producer[Symbol.asyncDispose]()))
+  await cluster.time.until(client[Symbol.asyncDispose]())
+  await copy[Symbol.asyncDispose]()
+  assert.equal(stops[0]!.fields['problem'], 'conflict')
+  assert.doesNotMatch(JSON.stringify([stops, lastError!.message]), /discard-from/)
 })

@@ -104,7 +104,16 @@ test('bucket rebuild --discard-from quarantines the end of one manifest, and a l
   assert.match(await offline(discard('2', '7'), { code: 1 }), /no objects for partition 7/)
   assert.match(await offline(discard('4'), { code: 1 }), /ends at offset 4/)
   assert.match(await offline([...discard('1'), '--dry-run']), /^Would rebuild orders-0: 1 segment/)
-  assert.match(await offline(discard('2')), /^Rebuilt orders-0: 2 segments, offsets 0 to 1/)
+  // After a recovery drill, the bucket has a second cluster with the same topic.
+  const [{ clusterId }] = JSON.parse(await offline(['bucket', 'list', old, '--json']))
+  const drill = directory.of(`old/${'d'.repeat(21)}A`)
+  cpSync(directory.of(`old/${clusterId}`), drill, { recursive: true })
+  assert.match(await offline(discard('2'), { code: 2 }), /Select one with --cluster/)
+  rmSync(drill, { recursive: true })
+  assert.match(
+    await offline([...discard('2'), '--cluster', clusterId]),
+    /^Rebuilt orders-0: 2 segments, offsets 0 to 1/,
+  )
   assert.match(await offline(rebuild), /^No manifest needs/)
   const quarantined = JSON.parse(await offline(['bucket', 'quarantine', old, '--json']))
   assert.partialDeepStrictEqual(quarantined, [{ kind: 'conflict', startOffset: 2, endOffset: 4 }])

@@ -38,10 +38,13 @@ export async function rebuild(context: CommandContext, store: string, options: R
   if (options.discardFrom !== undefined && options.partition === undefined)
     throw new UsageError('--discard-from requires --partition')
   await using access = await openBucket(context, store)
+  const topics = await selectTopics(access, options)
+  if (options.discardFrom !== undefined && topics.length > 1)
+    throw new UsageError('Several clusters in the object store have this topic. Select one with --cluster')
   const rebuilt = []
   const errors: Error[] = []
   let isFound = options.partition === undefined
-  for await (const place of partitionsOf(access, { topics: await selectTopics(access, options), options })) {
+  for await (const place of partitionsOf(access, { topics, options })) {
     if (place.partition !== (options.partition ?? place.partition)) continue
     isFound = true
     try {

@@ -32,6 +32,9 @@ const PROBLEMS = {
   conflict: "lists other records than the leader's log",
 } as const
 
+const DIVERGED_COPY =
+  'The log of a partition has diverged from the records that a newer copy of this cluster has uploaded. Give a clone its own copy of the bucket. If this cluster replaces the other, stop the other and claim the bucket first'
+
 const UNSAVED =
   'A partition is unavailable: its leader cannot back up the local records that diverge from the object store before truncating them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
 
@@ -96,12 +99,18 @@ export class RemoteErrors {
   ): StoppedError {
     const { topicName, index, isRecovering } = this.#partition
     this.#parts.probes?.reach('manifest.stopped')
+    const name = nameOf(this.#partition)
+    // The remedy would discard the records of the cluster that owns the bucket.
+    if (problem === 'conflict' && this.#parts.isForeign()) {
+      this.#report('error', DIVERGED_COPY, { event: 'tiering.stopped', problem, ...details })
+      return new StoppedError(`The manifest of "${name}" belongs to a newer copy of this cluster`, { problem })
+    }
     const discard = problem === 'conflict' && 'firstOffset' in details ? ` --discard-from ${details.firstOffset}` : ''
-    const remedy = `ottla bucket rebuild STORE --topic ${topicName} --partition ${index}${discard}`
+    const place = `--cluster ${this.#parts.clusterId()} --topic ${topicName} --partition ${index}`
+    const remedy = `ottla bucket rebuild STORE ${place}${discard}`
     const effect = isRecovering ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
     const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy"`
     this.#report('error', message, { event: 'tiering.stopped', problem, ...details, remedy })
-    const name = nameOf(this.#partition)
     const cause = 'error' in details ? ` (${details.error.message})` : ''
     return new StoppedError(`The manifest of "${name}" ${PROBLEMS[problem]}${cause}: run "${remedy}"`, { problem })
   }

@@ -86,7 +86,7 @@ for (const problem of ['missing', 'outdated', 'corrupt'] as const) {
       if (occasion === 'a takeover') Object.assign(remote.partition, { leaderEpoch: 2 })
       for (const days of [0, 4]) {
         await fixture.time.run(days * 86_400_000)
-        await assert.rejects(run(), /run "ottla bucket rebuild STORE --topic t --partition 0"/)
+        await assert.rejects(run(), /run "ottla bucket rebuild STORE --cluster cluster --topic t --partition 0"/)
       }
       assert.deepEqual(await contentOf(objects), damaged)
       assert.ok(new Set(await namesIn(objects)).isSupersetOf(new Set(names.slice(0, -1))))
