@@ -23,5 +23,5 @@ export const QUEUE_SCENARIO: Scenario = {
     ],
   ],
   knownFaults: [],
-  run: (trial) => (trial.has('library', 3) ? runLibrary(trial) : runQueue(trial)),
+  run: (trial) => (trial.has('library') ? runLibrary(trial) : runQueue(trial)),
 }

@@ -67,7 +67,11 @@ export async function setUpQueue(context: QueueContext): Promise<void> {
   )
 }
 
-export async function configure({ client }: QueueContext, resource: ConfigResource, values: Settings): Promise<void> {
+export async function configure(
+  { client }: Pick<QueueContext, 'client'>,
+  resource: ConfigResource,
+  values: Settings,
+): Promise<void> {
   const changes = Object.entries(values).map(([name, value]) => ({ name, operation: 'set' as const, value }))
   const [outcome] = await incrementalAlterConfigs(client, [{ resource, changes }])
   if (outcome!.error !== null) throw outcome!.error

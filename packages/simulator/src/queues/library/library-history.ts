@@ -20,18 +20,22 @@ export function libraryPlan(trial: Trial) {
     hasIds: trial.has('library:ids'),
     hasSchedule: trial.has('library:schedule'),
     hasResults: trial.has('library:results'),
+    hasResultOutages: trial.has('library:result-outages', 3),
     hasPriorities: trial.has('library:priorities'),
-    hasPauses: trial.has('library:pauses', 3),
+    hasPauses: trial.has('library:pauses'),
     hasRateLimit: trial.has('library:rate-limit', 3),
-    hasRollouts: trial.has('library:rollouts'),
-    hasKills: trial.has('library:kills', 3),
-    hasScripts: trial.has('library:scripts', 3),
+    hasRollouts: trial.pick('library:rollouts', [false, true, true]),
+    hasKills: trial.has('library:kills', 4),
+    hasLostLocks: trial.has('library:lost-locks', 3),
+    hasScripts: trial.has('library:scripts'),
+    /** Whether long jobs keep arriving, so that most rollouts and outages interrupt one. */
+    hasLongJobs: trial.has('library:long-jobs'),
     /** Of a second schedule, which is stopped from time to time. Null if there is none. */
     catchUpMs: trial.pick('library:catch-up', [null, null, 0, 1_500]),
   }
 }
 
-/** The value of a job. A `long` job runs until its worker stops or the load ends. */
+/** The value of a job. A `long` job takes longer than a rollout waits for it, until the load ends. */
 export interface Task {
   readonly name: string
   readonly kind: 'good' | 'flaky' | 'failing' | 'hopeless' | 'long'

@@ -31,7 +31,7 @@ export interface LibraryContext {
 const ID_PERIOD_MS = 900
 /** Handlers are slow enough that a worker does not prefetch. */
 const WORK_MS = 60
-const LONG_MS = 2_000
+const LONG_MS = 3_000
 const CLOSE_MS = 500
 /** How long a killed process can hold a lock or keep a transaction open. */
 const KILL_EFFECT_MS = 8_000

@@ -11,22 +11,28 @@ import { SimulatedCluster } from '../../cluster.ts'
 import { paceOf } from '../../pace.ts'
 import type { Trial } from '../../search/trial.ts'
 import { runOutage } from '../outage.ts'
-import { brokerSettings } from '../queue-setup.ts'
+import { brokerSettings, configure } from '../queue-setup.ts'
 import { checkLibrary, type Stored } from './library-checks.ts'
 import { type Added, LibraryHistory, libraryPlan, QUEUE, SLOT_MS, type Task } from './library-history.ts'
 import { type LibraryContext, LibraryProcess, openQueue } from './library-process.ts'
 
 const STEP_MS = 250
+const LOCK_MS = 5_000
 const WARM_UP_MS = 1_500
 const CALM_MS = 14_000
 const DRAIN_MS_MAX = 120_000
 const KINDS: readonly Task['kind'][] = ['flaky', 'flaky', 'failing', 'hopeless', 'long', ...Array(15).fill('good')]
 const BURST_JOBS = 25
+const LONG_JOB_INTERVAL_MS_MAX = 6_000
+const RESULT_OUTAGE_MS = 2_000
 
 export async function runLibrary(trial: Trial): Promise<string[]> {
   const { seed } = trial
   const brokers = trial.pick('three-brokers', [1, 3])
-  const ofQueues = { 'default.replication.factor': String(brokers), 'group.share.record.lock.duration.ms': '5000' }
+  const ofQueues = {
+    'default.replication.factor': String(brokers),
+    'group.share.record.lock.duration.ms': String(LOCK_MS),
+  }
   const settings = { ...brokerSettings(trial, brokers), ...ofQueues }
   const cluster = await SimulatedCluster.start({ seed, trial, brokers, settings, pace: paceOf(seed, null) })
   const draining = new AbortController()
@@ -61,9 +67,11 @@ class LibraryRun {
     const { time } = cluster
     const step = () => time.run(STEP_MS)
     for (const load of [this.#addJobs(), this.#replaceProcesses(), this.#pauseRegularly()]) this.#track(load)
-    for (const load of [this.#runScripts(), this.#interruptSchedule()]) this.#track(load)
+    for (const load of [this.#addLongJobs(), this.#runScripts(), this.#interruptSchedule()]) this.#track(load)
     await time.run(WARM_UP_MS)
     if (trial.pick('faults', [false, true, true])) await runOutage({ cluster, trial, history: history.faults }, step)
+    if (plan.hasResults && plan.hasResultOutages) this.#track(this.#rejectResults())
+    if (plan.hasLostLocks) this.#track(this.#loseLock())
     await time.run(CALM_MS)
     trial.log('the load ends')
     draining.abort()
@@ -101,13 +109,20 @@ class LibraryRun {
   async #addJobs(): Promise<void> {
     const random = this.#context.trial.random('jobs')
     for (let count = 0; await this.#wait(random.below(900)); ) {
-      for (let left = random.below(12) === 0 ? BURST_JOBS : 1; left > 0; left--) this.#track(this.#add(count++, random))
+      for (let left = random.below(12) === 0 ? BURST_JOBS : 1; left > 0; left--)
+        this.#track(this.#add({ name: `job-${count++}`, kind: KINDS[random.below(KINDS.length)]! }, random))
     }
   }
 
-  async #add(number: number, random: Random): Promise<void> {
+  async #addLongJobs(): Promise<void> {
+    const { plan, trial } = this.#context
+    const random = trial.random('long jobs')
+    for (let count = 0; plan.hasLongJobs && (await this.#wait(random.below(LONG_JOB_INTERVAL_MS_MAX))); count++)
+      this.#track(this.#add({ name: `long-${count}`, kind: 'long' }, random))
+  }
+
+  async #add(task: Task, random: Random): Promise<void> {
     const { cluster, plan, history, trial } = this.#context
-    const task = { name: `job-${number}`, kind: KINDS[random.below(KINDS.length)]! }
     const priority = plan.hasPriorities ? (['high', 'normal', 'low'] as const)[random.below(3)]! : 'normal'
     const stored = await this.#queue
       .add(task, { priority })
@@ -132,6 +147,35 @@ class LibraryRun {
       else await oldest.stop()
       this.#processes.push(new LibraryProcess(this.#context))
     }
+  }
+
+  /** Makes the topic of the results reject every batch for a while. No job may be finished meanwhile. */
+  async #rejectResults(): Promise<void> {
+    const { cluster, history, trial } = this.#context
+    const resource = { type: 'topic', name: `${QUEUE}.results` } as const
+    if (!cluster.image.topicsByName.has(resource.name)) return
+    const admin = { client: await this.#kafka.client() }
+    const outage = history.faults.beginOutage(cluster.time.monotonicMs())
+    trial.log(`${resource.name} rejects writes`)
+    await configure(admin, resource, { 'max.message.bytes': '1' })
+    await cluster.time.sleep(RESULT_OUTAGE_MS)
+    await configure(admin, resource, { 'max.message.bytes': '1000000' })
+    trial.log(`${resource.name} accepts writes again`)
+    outage.toMs = cluster.time.monotonicMs()
+  }
+
+  /** Resets the connections of a worker that has just started a long job, so that it loses the job's lock. */
+  async #loseLock(): Promise<void> {
+    const { cluster, history, trial } = this.#context
+    const task = { name: 'long-reset', kind: 'long' } as const
+    await this.#add(task, trial.random('lost lock'))
+    const running = () => history.runs.find(({ name, outcome }) => name === task.name && outcome === 'running')
+    while (running() === undefined) if (!(await this.#wait(STEP_MS))) return
+    const { worker } = running()!
+    const nowMs = cluster.time.monotonicMs()
+    trial.log(`the connections of ${worker} are reset`)
+    history.faults.beginOutage(nowMs).toMs = nowMs + LOCK_MS
+    for (const id of cluster.ids) cluster.network.reset(`broker-${id}`, worker)
   }
 
   /** A script adds one job, and closes its client without waiting for `add`. */
