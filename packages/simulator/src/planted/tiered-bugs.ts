@@ -13,7 +13,7 @@ const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordS
 export const TIERED_BUGS: readonly PlantedBug[] = [
   {
     name: 'restored-leader-serves-at-once',
-    focus: 'tiered',
+    focus: 'restores',
     what: 'A leader restored from a backup is not recovering, and reuses the offsets of uploaded records',
     edits: [{ file: COMPLETENESS, from: 'this.#isComplete = isNew', to: 'this.#isComplete = true' }],
   },
@@ -94,6 +94,11 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'After tiering is toggled, the old writer keeps running alongside its successor in the same leader epoch',
     edits: [
       { file: REMOTE_LOG, from: 'this.#isClosed = true', to: '' },
+      {
+        file: UPLOADER,
+        from: 'partition.rules.remote!',
+        to: 'partition.rules.remote ?? { copies: true, copyLagMs: 0 }',
+      },
       { file: TAKEOVER, from: '(epoch === leaderEpoch && !hasClaimed)', to: 'false' },
       {
         file: 'broker/src/cluster/controller/config-plans.ts',

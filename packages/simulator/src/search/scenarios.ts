@@ -7,13 +7,14 @@ import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
-import { SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
+import { RESTORES_SCENARIO, SWEEPS_SCENARIO, TIERED_SCENARIO } from '../tiered/tiered-scenario.ts'
 import type { Scenario } from './scenario.ts'
 
 export const SCENARIOS: readonly Scenario[] = [
   ...CLUSTER_SCENARIOS,
   TIERED_SCENARIO,
   SWEEPS_SCENARIO,
+  RESTORES_SCENARIO,
   QUEUE_SCENARIO,
   LOG_SCENARIO,
   COPY_SCENARIO,

@@ -26,6 +26,9 @@ const COPY_REQUEST = { timeoutMs: 2000 }
 
 /** The age of a backup when it is restored. */
 const BACKUP_AGE_MS_MAX = 8000
+/** The cluster needs this time to restart, and to upload records that the backup lacks. */
+const STOPPED_BACKUP_AGE_MS_MIN = 3000
+const BACKUP_MS = 500
 const RESTORE_MS = 100
 /** The number of replaced processes is limited, because each of them uses CPU time until the faults end. */
 const OLD_PROCESSES_MAX = 2
@@ -66,15 +69,31 @@ export class Disasters {
     const isChecked = this.#host.cluster.probes!.of(0, () => false).knob('remote.orphan-scan-interval-ms') !== undefined
     return [
       ...(isChecked ? ofManifests : []),
-      ['restored-backup', () => this.#backUp()],
+      ['restored-backup', () => (this.#trial.has('backup-while-stopped') ? this.#stopAndBackUp() : this.#backUp())],
       ['cluster-copy', () => this.#copyCluster()],
       ['replaced-process', (id) => this.#replaceProcess(id)],
       ['lost-object', onTopic((topic) => (topic.plan.isDiskless ? this.#loseShared() : this.#loseSegment(topic)))],
     ]
   }
 
+  /** Follows the manual's procedure. After the restore, no broker reports an unclean shutdown, and the elections are clean. */
+  #stopAndBackUp(): void {
+    const { cluster, after, start, atTheEnd } = this.#host
+    if (this.#hasBackup || cluster.ids.some((id) => cluster.serving(id) === null)) return
+    let isEnded = false
+    atTheEnd(() => {
+      isEnded = true
+    })
+    for (const id of cluster.ids) {
+      this.#processes.stop(id, () => {
+        if (!isEnded && !cluster.ids.some((one) => cluster.isRunning(one))) this.#backUp(STOPPED_BACKUP_AGE_MS_MIN)
+        after(BACKUP_MS, () => start(id))
+      })
+    }
+  }
+
   /** Takes a snapshot of all disks and of the metadata at one instant, and restores it later. The bucket is not restored. */
-  #backUp(): void {
+  #backUp(ageMsMin = 0): void {
     const { cluster, random, log, after } = this.#host
     const { topics, deletions } = this.#operator
     if (
@@ -89,7 +108,7 @@ export class Disasters {
     const endOffsets = new Map(topics.map((topic) => [topic, topic.history.endOffset]))
     log('a backup of all disks and of the metadata is taken')
     const hasOutage = this.#trial.has('outage-after-restore', 3)
-    after(random.below(hasOutage ? BACKUP_AGE_MS_MAX / 2 : BACKUP_AGE_MS_MAX), () => {
+    after(ageMsMin + random.below(hasOutage ? BACKUP_AGE_MS_MAX / 2 : BACKUP_AGE_MS_MAX), () => {
       this.#hasBackup = false
       if (this.#operator.deletions !== deletions) return
       for (const [id, copy] of disks) {
@@ -101,6 +120,7 @@ export class Disasters {
       }
       for (const topic of topics) topic.forgottenEpoch = Math.max(topic.forgottenEpoch, topic.state.leaderEpoch)
       restoreMetadata()
+      this.#trial.count('cluster restored')
       if (hasOutage) this.#interruptStore()
       for (const [topic, endOffset] of endOffsets) void this.#keepAfterRestore(topic, endOffset)
     })
@@ -126,10 +146,12 @@ export class Disasters {
 
   /** Records the restore in the topic's history: records that are in the backup or in the bucket must survive. */
   async #keepAfterRestore(topic: TopicLoad, backupEndOffset: number): Promise<void> {
+    const prefix = this.#bucket.prefixOf(topic.id)
     const copiedEndOffset = (await this.#bucket.manifest(topic.id))?.segments.at(-1)?.endOffset ?? 0
-    // Disabling tiering deletes the uploaded records, so the log does not continue after them.
+    // Disabling tiering deletes the uploaded records, so the log does not continue after them. Enabling it again changes the folder.
     const isUntiered = (): boolean =>
-      this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false'
+      this.#host.cluster.image.topicsById.get(topic.id)?.configs.get('remote.storage.enable') === 'false' ||
+      this.#bucket.prefixOf(topic.id) !== prefix
     const happened = (event: string): boolean => this.#trial.counts.has(event)
     // If the newest segment is lost together with its manifest entry, nothing shows that its offsets were used.
     const isErased = (): boolean =>

@@ -159,10 +159,16 @@ export class Operator {
     const { cluster, trial } = this.#options
     const anomalies: string[] = []
     // Without a restore nobody claims the bucket, so a cluster that mistakes itself for a clone fails the final checks.
-    if (trial.counts.has('backup restored') && (await new Bucket(cluster).claim())) trial.log('the bucket is claimed')
+    if (trial.counts.has('cluster restored') && (await new Bucket(cluster).claim())) trial.log('the bucket is claimed')
     for (const topic of this.topics) {
       const error = topic.replica(topic.state.leader)?.remote?.lastError
-      if (!error?.message.includes('run "ottla bucket rebuild') || this.#remedied.has(error)) continue
+      if (!error || this.#remedied.has(error)) continue
+      // A manifest that lacks only the last upload shows as a gap, for which `ottla bucket verify` asks for a rebuild.
+      const isOutdated =
+        error.message.includes('run "ottla bucket verify') &&
+        topic.damagedTo === 0 &&
+        trial.counts.has('manifest rolled back')
+      if (!isOutdated && !error.message.includes('run "ottla bucket rebuild')) continue
       this.#remedied.add(error)
       if (!DAMAGES.some((event) => trial.counts.has(event))) anomalies.push(`stopped: ${error.message}`)
       const [, offset] = /--discard-from (\d+)/.exec(error.message) ?? []

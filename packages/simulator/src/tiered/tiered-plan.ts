@@ -39,6 +39,22 @@ export const SWEEPS: Emphasis = {
   ],
   settings: { 'diskless.cache.bytes': '0' },
 }
+/** Aims at the takeover after a restore. It omits the operations that invalidate a backup, and the disasters that permit a loss. */
+export const RESTORES: Emphasis = {
+  always: ['disaster:restored-backup'],
+  never: [
+    ...DISRUPTIVE_OPERATIONS,
+    ...[
+      'unclean-elections',
+      'always-slow-list',
+      'slow-uploads',
+      'tiered-later',
+      'created-later',
+      'operation:tiering-disabled',
+    ],
+    ...['disaster:bucket-rollback', 'disaster:lost-object', 'disaster:replaced-process'],
+  ],
+}
 /** The areas that a run may focus on. Two out of six runs have no focus. */
 const CHOICES = [null, null, ...Object.keys(EMPHASES)]
 

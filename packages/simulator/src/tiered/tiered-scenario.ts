@@ -1,7 +1,7 @@
 /** Tiered and diskless topics under faults of brokers and of the object store, and under the actions of an operator. */
 import { REMOTE_PROBES } from '@ottla/base/testing/internals.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { SWEEPS } from './tiered-plan.ts'
+import { RESTORES, SWEEPS } from './tiered-plan.ts'
 import { runTieredTrial } from './tiered-trial.ts'
 
 export const TIERED_SCENARIO: Scenario = {
@@ -18,6 +18,14 @@ export const TIERED_SCENARIO: Scenario = {
   ],
   knownFaults: [],
   run: runTieredTrial,
+}
+
+export const RESTORES_SCENARIO: Scenario = {
+  ...TIERED_SCENARIO,
+  name: 'restores',
+  summary: 'tiered and diskless topics that are restored from a backup',
+  expected: ['backup restored', 'remote.lease-in-use', 'remote.log-restored-from-bucket'],
+  run: (trial) => runTieredTrial(trial, RESTORES),
 }
 
 export const SWEEPS_SCENARIO: Scenario = {
