@@ -18,6 +18,8 @@ import type { SourceOptions } from './task/source-input.ts'
 import type { Topology } from './topology.ts'
 
 const EMPTY_PARTITION_WAIT_MS = 30_000
+/** Outlasts uploads in batches, rollouts and failovers of a producer, but a partition that stays quiet cannot stop all results. */
+const QUIET_PARTITION_WAIT_MS = 3_600_000
 const FUTURE_TOLERANCE_MS = 3_600_000
 
 export interface StreamsAppOptions {
@@ -29,7 +31,7 @@ export interface StreamsAppOptions {
   /**
    * How long an input partition without new records holds back event time. After that, windows close by the records of the other
    * partitions, and its records for those windows are late. Event time never passes the newest record. Default: 30 s for a partition that
-   * has never had a record, and `'forever'` for the others.
+   * has never had a record, and an hour for the others.
    */
   readonly partitionWait?: Duration | 'forever'
   /**
@@ -150,7 +152,7 @@ function timeOptionsOf(options: StreamsAppOptions): TimeOptions {
     (one) => options[one] !== undefined,
   )
   if (names.length > 1) throw new TypeError(`StreamsApp takes only one of the options ${names.join(' and ')}`)
-  return { ...idlenessIn(options), passesOnlyEmpty: names.length === 0, futureMsMax }
+  return { ...idlenessIn(options), quietMs: names.length === 0 ? QUIET_PARTITION_WAIT_MS : 0, futureMsMax }
 }
 
 function idlenessIn(options: StreamsAppOptions): Pick<TimeOptions, 'idleMs' | 'usesClock'> {

@@ -61,8 +61,8 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
 export interface TimeOptions {
   /** How long an input is waited for while it has no records. Infinity if it is never passed. */
   readonly idleMs: number
-  /** Whether an input that has ever had a record is waited for regardless of `idleMs`. */
-  readonly passesOnlyEmpty: boolean
+  /** The longer wait for an input that has ever had a record, or 0 if `idleMs` applies to it too. */
+  readonly quietMs: number
   /** Whether the wall clock advances the event time of an idle input. */
   readonly usesClock: boolean
   /** An event time is far in the future if it is more than this ahead of both the wall clock and its partition's watermark. */

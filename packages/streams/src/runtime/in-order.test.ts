@@ -43,17 +43,19 @@ test('stops waiting for an empty partition, but does not pass the newest record'
   assert.deepEqual(await driver.read(OUT), [])
 })
 
-for (const [options, results, lateCount] of [
-  [{}, ['4'], 0],
-  [{ partitionWait: '30s' }, ['3'], 1],
+for (const [options, pause, results, lateCount] of [
+  [{}, '59m', ['4'], 0],
+  [{}, '65m', ['3'], 1],
+  [{ partitionWait: '30s' }, '1m', ['3'], 1],
+  [{ partitionWait: '2h' }, '65m', ['4'], 0],
 ] as const) {
-  test(`a partition that has had a record is ${lateCount === 0 ? 'waited for by default' : 'passed after partitionWait'}`, async () => {
+  test(`with ${JSON.stringify(options)}, a partition that has had a record is ${lateCount === 0 ? 'waited for' : 'passed'} after ${pause}`, async () => {
     const driver = windowed(LEFT, OUT, options).app.test({ partitions: 3 })
     await driver.send(LEFT, [...at(0, 100, 200, 1100), ...at(1, 300)])
     await driver.restart()
-    await driver.advance('30d')
+    await driver.advance(pause)
     await driver.send(LEFT, at(1, 400, 1200))
-    await driver.advance('1m')
+    await driver.advance('3h')
     assert.deepEqual(
       (await driver.read(OUT)).map(({ value }) => value),
       results,

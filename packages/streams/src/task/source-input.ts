@@ -2,7 +2,7 @@
  * Reads a partition of one of the application's topics: it decodes records and finds their event time. The partition's watermark is the
  * highest event time so far, and is restored from the metadata of the offset.
  *
- * Invariant: by default, a partition that has a watermark is never idle. No operator then passes it, so its records in order are not late.
+ * Invariant: no operator passes a partition before it has been quiet for its whole wait, so until then its records in order are not late.
  */
 import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
@@ -166,7 +166,9 @@ export class SourceInput extends Input {
     const { stopsAtMs } = this.scope.context
     if (stopsAtMs !== null) {
       // A run that stops at the end of its input cannot wait for a partition, so a partition is idle if the run has no record from it.
-      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && this.#mayBeIdle ? stopsAtMs : null
+      // Such a run cannot tell that the longer wait has passed, and leaves the windows open instead.
+      const mayBeIdle = this.idleMs !== Infinity && this.#waitMs === this.idleMs
+      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && mayBeIdle ? stopsAtMs : null
       return this.#advance(this.watermarkMs)
     }
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
@@ -177,14 +179,14 @@ export class SourceInput extends Input {
     this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
   }
 
-  get #mayBeIdle(): boolean {
-    return this.idleMs !== Infinity && (this.watermarkMs === -Infinity || !this.scope.time.passesOnlyEmpty)
+  get #waitMs(): number {
+    return this.watermarkMs === -Infinity ? this.idleMs : Math.max(this.idleMs, this.scope.time.quietMs)
   }
 
   /** Returns the time up to which the input counts as idle, or null if it is active. */
   #idleAsOf(nowMs: number): number | null {
-    if (!this.#mayBeIdle) return null
-    if (this.#hadData || this.state !== 'caught-up') this.#clockFromMs = nowMs + this.idleMs
+    if (this.idleMs === Infinity) return null
+    if (this.#hadData || this.state !== 'caught-up') this.#clockFromMs = nowMs + this.#waitMs
     this.#hadData = false
     // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
     // time is rounded down, so that all idle inputs advance in the same commit.
@@ -192,8 +194,8 @@ export class SourceInput extends Input {
     const asOfMs = Math.min(nowMs, Math.floor(this.confirmedMs / stepMs) * stepMs)
     const elapsedMs = Math.floor(asOfMs - this.#clockFromMs)
     if (this.queuedCount > 0 || elapsedMs < 0) return null
-    // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by `idleMs`.
-    if (!this.scope.time.usesClock) return asOfMs - this.idleMs
+    // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by its wait.
+    if (!this.scope.time.usesClock) return asOfMs - this.#waitMs
     if (elapsedMs >= stepMs) {
       this.watermarkMs += elapsedMs
       this.#clockFromMs += elapsedMs
