@@ -21,6 +21,7 @@ import { mistakeIn } from './checkers/log-lines.ts'
 import { SimulatedCluster } from './cluster.ts'
 import type { Scenario } from './search/scenario.ts'
 import type { Trial } from './search/trial.ts'
+import { Bucket } from './tiered/bucket.ts'
 
 const DAY_MS = 24 * 60 * 60 * 1000
 const SETTINGS = {
@@ -184,6 +185,17 @@ class RestoreRun {
     for (const id of without) launch(id)
     this.#down = null
     await time.run(3_000)
+    if (without.length > 0) await this.#claimBucket()
+  }
+
+  /** A broker that was given up may have written a position to the bucket that no other broker has stored. */
+  async #claimBucket(): Promise<void> {
+    const cluster = this.#cluster
+    const bucket = new Bucket(cluster)
+    for (let waitedMs = 0; waitedMs < WAIT_MS && (await bucket.isAheadOf(cluster.image.history)); waitedMs += 1_000) {
+      if (await bucket.claim()) this.#trial.log('the bucket is claimed')
+      await cluster.time.run(1_000)
+    }
   }
 
   /** Runs a recovery that dies in the middle of a commit. Only some of that commit's writes are applied, as if it had been split. */
