@@ -267,7 +267,7 @@ for (const damage of ['missing', 'corrupt'] as const) {
   for (const deleted of [[], [6], [0, 1], [0, 1, 2, 3, 4, 5, 6]]) {
     test(`the loss of segments [${deleted}] is reported if a manifest page is ${damage}`, async () => {
       await using bucket = await filled({ count: 8, settings: { 'internal.remote.log.chapter.segments': '2' } })
-      const page = bucket.folder.prefix + bucket.folder.manifest!.chapters[0]!.name
+      const page = bucket.folder.prefix + bucket.folder.manifest!.pages[0]!.name
       if (damage === 'missing') await bucket.store.delete([page])
       else await bucket.store.put(page, bytesSource(Buffer.from('x')))
       await bucket.store.delete(deleted.map(bucket.keyOf))
@@ -288,7 +288,7 @@ for (const damage of ['missing', 'corrupt'] as const) {
 test('the missing first page of a stale manifest is treated as expired', async () => {
   await using bucket = await filled({ count: 8, settings: { 'internal.remote.log.chapter.segments': '2' } })
   await bucket.writeManifest(bucket.listed.slice(0, 5))
-  const page = bucket.folder.prefix + bucket.folder.manifest!.chapters[0]!.name
+  const page = bucket.folder.prefix + bucket.folder.manifest!.pages[0]!.name
   await bucket.store.delete([page, bucket.keyOf(0), bucket.keyOf(1)])
   const { startOffset, endOffset, lost } = await bucket.recover()
   assert.deepEqual([startOffset, endOffset, lost], [2, 7, []])

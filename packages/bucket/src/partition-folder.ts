@@ -95,7 +95,7 @@ async function readWithoutPages(
   const { content } = await store.get(key, { position: 0, bytesMax: MANIFEST_BYTES_MAX, signal })
   try {
     const root = await parseManifest(content, key, () => nextTurn(timers))
-    return { manifest: { ...root, chapters: [] }, pagesEndOffset: root.chapters.at(-1)?.endOffset ?? 0 }
+    return { manifest: { ...root, pages: [] }, pagesEndOffset: root.pages.at(-1)?.endOffset ?? 0 }
   } catch (error) {
     if (error instanceof ManifestError) return { manifest: null }
     throw error

@@ -60,7 +60,7 @@ export async function discardFrom(
   const manifests = manifestsIn(access, prefix)
   if (discarded.length > 0) await manifests.quarantine(discarded, leaderEpoch)
   const write = REBUILD_WRITE + randomUuid(access.random)
-  await manifests.write({ write, leaderEpoch, startOffset: 0, chapters: [], segments }, { ifMatch: version })
+  await manifests.write({ write, leaderEpoch, startOffset: 0, pages: [], segments }, { ifMatch: version })
   return segments
 }
 
@@ -87,7 +87,7 @@ export async function rebuildManifest(access: BucketAccess, partition: Recovered
     write,
     leaderEpoch: Math.max(latestEpochOf(partition), latestWriterIn(partition.folder)),
     startOffset: partition.startOffset,
-    chapters: [],
+    pages: [],
     segments,
   }
   await manifestsIn(access, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })

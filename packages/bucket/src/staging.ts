@@ -142,7 +142,7 @@ export async function stagePartition(target: BucketAccess, options: StageOptions
     others,
   })
   const leaderEpoch = latestEpochOf(recovered)
-  const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, chapters: [], segments }
+  const manifest = { write: WRITER + randomUuid(target.random), leaderEpoch, startOffset, pages: [], segments }
   await manifestsIn(target, prefix).write(manifest, version === null ? { onlyIfAbsent: true } : { ifMatch: version })
   // No leader had written to the folder when these objects were listed, so they must be from an earlier copy attempt.
   const listed = new Set(segments.map(({ name }) => name))

@@ -118,13 +118,13 @@ export class PartitionModel {
   }
 
   async #writeManifest(): Promise<void> {
-    const chapters = this.versions.at(-1)?.manifest.chapters ?? []
+    const pages = this.versions.at(-1)?.manifest.pages ?? []
     const head = { write: 'w', leaderEpoch: this.#leaderEpoch, startOffset: this.#startOffset }
     const { manifest } = await this.#manifests.write(
-      { ...head, chapters, segments: this.#listed },
+      { ...head, pages, segments: this.#listed },
       { onlyIfAbsent: false },
     )
-    for (const page of chapters) if (!manifest.chapters.includes(page)) await this.#put(page.name, null)
+    for (const page of pages) if (!manifest.pages.includes(page)) await this.#put(page.name, null)
     this.versions.push({ manifest, content: await this.#get(MANIFEST_NAME) })
   }
 

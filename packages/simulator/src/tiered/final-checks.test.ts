@@ -11,7 +11,7 @@ const AT_REST: PartitionView = {
   followers: [{ ...LEADER, id: 2 }],
   deletableTo: 0,
   segments: [FIRST, SECOND],
-  chapters: [],
+  pages: [],
   objects: ['first', 'manifest.ndjson', 'second'],
 }
 

@@ -148,7 +148,7 @@ export class FinalChecks {
 
   async #viewOf(topic: TopicLoad): Promise<PartitionView | null> {
     const prefix = this.#bucket.prefixOf(topic.id)
-    const { segments = [], chapters = [] } = (await this.#bucket.manifest(topic.id)) ?? {}
+    const { segments = [], pages = [] } = (await this.#bucket.manifest(topic.id)) ?? {}
     const objects = (await this.#bucket.keys(prefix)).map((key) => key.slice(prefix.length))
     const { replicas, leader: leaderId } = topic.state
     const views = replicas.flatMap((id) => replicaView(id, topic.replica(id)))
@@ -156,7 +156,7 @@ export class FinalChecks {
     if (leader === undefined || views.length < replicas.length) return null
     const followers = views.filter((view) => view !== leader)
     const deletableTo = this.#options.plan.isUnclean ? Number.POSITIVE_INFINITY : topic.history.deletableTo
-    return { isDiskless: topic.plan.isDiskless, leader, followers, deletableTo, segments, chapters, objects }
+    return { isDiskless: topic.plan.isDiskless, leader, followers, deletableTo, segments, pages, objects }
   }
 
   async #checkRecords(topic: TopicLoad): Promise<Reading> {
@@ -253,7 +253,7 @@ export interface PartitionView {
   readonly deletableTo: number
   /** The segments that the manifest lists. */
   readonly segments: readonly { readonly name: string; readonly startOffset: number; readonly endOffset: number }[]
-  readonly chapters: readonly { readonly name: string }[]
+  readonly pages: readonly { readonly name: string }[]
   /** The names of the partition's objects in the bucket. */
   readonly objects: readonly string[]
 }
@@ -289,15 +289,15 @@ export function unfinishedWork(view: PartitionView): string | null {
 
 /** Returns an anomaly if there are objects that the manifest does not list, or null if there are none. */
 export function orphanedObjects(view: PartitionView): string | null {
-  const listed = new Set([MANIFEST_NAME, ...[...view.segments, ...view.chapters].map(({ name }) => name)])
+  const listed = new Set([MANIFEST_NAME, ...[...view.segments, ...view.pages].map(({ name }) => name)])
   const orphans = view.objects.filter((name) => !listed.has(name))
   return orphans.length === 0 ? null : `orphaned: the manifest does not list ${orphans.join(', ')}`
 }
 
 /** Reports listed objects that do not exist, and offsets below the leader's local log that no segment covers. */
 export function missingObjects(view: PartitionView, { allowsGaps }: { readonly allowsGaps: boolean }): string[] {
-  const { leader, segments, chapters, objects } = view
-  const absent = [...segments, ...chapters].filter(({ name }) => !objects.includes(name))
+  const { leader, segments, pages, objects } = view
+  const absent = [...segments, ...pages].filter(({ name }) => !objects.includes(name))
   const anomalies = absent.map(({ name }) => `lost: the manifest lists ${name}, which does not exist`)
   if (allowsGaps) return anomalies
   let coveredTo = leader.logStartOffset

@@ -47,13 +47,13 @@ test('the manifest round-trips after any uploads, deletions and truncations', as
       }
       const condition = version === null ? { onlyIfAbsent: true } : { ifMatch: version }
       const written = await objects.write(
-        { write: `${write}`, leaderEpoch: write, startOffset: 0, chapters: pages, segments },
+        { write: `${write}`, leaderEpoch: write, startOffset: 0, pages, segments },
         condition,
       )
       const read = await objects.read(random.below(2) === 0 ? pages : [])
       assert.deepEqual(read, written)
       assert.deepEqual(read!.manifest.segments, segments)
-      pages = written.manifest.chapters
+      pages = written.manifest.pages
       version = written.version
     }
   }
@@ -62,7 +62,7 @@ test('the manifest round-trips after any uploads, deletions and truncations', as
 test('each upload rewrites only a small part of the segment list', async () => {
   const { objects, store } = fixture(10)
   let stored = await objects.write(
-    { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments: [] },
+    { write: '', leaderEpoch: 1, startOffset: 0, pages: [], segments: [] },
     { onlyIfAbsent: true },
   )
   for (let count = 0; count < 500; count++) {
@@ -70,9 +70,9 @@ test('each upload rewrites only a small part of the segment list', async () => {
     const segments = [...manifest.segments, segmentAt(count, 1)]
     stored = await objects.write({ ...manifest, segments }, { ifMatch: version })
   }
-  assert.equal(stored.manifest.chapters.length, 49)
+  assert.equal(stored.manifest.pages.length, 49)
   const { size } = await store.get(MANIFEST_NAME, { position: 0, bytesMax: 1 })
-  const whole = await formatManifest({ ...stored.manifest, chapters: [] }, async () => {})
+  const whole = await formatManifest({ ...stored.manifest, pages: [] }, async () => {})
   assert.ok(size < whole.length / 8, `${size} of ${whole.length} bytes`)
 })
 
@@ -80,7 +80,7 @@ test('a long manifest written by an earlier release is split into pages by the n
   const { objects, store, names } = fixture(10)
   const segments = Array.from({ length: 100 }, (_, at) => segmentAt(at, 1))
   const content = await formatManifest(
-    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    { write: 'x', leaderEpoch: 1, startOffset: 0, pages: [], segments },
     async () => {},
   )
   await store.put(MANIFEST_NAME, bytesSource(content))
@@ -97,7 +97,7 @@ test('a long manifest written by an earlier release is split into pages by the n
 test('the manifest is not split into pages until all brokers support pages', async () => {
   const { objects, names } = fixture(Infinity)
   const segments = Array.from({ length: 2000 }, (_, at) => segmentAt(at, 1))
-  await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments }, { onlyIfAbsent: true })
+  await objects.write({ write: 'x', leaderEpoch: 1, startOffset: 0, pages: [], segments }, { onlyIfAbsent: true })
   assert.deepEqual(await names(), [])
 })
 
@@ -105,7 +105,7 @@ test('a manifest read is retried if pages are deleted concurrently, and fails if
   const { objects, store, names } = fixture(2)
   const segments = Array.from({ length: 9 }, (_, at) => segmentAt(at, 1))
   const first = await objects.write(
-    { write: 'x', leaderEpoch: 1, startOffset: 0, chapters: [], segments },
+    { write: 'x', leaderEpoch: 1, startOffset: 0, pages: [], segments },
     { onlyIfAbsent: true },
   )
   const get = store.get.bind(store)
@@ -125,7 +125,7 @@ test('a manifest read is retried if pages are deleted concurrently, and fails if
 test('retries of a failed manifest write add no page objects, unless the segments or the leader epoch change', async () => {
   const { objects, names } = fixture(1)
   const segments = [0, 1, 2].map((offset) => segmentAt(offset, 1))
-  const manifest = { write: '', leaderEpoch: 1, startOffset: 0, chapters: [], segments }
+  const manifest = { write: '', leaderEpoch: 1, startOffset: 0, pages: [], segments }
   const fail = async (changes = {}) => {
     await assert.rejects(objects.write({ ...manifest, ...changes }, { ifMatch: 'stale' }))
     return (await names()).length

@@ -68,7 +68,7 @@ export class ManifestObjects {
       const { content, version } = found
       const root = await parseManifest(content, key, this.#turn)
       try {
-        const names = root.chapters.map(({ name }) => name)
+        const names = root.pages.map(({ name }) => name)
         const pages = await inGroups(names, async (name) => {
           return known.find((one) => one.name === name) ?? { name, segments: await this.#readPage(keyOf(name)) }
         })
@@ -97,14 +97,14 @@ export class ManifestObjects {
     condition: { readonly onlyIfAbsent: boolean } | { readonly ifMatch: string },
   ): Promise<StoredManifest> {
     const { store, keyOf } = this.#options
-    const reused = reusablePages(manifest.segments, manifest.chapters)
+    const reused = reusablePages(manifest.segments, manifest.pages)
     const full = this.#full(segmentsAfterPages(reused, manifest.segments))
     const added = full.map((segments) => this.#pageOf(segments, manifest.leaderEpoch))
     this.#attempted = added
     await inGroups(added, async ({ name, segments }) => {
       await store.put(keyOf(name), bytesSource(await formatPage(segments, this.#turn)))
     })
-    const written = { ...manifest, chapters: [...reused, ...added] }
+    const written = { ...manifest, pages: [...reused, ...added] }
     const content = await formatManifest(written, this.#turn)
     const version = await store.put(keyOf(MANIFEST_NAME), bytesSource(content), condition)
     this.#attempted = []
@@ -116,7 +116,7 @@ export class ManifestObjects {
     const { store, keyOf, random } = this.#options
     const [write, { startOffset }] = [randomUuid(random), segments[0]!]
     const name = objectName({ firstOffset: startOffset, leaderEpoch, random: write, kind: 'quarantine' })
-    const content = await formatManifest({ write, leaderEpoch, startOffset, chapters: [], segments }, this.#turn)
+    const content = await formatManifest({ write, leaderEpoch, startOffset, pages: [], segments }, this.#turn)
     await store.put(keyOf(name), bytesSource(content))
     return name
   }

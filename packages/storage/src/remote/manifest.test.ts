@@ -9,15 +9,15 @@ test('reads a manifest of the first release with tiered storage, and adds only a
 ["00000000000000000000-3-AA.segment",0,0,10,[[2,0],[3,5]],7,8,[100,8,12,0,40]]
 ["00000000000000000010-4-BB.segment",8,10,20,[[4,10]],-1,9,[100,8,12,24,0]]
 `
-  const { chapters, ...root } = await parseManifest(Buffer.from(text), 'key', TURN)
-  assert.deepEqual([chapters, root.startOffset], [[], 0])
+  const { pages, ...root } = await parseManifest(Buffer.from(text), 'key', TURN)
+  assert.deepEqual([pages, root.startOffset], [[], 0])
   const [first, second] = root.segments
   assert.deepEqual(first!.epochs, [
     { epoch: 2, startOffset: 0 },
     { epoch: 3, startOffset: 5 },
   ])
   assert.deepEqual([second!.baseOffset, second!.startOffset, second!.endOffset], [8, 10, 20])
-  const written = String(await formatManifest({ ...root, chapters: [] }, TURN))
+  const written = String(await formatManifest({ ...root, pages: [] }, TURN))
   assert.equal(written.replace(/,"checksum":\d+/, ''), text)
 })
 
@@ -27,12 +27,12 @@ test('no single bit flip changes the meaning of a manifest or a page', async () 
     ...{ name: `${startOffset}.segment`, baseOffset: startOffset, startOffset, endOffset: startOffset + 10 },
     ...{ epochs: [{ epoch: 2, startOffset }], maxTimestamp: 7, retentionTimeMs: 8, sizes },
   }))
-  const manifest = { write: 'x', leaderEpoch: 4, startOffset: 10, chapters: [], segments }
-  const chapters = [{ name: '10.chapter', segments: segments.slice(0, 1) }]
+  const manifest = { write: 'x', leaderEpoch: 4, startOffset: 10, pages: [], segments }
+  const pages = [{ name: '10.chapter', segments: segments.slice(0, 1) }]
   for (const [bytes, parse] of [
     [await formatManifest(manifest, TURN), parseManifest],
     [await formatManifest({ ...manifest, segments: [] }, TURN), parseManifest],
-    [await formatManifest({ ...manifest, chapters }, TURN), parseManifest],
+    [await formatManifest({ ...manifest, pages }, TURN), parseManifest],
     [await formatPage(segments, TURN), parsePage],
   ] as const) {
     const expected = await parse(bytes, 'key', TURN)

@@ -39,14 +39,14 @@ export interface Manifest {
   /** The partition's start offset if there are no segments. 0 otherwise, or if it is unknown. */
   readonly startOffset: number
   /** The pages, which list the oldest segments. */
-  readonly chapters: readonly ManifestPage[]
+  readonly pages: readonly ManifestPage[]
   /** All live segments. */
   readonly segments: readonly RemoteSegment[]
 }
 
 /** The content of the manifest object itself, without that of its pages. */
 export interface ManifestRoot extends Pick<Manifest, 'write' | 'leaderEpoch' | 'startOffset'> {
-  readonly chapters: readonly { readonly name: string; readonly endOffset: number }[]
+  readonly pages: readonly { readonly name: string; readonly endOffset: number }[]
   /** The segments that are newer than those listed in the pages. */
   readonly segments: readonly RemoteSegment[]
 }
@@ -128,15 +128,15 @@ export function segmentsAfterPages(
 }
 
 export function formatManifest(manifest: Manifest, turn: Turn): Promise<Buffer> {
-  const { write, leaderEpoch, chapters, segments } = manifest
-  const own = segmentsAfterPages(chapters, segments)
-  if (chapters.length === 0) {
+  const { write, leaderEpoch, pages, segments } = manifest
+  const own = segmentsAfterPages(pages, segments)
+  if (pages.length === 0) {
     const start = own.length === 0 && { startOffset: manifest.startOffset }
     return formatLines([{ version: PLAIN_VERSION, write, leaderEpoch, ...start, segments: own.length }], own, turn)
   }
   const { startOffset } = segments[0]!
-  const counts = { chapters: chapters.length, segments: own.length }
-  const named = chapters.map(({ name, segments: its }) => [name, its.at(-1)!.endOffset])
+  const counts = { chapters: pages.length, segments: own.length }
+  const named = pages.map(({ name, segments: its }) => [name, its.at(-1)!.endOffset])
   return formatLines([{ version: VERSION, write, leaderEpoch, startOffset, ...counts }, ...named], own, turn)
 }
 
@@ -197,18 +197,18 @@ export async function parseManifest(bytes: Buffer, key: string, turn: Turn): Pro
   const areWhole = isWhole(leaderEpoch) && isWhole(startOffset) && isWhole(pageCount) && isWhole(count)
   if (typeof write !== 'string' || !areWhole)
     throw new ManifestError(`Cannot read "${key}": a required field is missing`)
-  const chapters = Array.from({ length: Math.min(pageCount, bytes.length) }, () => {
+  const pages = Array.from({ length: Math.min(pageCount, bytes.length) }, () => {
     const line = lines.next()
     const [name, endOffset] = Array.isArray(line) ? (line as unknown[]) : []
     if (typeof name === 'string' && isWhole(endOffset)) return { name, endOffset }
     throw new ManifestError(`Cannot read "${key}": a manifest page entry is not valid`)
   })
-  const afterOffset = chapters.at(-1)?.endOffset ?? 0
+  const afterOffset = pages.at(-1)?.endOffset ?? 0
   return {
     write,
     leaderEpoch,
     startOffset,
-    chapters,
+    pages,
     segments: await parseSegments(lines, { count, afterOffset }, turn),
   }
 }
@@ -225,14 +225,14 @@ export async function parsePage(bytes: Buffer, key: string, turn: Turn): Promise
 }
 
 /** Combines the root with its pages. Throws ManifestError if the pages are not consecutive. */
-export function joinManifest(root: ManifestRoot, chapters: readonly ManifestPage[], key: string): Manifest {
+export function joinManifest(root: ManifestRoot, pages: readonly ManifestPage[], key: string): Manifest {
   const { write, leaderEpoch, startOffset } = root
-  const lists = [...chapters.map(({ segments }) => segments), root.segments].filter(({ length }) => length > 0)
+  const lists = [...pages.map(({ segments }) => segments), root.segments].filter(({ length }) => length > 0)
   const areJoined = lists.every((list, at) => at === 0 || list[0]!.startOffset >= lists[at - 1]!.at(-1)!.endOffset)
-  const areWhole = root.chapters.every(({ endOffset }, at) => chapters[at]!.segments.at(-1)?.endOffset === endOffset)
+  const areWhole = root.pages.every(({ endOffset }, at) => pages[at]!.segments.at(-1)?.endOffset === endOffset)
   if (!areJoined || !areWhole) throw new ManifestError(`Cannot read "${key}": its manifest pages are inconsistent`)
   const segments = segmentsFrom(lists.flat(), startOffset)
-  return { write, leaderEpoch, startOffset: segments.length === 0 ? startOffset : 0, chapters, segments }
+  return { write, leaderEpoch, startOffset: segments.length === 0 ? startOffset : 0, pages, segments }
 }
 
 async function parseSegments(

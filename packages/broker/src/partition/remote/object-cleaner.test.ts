@@ -226,7 +226,7 @@ test('a running leader stops within an hour if a manifest page is lost, which ot
   const objects = new MemoryObjectStore()
   const { fixture, run } = await leader(objects, { leaderEpoch: 1, segments: 8 })
   await run()
-  await objects.delete([PREFIX + (await manifestIn(objects)).chapters[1]!.name])
+  await objects.delete([PREFIX + (await manifestIn(objects)).pages[1]!.name])
   await fixture.time.run(3_600_000)
   await assert.rejects(run(), /page is missing.*: run "ottla bucket rebuild/)
 })

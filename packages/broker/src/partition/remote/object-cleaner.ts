@@ -70,7 +70,7 @@ export class ObjectCleaner {
     const known = this.#remote.knownSegments ?? []
     if (known.length === 0 || known[0]!.startOffset >= offset) return
     const expired = namesBelow(known, offset)
-    const { chapterNames } = this.#remote
+    const { pageNames } = this.#remote
     // Keep the manifest's first segment up to date: a leader that has lost its disk derives the partition's start offset from it.
     const update = (): Promise<void> => this.#remote.update((segments) => segmentsFrom(segments, offset), leaderEpoch)
     try {
@@ -80,8 +80,8 @@ export class ObjectCleaner {
       await this.#freeSpace()
       await update()
     }
-    const left = new Set(this.#remote.chapterNames)
-    await this.#delete([...expired, ...chapterNames.filter((name) => !left.has(name))])
+    const left = new Set(this.#remote.pageNames)
+    await this.#delete([...expired, ...pageNames.filter((name) => !left.has(name))])
   }
 
   /**
@@ -131,7 +131,7 @@ export class ObjectCleaner {
     if (isClean && !probes?.buggify('remote.early-orphan-scan')) return
     let orphans: readonly ObjectEntry[] = []
     // The leader caches the manifest pages, so only a listing shows that one is lost.
-    const unseen = new Set(this.#remote.chapterNames)
+    const unseen = new Set(this.#remote.pageNames)
     for await (const page of this.#remote.list()) {
       for (const { key } of page) unseen.delete(key)
       orphans = orphans.concat(this.#unlisted(page, leaderEpoch))
@@ -191,7 +191,7 @@ export class ObjectCleaner {
     // The set is built from the listing page rather than from the segment list, because there may be tens of thousands of segments, and
     // this runs once for each listing page of a thousand objects.
     for (const { name } of known) left.delete(name)
-    for (const name of this.#remote.chapterNames) left.delete(name)
+    for (const name of this.#remote.pageNames) left.delete(name)
     const pending = this.#uploader.reserveRetry()
     return page.filter(({ key }) => left.has(key) && (pending === null || !key.includes(pending)))
   }

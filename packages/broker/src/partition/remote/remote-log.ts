@@ -38,7 +38,7 @@ const RETRY_MS = 1000
 /** A manifest that this replica has read or written. */
 interface View {
   readonly segments: readonly RemoteSegment[]
-  readonly chapters: readonly ManifestPage[]
+  readonly pages: readonly ManifestPage[]
   /** The start offset that a manifest without segments records. */
   readonly startOffset: number
   /** The version of the manifest object; null if there is none. */
@@ -57,7 +57,7 @@ interface State {
   readonly sinceMs: number
 }
 
-const NO_MANIFEST: View = { segments: [], chapters: [], startOffset: 0, version: null }
+const NO_MANIFEST: View = { segments: [], pages: [], startOffset: 0, version: null }
 
 export class RemoteLog implements RemoteRecords {
   readonly partition: TieredPartition
@@ -121,8 +121,8 @@ export class RemoteLog implements RemoteRecords {
   }
 
   /** The names of the manifest's page objects. */
-  get chapterNames(): readonly string[] {
-    return this.#now?.view.chapters.map(({ name }) => name) ?? []
+  get pageNames(): readonly string[] {
+    return this.#now?.view.pages.map(({ name }) => name) ?? []
   }
 
   get isKnown(): boolean {
@@ -411,7 +411,7 @@ export class RemoteLog implements RemoteRecords {
   }
 
   #read(): Promise<StoredManifest | null> {
-    return this.#manifests.read(this.#state?.view.chapters ?? [])
+    return this.#manifests.read(this.#state?.view.pages ?? [])
   }
 
   /** Discards a follower's cached manifest, so that the next call reads it again. */

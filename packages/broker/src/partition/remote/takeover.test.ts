@@ -26,7 +26,7 @@ function segmentOf(records: Records, { offset, writer }: { offset: number; write
 
 function manifestOf(records: Records, leaderEpoch: number): Manifest {
   const segments = records.map((_, offset) => segmentOf(records, { offset, writer: leaderEpoch }))
-  return { write: 'w', leaderEpoch, startOffset: 0, chapters: [], segments }
+  return { write: 'w', leaderEpoch, startOffset: 0, pages: [], segments }
 }
 
 function plan(records: Records, facts: Partial<TakeoverFacts>) {
