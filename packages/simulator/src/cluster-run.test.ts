@@ -8,20 +8,20 @@ const SEEDS_MAX = 30
 
 for (const lie of ['files', 'names'] as const) {
   test(`the checkers detect a disk that skips fsyncs of ${lie === 'names' ? 'directories' : lie}`, async () => {
-    assert.match(await firstAnomalies({ ...SINGLE_BROKER, faults: ['power-loss'], lie }), /^(lost|not in sync)/)
+    await assertFinds(/^(lost|not in sync)/, { ...SINGLE_BROKER, faults: ['power-loss'], lie })
   })
 }
 
 test('the checkers detect followers that acknowledge records they have not synced', async () => {
   const topicConfigs = { 'write.caching': 'true' }
-  assert.match(await firstAnomalies({ ...REPLICATION, topicConfigs }), /lost|moved|not in sync/)
+  await assertFinds(/lost|moved|not in sync/, { ...REPLICATION, topicConfigs })
 })
 
-/** Runs seeds until one fails, and returns its anomalies. */
-async function firstAnomalies(options: ClusterRunOptions): Promise<string> {
+/** Runs seeds until one has the anomaly. Others may come first: a lost directory can also keep its partition offline. */
+async function assertFinds(anomaly: RegExp, options: ClusterRunOptions): Promise<void> {
   for (let seed = 1; seed <= SEEDS_MAX; seed++) {
     const anomalies = await clusterRun(new Trial({ seed, faultsMs: 2_000 }), options)
-    if (anomalies.length > 0) return anomalies.join('\n')
+    if (anomaly.test(anomalies.join('\n'))) return
   }
-  return ''
+  assert.fail(`None of ${SEEDS_MAX} seeds has the anomaly ${anomaly}`)
 }
