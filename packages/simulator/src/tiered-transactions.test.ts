@@ -145,24 +145,31 @@ test('a lost transaction marker is replaced even if the preceding producer snaps
   assert.equal(await markersReplacing(w, uploaded, at), 1)
 })
 
-test('producer state from a corrupt snapshot is not uploaded', async () => {
+test('uploads have the same producers whether or not the first snapshot is corrupt', async () => {
+  const intact = await uploadedProducers({ isCorrupt: false })
+  assert.equal(new Set(intact.at(-1)).size, 2)
+  assert.deepEqual(await uploadedProducers({ isCorrupt: true }), intact)
+})
+
+/** The producer ids in the snapshot of each uploaded segment. */
+async function uploadedProducers({ isCorrupt }: { isCorrupt: boolean }) {
   await using w = await tieredFixture(MERGED_IN_PARTS)
   const { cluster } = w
   const disk = cluster.disk(2)
   await w.put(1)
   await cluster.time.run(20_000)
   const directory = `${DATA_DIRECTORY}/${TOPIC}-0`
-  for (const { name } of disk.list(directory).filter(({ name }) => name.endsWith('.snapshot'))) {
+  for (const { name } of disk.list(directory).filter(({ name }) => isCorrupt && name.endsWith('.snapshot'))) {
     const file = disk.open(`${directory}/${name}`)
     file.write(Buffer.from('corrupt'), 0)
     file.close()
   }
   const { bucket, segments, keys } = await transact(w)
-  const counts: (number | null)[] = []
+  const ids = []
   for (const [at, { sizes }] of segments.entries()) {
     const [object] = (await cluster.time.until(bucket.copy(keys[at]))).values()
-    counts.push(sizes.producers === 0 ? null : [...storedProducers(object!.subarray(-sizes.producers))].length)
+    const stored = sizes.producers === 0 ? [] : storedProducers(object!.subarray(-sizes.producers))
+    ids.push(Array.from(stored, ({ producerId }) => producerId))
   }
-  // The first segment contains batches only from the fixture's producer. A later snapshot that lacks this producer is incomplete.
-  assert.deepEqual(new Set(counts.slice(1)), new Set([null, 2]))
-})
+  return ids
+}
