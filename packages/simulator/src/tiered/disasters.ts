@@ -7,7 +7,7 @@
 import type { Client } from '@ottla/client'
 import { deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { MANIFEST_NAME, parseObjectName } from '@ottla/storage/remote'
+import { MANIFEST_NAME, parseObjectName, segmentInName } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import { copyOf, restore } from '../disk-copy.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'
@@ -199,7 +199,12 @@ export class Disasters {
     const copy = await this.#bucket.copy()
     this.#host.after(ageMs, async () => {
       const newer = (await this.#bucket.keys()).filter((key) => !copy.has(key))
-      for (const topic of this.#operator.topics) topic.damagedTo = Number.POSITIVE_INFINITY
+      for (const topic of this.#operator.topics) {
+        const prefix = this.#bucket.prefixOf(topic.id)
+        const names = newer.filter((key) => key.startsWith(prefix)).map((key) => key.slice(prefix.length))
+        topic.lostSegments.push(...names.flatMap((name) => segmentInName(name) ?? []))
+        topic.damagedTo = Number.POSITIVE_INFINITY
+      }
       await Promise.all([this.#bucket.delete(newer), this.#bucket.write(copy)])
       this.#report('bucket rolled back', `by ${ageMs} ms`)
     })
@@ -226,7 +231,8 @@ export class Disasters {
     const { random } = this.#host
     const segments = (await this.#bucket.manifest(topic.id))?.segments ?? []
     if (segments.length === 0) return
-    const { name, endOffset } = segments[random.below(segments.length)]!
+    const { name, startOffset, endOffset } = segments[random.below(segments.length)]!
+    topic.lostSegments.push({ startOffset, endOffset })
     topic.damagedTo = Math.max(topic.damagedTo, endOffset)
     await this.#lose(this.#bucket.prefixOf(topic.id) + name)
   }

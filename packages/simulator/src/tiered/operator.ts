@@ -182,6 +182,7 @@ export class Operator {
     const { cluster, trial } = this.#options
     const bucket = new Bucket(cluster)
     if (await bucket.rebuild(topic.id)) {
+      topic.history.allowSkipping(topic.lostSegments)
       trial.log(`the manifest of ${topic.name} is rebuilt`)
       const segments = (await bucket.manifest(topic.id))?.segments ?? []
       for (const { name } of segments) topic.rebuiltKeys.add(bucket.prefixOf(topic.id) + name)

@@ -37,6 +37,20 @@ test('accepts an offset gap only if deletion of those records was requested befo
   assert.deepEqual(history.anomalies, ['skip: a consumer has skipped 2-4 without an error'])
 })
 
+test('accepts an offset gap only within lost segments that were given up before the consumer skipped them', () => {
+  const history = historyOf(8)
+  read(history, [0, 2])
+  history.allowSkipping([
+    { startOffset: 1, endOffset: 2 },
+    { startOffset: 4, endOffset: 6 },
+  ])
+  read(history, [0, 2, 3, 7])
+  assert.deepEqual(
+    history.anomalies.map((text) => /skipped (\S+)/.exec(text)![1]),
+    ['1', '6'],
+  )
+})
+
 test('requires the log start offset to lie between the confirmed and the requested deletion offsets', () => {
   const history = historyOf(4)
   history.allowDeletion(2)

@@ -16,6 +16,13 @@ interface Gap {
   readonly to: number
   /** The value of `deletableTo` at the time when the consumer skipped the offsets. */
   readonly deletableTo: number
+  /** The lost segments that the operator had given up by then. */
+  readonly givenUp: readonly OffsetRange[]
+}
+
+export interface OffsetRange {
+  readonly startOffset: number
+  readonly endOffset: number
 }
 
 /** One pass of a consumer. */
@@ -47,6 +54,7 @@ export class RecordHistory {
   readonly #supersedable = new Set<string>()
   #readings: Reading[] = []
   readonly #anomalies: string[] = []
+  #givenUp: readonly OffsetRange[] = []
   #generation = 0
 
   /** Records below this offset may have been deleted. */
@@ -63,6 +71,11 @@ export class RecordHistory {
   /** The offset after the last acknowledged record. */
   get endOffset(): number {
     return Math.max(-1, ...this.#acknowledged.keys()) + 1
+  }
+
+  /** From now on, consumers may skip these lost segments, as after `ottla bucket rebuild --skip-lost`. */
+  allowSkipping(segments: readonly OffsetRange[]): void {
+    this.#givenUp = [...this.#givenUp, ...segments]
   }
 
   allowDeletion(beforeOffset: number): void {
@@ -115,7 +128,8 @@ export class RecordHistory {
   read(reading: Reading, { offset, name }: { readonly offset: number; readonly name: string }): void {
     const { position } = reading
     if (offset < position) this.#anomalies.push(`reordered: a consumer at ${position} has read offset ${offset}`)
-    if (offset > position) reading.gaps.push({ from: position, to: offset, deletableTo: this.deletableTo })
+    if (offset > position)
+      reading.gaps.push({ from: position, to: offset, deletableTo: this.deletableTo, givenUp: this.#givenUp })
     reading.records.set(offset, name)
     reading.position = offset + 1
   }
@@ -160,7 +174,11 @@ export class RecordHistory {
   }
 
   #checkReading({ records, gaps }: Reading): string[] {
-    const skipped = gaps.flatMap(({ from, to, deletableTo }) => this.#required(Math.max(from, deletableTo), to))
+    const skipped = gaps.flatMap(({ from, to, deletableTo, givenUp }) =>
+      this.#required(Math.max(from, deletableTo), to).filter(
+        (offset) => !givenUp.some(({ startOffset, endOffset }) => offset >= startOffset && offset < endOffset),
+      ),
+    )
     const changed = [...records].filter(([offset, name]) => (this.#acknowledged.get(offset)?.name ?? name) !== name)
     const offsets = changed.map(([offset]) => offset)
     return [

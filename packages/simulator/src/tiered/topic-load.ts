@@ -7,7 +7,7 @@ import { Producer } from '@ottla/client/producer'
 import type { PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
-import { type Reading, RecordHistory } from './record-history.ts'
+import { type OffsetRange, type Reading, RecordHistory } from './record-history.ts'
 import type { TopicPlan, UntieredMode } from './tiered-plan.ts'
 
 const SEND_PAUSE_MS_MAX = 300
@@ -39,6 +39,8 @@ export class TopicLoad {
   wasTieringDisabled = false
   /** The offset below which the operator has to delete records because objects were lost. Infinity means all records. */
   damagedTo = 0
+  /** The segments whose objects a disaster has deleted. */
+  readonly lostSegments: OffsetRange[] = []
   /** The highest leader epoch before a backup was restored. Clients ignore leaders with lower epochs. */
   forgottenEpoch = -1
   /** The keys of the segments that `ottla bucket rebuild` has listed. */
