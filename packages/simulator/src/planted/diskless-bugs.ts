@@ -70,7 +70,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'merge-never-ends',
-    focus: 'tiered',
+    focus: 'packages/storage/src/diskless/merge-prefetch.test.ts',
     what: 'A merge reads its objects sequentially within the timeout of its upload, so every retry times out',
     edits: [
       { file: 'storage/src/diskless/merge-prefetch.ts', from: 'if (isCached(run)) continue', to: 'continue' },
