@@ -78,7 +78,7 @@ export function isTieringWanted(configs: Values): boolean {
   return isTrue(configs, ENABLE)
 }
 
-/** Whether the topic has objects in the object store, or has been told to delete them. */
+/** Whether the topic has objects in the object store, or is configured to delete them. */
 export function usesFolder(configs: Values): boolean {
   return isTrue(configs, ENABLE) || isTrue(configs, 'remote.log.delete.on.disable')
 }

@@ -96,7 +96,7 @@ test('after a crash of all brokers, uploads resume at once', async () => {
   assert.deepEqual(await w.objects(), [0, 1, 2, 3])
 })
 
-test('a clone that has diverged does not tell its operator to discard the original’s records', async () => {
+test('a clone that has diverged does not advise its operator to discard the original’s records', async () => {
   await using w = await tieredFixture({ replicas: [1] })
   const { cluster } = w
   await w.put(4)

@@ -166,7 +166,7 @@ export class SourceInput extends Input {
     const { stopsAtMs } = this.scope.context
     if (stopsAtMs !== null) {
       // A run that stops at the end of its input cannot wait for a partition, so a partition is idle if the run has no record from it.
-      // Such a run cannot tell that the longer wait has passed, and leaves the windows open instead.
+      // Such a run cannot determine whether the longer wait has passed, and leaves the windows open instead.
       const mayBeIdle = this.idleMs !== Infinity && this.#waitMs === this.idleMs
       this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && mayBeIdle ? stopsAtMs : null
       return this.#advance(this.watermarkMs)
