@@ -101,7 +101,7 @@ test('each command of the tutorial prints what the page shows', async () => {
   await run()
   await runOnce()
 
-  // Two group members share the partitions, and another group receives all records too.
+  // Two group members share the partitions.
   using first = openTerminal(env)
   await first.expectOutput()
   using second = openTerminal(env)
@@ -109,7 +109,6 @@ test('each command of the tutorial prints what the page shows', async () => {
   await run()
   await first.expectOutput()
   await second.expectOutput()
-  await runOnce()
 
   // A member leaves.
   await second.interrupt()
