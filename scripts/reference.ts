@@ -52,7 +52,7 @@ const PAGES: readonly Page[] = [
   {
     file: 'consumer.md',
     title: 'Consumers',
-    about: 'How to use them: [client.md](../../develop/client.md#consume-in-a-group).',
+    about: 'How to use them: [consumers.md](../../develop/consumers.md).',
     module: 'ottla',
     holds: ['packages/client/src/consumer/', 'packages/protocol/src/records/'],
   },
@@ -73,7 +73,7 @@ const PAGES: readonly Page[] = [
   {
     file: 'registry.md',
     title: 'Schema registry',
-    about: 'How to use it: [client.md](../../develop/client.md#schemas-in-a-registry).',
+    about: 'How to use it: [schemas.md](../../develop/schemas.md).',
     module: 'ottla/registry',
     holds: ['packages/client/src/registry/', 'packages/schemas/'],
   },
@@ -118,7 +118,7 @@ const PAGES: readonly Page[] = [
   {
     file: 'streams.md',
     title: 'Stream processing',
-    about: 'How to run an application: [streams-operations.md](../../develop/streams-operations.md).',
+    about: 'How to use it: [streams.md](../../develop/streams.md).',
     module: 'ottla/streams',
     holds: ['packages/streams/'],
   },

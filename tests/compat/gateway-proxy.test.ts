@@ -20,8 +20,7 @@ const secret = 's'.repeat(32)
 const options = await needs('nginx', 'syslog-ng', 'chromium')
 
 function blockOf(language: string): string {
-  return manualBlocks().find((block) => block.place.includes('develop/webhooks.md') && block.language === language)!
-    .code
+  return manualBlocks().find((block) => block.place.includes('develop/http.md') && block.language === language)!.code
 }
 
 function background(command: string, args: readonly string[]): AsyncDisposable {

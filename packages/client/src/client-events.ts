@@ -20,7 +20,18 @@ interface GroupPartition {
   readonly partition: number
 }
 
-/** The fields of an event, without its level and message. */
+/**
+ * The fields of an event, without its level and message.
+ *
+ * - `throttled`: the client has exceeded its quota.
+ * - `offset-reset`: a position was out of range, so records may be skipped or redelivered.
+ * - `lost`: other members may already be consuming these partitions.
+ * - `topic-denied`: a share consumer lacks the Read ACL on a topic. It keeps retrying, and consumes its other topics.
+ * - `consumer-failed`: the consumer has left its group because of an error.
+ * - `job-dead`, `queue-failed`: a job is dead, or a queue's background task has failed. Without a listener, both become process warnings.
+ *
+ * The `node:diagnostics_channel` channel `ottla:client` publishes the events of all clients.
+ */
 export type ClientEventData =
   | { readonly type: 'connected'; readonly broker: string }
   | { readonly type: 'connection-failed'; readonly broker: string; readonly error: Error }

@@ -89,6 +89,9 @@ function json(schema?: StandardSchema): Format<unknown> {
  * - `formats.json<T>()` is JSON, without validation. `formats.json(schema)` validates values when they are sent and when they are read.
  * - `formats.text` is UTF-8.
  * - `formats.bytes` leaves the bytes as they are.
+ *
+ * `formats.json` rejects a `Map`, a `Set`, `NaN` and `Infinity`, and a value whose JSON the schema would reject. It omits the fields that
+ * the schema strips, unless the schema's output contains a function or an instance of a class, which may depend on them.
  */
 export const formats = { bytes, text, json } as const
 

@@ -56,7 +56,12 @@ export interface OpenTelemetryApi<Context> {
 /** The maximum number of traces that a batch's span links to. It is the default limit of OpenTelemetry's SDK. */
 const LINKS_MAX = 128
 
-/** Creates OpenTelemetry spans for sent and processed records. Pass it to `Kafka` as the option `tracing`. */
+/**
+ * Creates OpenTelemetry spans for sent and processed records. Pass it to `Kafka` as the option `tracing`.
+ *
+ * The span of a `forEachBatch` call links to the traces of its records. A stream adds a span for each traced input record, and one for each
+ * output record that carries its headers; operators run outside these spans.
+ */
 export class Tracing<Context = unknown> {
   readonly #api: OpenTelemetryApi<Context>
   readonly #tracer: Tracer<Context>

@@ -50,7 +50,13 @@ export interface OttlaTransportOptions extends NestOptions {
 /** The default number of attempts with a dead-letter topic. */
 const ATTEMPTS = 5
 
-/** The transport strategy for a microservice. It replaces `transport: Transport.KAFKA`. */
+/**
+ * The transport strategy for a microservice. It replaces `transport: Transport.KAFKA`.
+ *
+ * `listen()` resolves when the server has partitions, or after 5 seconds without any. `app.close()` waits for the running handlers, so a
+ * handler must not await it. The consumer of a `KafkaContext` has `commitOffsets`, `seek`, `pause`, `resume` and `paused`, and its producer
+ * has `send` and `sendBatch`.
+ */
 export class OttlaServer extends ServerKafka {
   #connection: Connection | null = null
 

@@ -1,4 +1,4 @@
-/** Builds the JavaScript values that applications receive for decoded records. docs/develop/registry-formats.md has the table of types. */
+/** Builds the JavaScript values that applications receive for decoded records. docs/develop/schemas.md has the table of types. */
 import { dateOf } from '@ottla/base/time'
 import { FormatError } from './byte-reader.ts'
 import { NANOSECOND_FIELDS } from './connect-types.ts'

@@ -32,16 +32,23 @@ export interface StreamsAppOptions {
    * How long an input partition without new records holds back event time. After that, windows close by the records of the other
    * partitions, and its records for those windows are late. Event time never passes the newest record. Default: 30 s for a partition that
    * has never had a record, and an hour for the others.
+   *
+   * The wait starts again when a task restarts. Undecodable records and skipped tombstones do not end it. In a run with
+   * `until: 'caught-up'`, an empty partition is not waited for, unless the wait is `'forever'`.
    */
   readonly partitionWait?: Duration | 'forever'
   /**
    * Advances the event time of a partition with the wall clock once it has had no records for this long, so that windows close and timers
    * fire without input. Records that a producer delivers after a longer pause are then late, and are dropped. Replaces `partitionWait`.
+   *
+   * A merge or join then trusts timestamps to tell when records were written, so records with old timestamps can become late.
    */
   readonly advanceByClockAndDropLateAfter?: Duration
   /**
    * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance the watermark. The
    * record goes to `undecodable()` if the application consumes that stream. Default: 1 h.
+   *
+   * Otherwise the record is processed in its own window, and counted as `future`.
    */
   readonly futureTolerance?: Duration | 'unlimited'
   /** @deprecated Use `advanceByClockAndDropLateAfter` for a duration, and `partitionWait: 'forever'` for `'never'`. */
@@ -98,6 +105,8 @@ export class StreamsApp {
   /**
    * Reads all partitions of a topic as a table on each instance. The table is loaded before the instance processes any record, and is then
    * updated as records arrive, regardless of event time.
+   *
+   * The topic should be compacted, because each start loads it. Rows beyond half of `cacheBytesMax` go to the state directory.
    */
   globalTable<VIn, VOut, KIn, KOut>(
     name: string,

@@ -231,6 +231,9 @@ export class GroupConsumer {
    * handler, the current record or batch is neither treated as processed nor redelivered. May be called in `onAssigned`. Without
    * `partitions`, a member with no assignment first waits for an assignment, like `ready`. Rejects with RangeError for an unassigned
    * partition or a negative offset, and with the error that was fatal to the member.
+   *
+   * In a consumer that has caught up, the next record waits for the pending fetch, up to `fetchWaitMs`. The seek is discarded if the topic
+   * turns out to have been recreated.
    */
   async seek(to: SeekTarget, partitions?: readonly GroupPartition[]): Promise<void> {
     if (typeof to === 'number' && (!Number.isSafeInteger(to) || to < 0))
@@ -247,6 +250,13 @@ export class GroupConsumer {
    * running handler's record is included only if that handler is the caller, and never with `concurrency: { keys }`; `context.commit()`
    * includes it explicitly. Rejects with ProtocolError, where UNKNOWN_MEMBER_ID and ILLEGAL_GENERATION mean that the group has removed the
    * member. Rejects with RangeError for a negative offset.
+   *
+   * A revoked partition is included until `onRevoked` has returned. If that callback discards buffered output, it must do so after its last
+   * `await`, or a timer could commit past that output. In `onRevoked`, the record of a handler that has called `leave` is included, so call
+   * `leave` only after processing it.
+   *
+   * An explicit offset of a revoked partition is committed, as in Java, and can move the new owner's offset back. A changed offset of a
+   * lost partition makes the call reject, after it has committed the others. So drop such offsets in `onRevoked` and `onLost`.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)

@@ -54,7 +54,12 @@ const LOCK_CHECK_MS = 200
 const BACKOFF_MS = 500
 const BACKOFF_MS_MAX = 30_000
 
-/** A member of a share group. Several members may work on the records of one partition. */
+/**
+ * A member of a share group. Several members may work on the records of one partition.
+ *
+ * Only deliveries to a handler are counted, except that a killed or disconnected member uses one delivery of each record that it holds.
+ * With Apache Kafka, the consumer never prefetches, and the start offsets of a new group take about 5 seconds and are not confirmed.
+ */
 export class ShareConsumer {
   readonly #client: Client
   readonly #options: ShareConsumerOptions

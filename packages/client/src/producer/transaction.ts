@@ -103,6 +103,11 @@ export class Transaction {
    *   given.
    *
    * The call rejects with ProtocolError if the consumer has lost the partition. In all these cases, the transaction fails.
+   *
+   * For a consumer, the offsets include the current record of a `for await` loop, so call this method from the loop's body. Only
+   * `onRevoked` can send the offsets of a revoked partition. There they omit a record in progress, unless its body has called `leave`, but
+   * include the last record of a loop that has ended, even with an error: `seek` back to that record before you throw. The call also
+   * rejects if a `seek` has made its offsets stale.
    */
   sendOffsets(from: HandlerContext | GroupConsumer | GroupOffsets, offsets?: readonly NewOffset[]): Promise<void> {
     if (this.#isOver) return rejectAfterEnd()

@@ -82,7 +82,13 @@ const ADDRESSES = ['host', 'baseURLs', 'baseUrl', 'urls', 'schema.registry.url']
 const TIMEOUT_MS = 30_000
 const SYSTEM = { clock: systemClock, timers: systemTimers, random: systemRandom, request: httpRequest }
 
-/** Creates formats for typed topics. Each format fetches its schemas from the registry, and caches them. */
+/**
+ * Creates formats for typed topics. Each format fetches its schemas from the registry, and caches them.
+ *
+ * `send` rejects a value that would not round-trip, such as a number outside its type's range, a lone surrogate, or a `Map` in place of an
+ * object. It copies the value while it looks up a schema, but cannot copy an instance with getters or `toJSON`, so do not change such an
+ * instance until `send` has resolved. The `latest` schema is refreshed after a minute, and kept while the registry is unavailable.
+ */
 export class SchemaRegistry {
   readonly #registry: RetryingRegistry
 
@@ -112,6 +118,9 @@ export class SchemaRegistry {
   /**
    * Returns an Avro format. `T` is the type that the application sends and receives. The compiler does not check it against the schema, so
    * a mismatch is detected only when a record is processed.
+   *
+   * A union uses the branch that preserves the value: in `[date, string]`, `'10115'` is a string. As in Java, the writer's and the reader's
+   * record names must match only within a union. A time unit or decimal scale that differs from the reader's is a decoding error.
    */
   avro<T = unknown>(schema: SchemaSource = 'latest', options: AvroOptions = {}): AsyncFormat<T> & LateFormat<T> {
     // A primitive type such as `string` must be quoted in JSON.
@@ -122,6 +131,10 @@ export class SchemaRegistry {
   /**
    * Returns a JSON Schema format. Values are validated when they are sent and, if a schema is given, when they are read. `longs` and
    * `bigints` apply only with `connectTypes`.
+   *
+   * Records are decoded without their writer schema, so an unknown schema id is not detected. An integer that a number cannot hold is a
+   * decoding error. Patterns match in linear time, so backreferences are rejected. A `$ref` is never fetched: name its target in
+   * `references`.
    */
   json<T = unknown>(
     schema: SchemaSource = 'latest',
@@ -130,7 +143,12 @@ export class SchemaRegistry {
     return this.#format('JSON', schema, options)
   }
 
-  /** Returns a Protobuf format. The schema is the text of a `.proto` file. */
+  /**
+   * Returns a Protobuf format. The schema is the text of a `.proto` file.
+   *
+   * Imports from `google/protobuf/`, `google/type/` and `confluent/` need no reference. `send` rejects a field that is not in the schema. A
+   * value that the reader's schema would change, such as a large `int64` read as `int32`, is a decoding error.
+   */
   protobuf<T = unknown>(
     schema: string | number = 'latest',
     options: ProtobufOptions = {},

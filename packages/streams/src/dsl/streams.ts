@@ -269,7 +269,11 @@ export class Stream<K, V> {
     return this.#join(other, { name, kind: 'outer', options })
   }
 
-  /** Runs handlers with per-key state and per-key event-time timers. Records without a key are skipped. */
+  /**
+   * Runs handlers with per-key state and per-key event-time timers. Records without a key are skipped.
+   *
+   * After a repartition, a record can arrive before a timer with an earlier time has fired. If the order matters, compare their times.
+   */
   process<S = unknown, Out = V>(
     name: string,
     handlers: ProcessOptions<NonNullable<K>, V, S, Out>,
@@ -279,7 +283,11 @@ export class Stream<K, V> {
     )
   }
 
-  /** Writes the records to a topic, with their event time as the timestamp, partitioned by the murmur2 hash of the key. */
+  /**
+   * Writes the records to a topic, with their event time as the timestamp, partitioned by the murmur2 hash of the key.
+   *
+   * An event time that is over 50 minutes ahead, which brokers could reject, is replaced by the current time.
+   */
   to<VIn, VOut, KIn, KOut>(
     this: Stream<NoInfer<KIn> | null, NoInfer<VIn> | null>,
     topic: TypedTopic<VIn, VOut, KIn, KOut>,

@@ -3,7 +3,7 @@ import { inspect } from 'node:util'
 
 /**
  * - `missing-topic`: a source or sink topic does not exist.
- * - `invalid-topic`: an internal topic has the wrong partition count or cleanup policy.
+ * - `invalid-topic`: an internal topic has the wrong partition count or cleanup policy, or a stateful input has gained partitions.
  * - `incompatible-state`: the topology would lose or misread stored state.
  * - `lost-state`: a changelog or the group's offsets were deleted.
  * - `stale-state`: a state store has missed the records that were processed while the topology did not use it.

@@ -32,6 +32,8 @@ export interface StreamsStartOptions {
   /**
    * Confirms a change of the topology that could lose data. The error that rejects the change describes its risks, and prints this hash.
    * The hash confirms no other change, so it can stay in the configuration.
+   *
+   * Swapping two `forEach` handlers, or two sinks of one topic, across a repartition is not detected.
    */
   readonly confirmChange?: string
   /** @deprecated Use `confirmChange`. Confirms all changes of the operators with these names, except that their state is stale. */
@@ -69,11 +71,20 @@ export interface RunningStreams extends AsyncDisposable {
    * commit is rolled back then. If the application does not handle this promise, a failure ends the process.
    */
   readonly closed: Promise<void>
-  /** Returns a reader of committed state. It reads all partitions, including those hosted by other instances. */
+  /**
+   * Returns a reader of committed state. It reads all partitions, including those hosted by other instances.
+   *
+   * A query sees every transaction that was committed before it began. `get` looks in the key's murmur2 partition.
+   */
   query<Reader>(state: Queryable<Reader>): Reader
   /** Returns the current metrics, or the final ones after the instance has stopped. Cheap to call. */
   metrics(): StreamsMetrics
-  /** Returns the current metrics in Prometheus's text format, for an HTTP endpoint of the application. */
+  /**
+   * Returns the current metrics in Prometheus's text format, for an HTTP endpoint of the application.
+   *
+   * The names begin with `ottla_streams_`: `dropped_records_total`, `lag_records`, `watermark_timestamp_seconds`, `tasks`, `cache_bytes`,
+   * and the counters of `metrics`. Each has the label `application`.
+   */
   prometheus(): string
   /** Finishes the handlers in flight, commits, and leaves the group. After 20 seconds it rolls back instead. Idempotent. Never rejects. */
   close(): Promise<void>

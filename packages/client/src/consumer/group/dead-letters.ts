@@ -7,6 +7,11 @@ import { inspect } from 'node:util'
 import type { ProducerRecord } from '../../producer/producer-record.ts'
 import type { ConsumerRecord } from '../fetched-batch.ts'
 
+/**
+ * A dead letter has the headers `kafka_dlt-original-topic`, `-partition`, `-offset`, `-timestamp`, `-timestamp-type` and `-consumer-group`,
+ * and `kafka_dlt-exception-fqcn`, `-cause-fqcn`, `-message` and `-stacktrace`. Partition, offset and timestamp are big-endian integers of
+ * 4, 8 and 8 bytes. An error text of more than 8,192 characters is truncated in the middle.
+ */
 export interface DeadLetterOptions {
   /** Sends the dead letters; usually a `Producer`. Offsets are committed after its `send` has resolved. */
   readonly producer: { send(topic: string, record: ProducerRecord): Promise<unknown> }

@@ -9,6 +9,8 @@ import type { Retries } from './retries.ts'
 /**
  * The number of initial handler calls that always get their own async context. This is enough to detect most applications that
  * use `consumer.commit()`.
+ *
+ * Later calls of an auto-committing consumer may share a context until its first `consumer.commit()`, which may then omit its record.
  */
 const EXCLUSIVE_CALLS_MIN = 10_000
 
