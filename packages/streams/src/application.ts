@@ -48,7 +48,7 @@ export interface StreamsAppOptions {
    * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance the watermark. The
    * record goes to `undecodable()` if the application consumes that stream. Default: 1 h.
    *
-   * Otherwise the record is processed in its own window, and counted as `future`.
+   * If that stream is not consumed, the record is processed in its own window, and counted as `future`.
    */
   readonly futureTolerance?: Duration | 'unlimited'
   /** @deprecated Use `advanceByClockAndDropLateAfter` for a duration, and `partitionWait: 'forever'` for `'never'`. */
