@@ -9,6 +9,7 @@
  * - it is expensive to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
  */
+
 import { freeBuffer } from '@ottla/base'
 import type { TopicImage } from '@ottla/metadata'
 import { type ErrorName, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
@@ -19,8 +20,7 @@ import type { AppendRequest, AppendResult } from '../partition/leader/partition-
 import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'
 import { sequenceOf } from '../partition/leader/rejected-batches.ts'
 import type { Partition } from '../partition/partition.ts'
-import { findPartition } from './partitions/partition-errors.ts'
-import { missingTopic, resolveTopic } from './partitions/topics.ts'
+import { findPartition, missingTopic, resolveTopic } from './partitions/lookup.ts'
 import { PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
 import {
   closedOnError,
@@ -41,9 +41,14 @@ import {
   verifyTransaction,
 } from './produce/transactional-batches.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { ConnectionCloseError } from './request/connection-close.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import {
+  ConnectionCloseError,
+  type Failure,
+  type Handler,
+  type RequestContext,
+  type ServedApi,
+  serve,
+} from './request/handler.ts'
 
 /** The only client id that may write to internal topics, as in Kafka. */
 const ADMIN_CLIENT_ID = '__admin_client'
@@ -90,7 +95,7 @@ interface Postponed {
 
 export function produce(parts: Parts): ServedApi<typeof Produce> {
   const coming = new PendingPartitions(parts)
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof Produce> = (context, request) => {
     const rejection = rejectionOfAll(context, request)
     const inspections = parts.inspector.begin(context)
     const pending = new PendingReply(parts, context)

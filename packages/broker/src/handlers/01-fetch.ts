@@ -11,16 +11,22 @@
 
 import { errorCode, type RequestOf, ZERO_UUID } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
-import { userOf } from '../quotas/client-quotas.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { FetchOperation } from './fetch/fetch-operation.ts'
 import type { FetchResponse } from './fetch/fetch-results.ts'
 import type { FetchRequest } from './fetch/partition-read.ts'
 import type { FetchSessionRequest } from './fetch-session/fetch-sessions.ts'
 import type { FetchPartition } from './fetch-session/session-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type Failure, neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import {
+  type Failure,
+  type Handler,
+  neverLogged,
+  type RequestContext,
+  type ServedApi,
+  serve,
+} from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { fetchBurstOf } from './request/quota-entity.ts'
 
 type Request = RequestOf<typeof Fetch>
 
@@ -40,7 +46,7 @@ export function fetch(
     'image' | 'partitions' | 'fetchSessions' | 'replyBytes' | 'config' | 'timers' | 'clock' | 'quotas'
   >,
 ): ServedApi<typeof Fetch> {
-  const handle: Handler<Request, FetchResponse> = (context, request) => {
+  const handle: Handler<typeof Fetch> = (context, request) => {
     const requested = sessionRequest(context, request)
     const session = parts.fetchSessions.start(requested)
     if (session.kind === 'rejected') {
@@ -55,7 +61,7 @@ export function fetch(
       maxBytes: Math.min(
         request.maxBytes,
         parts.config().fetchBytesMax,
-        follower === null ? burstOf(parts, context) : Infinity,
+        follower === null ? fetchBurstOf(parts.quotas, context) : Infinity,
       ),
       readCommitted: request.isolationLevel === 1,
       follower,
@@ -69,11 +75,6 @@ export function fetch(
   }
   const bytesQuota = (request: Request) => (followerOf(request) === null ? 'consumer_byte_rate' : null)
   return { ...serve(Fetch, handle, failedReply, neverLogged), bytesQuota }
-}
-
-/** Returns the maximum response size under the quota, which is the consumer's byte allowance for one quota window. */
-function burstOf({ quotas }: Pick<BrokerParts, 'quotas'>, { principal, clientId }: RequestContext): number {
-  return quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
 }
 
 /** Returns null for a consumer. Below version 15, a follower does not send its broker epoch, so any epoch is accepted. */
@@ -108,7 +109,7 @@ function sessionRequest(context: RequestContext, request: Request): FetchSession
     sessionEpoch: request.sessionEpoch,
     usesTopicIds: context.apiVersion >= TOPIC_IDS_FROM,
     // Authorization is required because any client can claim to be a follower, and a follower's session may evict consumers' sessions.
-    isFollower: followerOf(request) !== null && context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME),
+    isFollower: followerOf(request) !== null && mayOnCluster(context, 'clusterAction'),
     partitions,
     forgotten: request.forgottenTopicsData.flatMap(({ topic, topicId, partitions }) =>
       partitions.map((partition) => ({ topicId: topicId ?? ZERO_UUID, topicName: topic, partition })),

@@ -25,10 +25,10 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { CONFIRMATION_TIMEOUT_MS } from '../partition/leader/leadership-confirmations.ts'
 import type { Partition } from '../partition/partition.ts'
-import { findPartition, readError } from './partitions/partition-errors.ts'
+import { findNamedPartition, readError } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { duplicates } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof ListOffsets>
 type Response = ResponseInputOf<typeof ListOffsets>
@@ -93,7 +93,7 @@ export function listOffsets(parts: Parts): ServedApi<typeof ListOffsets> {
 }
 
 async function listAll(parts: Parts, context: RequestContext, request: Request): Promise<Response> {
-  const twice = duplicatePartitions(request)
+  const twice = duplicates([...requestedPartitions(request)], ({ name, requested }) => keyOf(name, requested))
   const startMs = parts.clock.monotonicMs()
   const topics = request.topics.map(({ name }) => ({ name, partitions: [] as PartitionResponse[] }))
   const remaining = requestedPartitions(request)
@@ -119,20 +119,6 @@ function* requestedPartitions({ topics }: Request) {
 /** Whether the lookup reads records. */
 function isSearch({ timestamp }: RequestedPartition): boolean {
   return timestamp >= 0 || timestamp === MAX_TIMESTAMP
-}
-
-/** The partitions that occur more than once in the request, within one topic entry or across several. */
-function duplicatePartitions({ topics }: Request): ReadonlySet<string> {
-  const seen = new Set<string>()
-  const twice = new Set<string>()
-  for (const { name, partitions } of topics) {
-    for (const requested of partitions) {
-      const key = keyOf(name, requested)
-      if (seen.has(key)) twice.add(key)
-      seen.add(key)
-    }
-  }
-  return twice
 }
 
 function keyOf(name: string, { partitionIndex }: RequestedPartition): string {
@@ -170,9 +156,7 @@ async function listOne(
   if (isTwice) return 'INVALID_REQUEST'
   const { timestamp } = requested
   if (timestamp < 0 && context.apiVersion < (KNOWN_FROM.get(timestamp) ?? Infinity)) return 'UNSUPPORTED_VERSION'
-  const topic = parts.image().topicsByName.get(name)
-  if (topic === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-  const partition = findPartition(parts.partitions, topic, requested.partitionIndex)
+  const partition = findNamedPartition(parts, name, requested.partitionIndex)
   if (typeof partition === 'string') return partition
   const isEndForConsumer = timestamp === LATEST && request.replicaId === CONSUMER
   if (isEndForConsumer && !(await isConfirmed(parts, partition, startMs))) return 'NOT_LEADER_OR_FOLLOWER'

@@ -28,7 +28,6 @@ import { type ErrorName, errorCode, ProtocolError, type RequestOf, type Response
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { automaticTopic } from '../cluster/controller/internal-topics.ts'
 import type { Partitions } from '../partition/partitions.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import {
   controllerFor,
   isOnline,
@@ -37,11 +36,11 @@ import {
   offlineReplicas,
   type SeenPartition,
 } from './partitions/topic-partitions.ts'
-import { authorizedOperations, OPERATIONS_OMITTED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { authorizedOperations, clusterOperations, mayCreateTopic, OPERATIONS_OMITTED } from './request/permissions.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof Metadata>
 type Response = ResponseInputOf<typeof Metadata>
@@ -71,15 +70,12 @@ type Parts = Pick<BrokerParts, 'brokerId' | 'config' | 'image' | 'controllerAs' 
 
 export function metadata(parts: Parts): ServedApi<typeof Metadata> {
   const missingTopics = new MissingTopics(parts)
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof Metadata> = (context, request) => {
     const reply = (topics: TopicReply[]) => respond(parts, context, { request, topics })
     const wanted = request.topics
     if (wanted === null || (context.apiVersion === 0 && wanted.length === 0)) return reply(all(parts, context, request))
     if (context.apiVersion < IDS_SINCE && wanted.some(({ name, topicId }) => name === null || topicId !== ZERO_UUID)) {
-      throw new ProtocolError(
-        'INVALID_REQUEST',
-        `Before version ${IDS_SINCE}, topics must be identified by name, not by id`,
-      )
+      throw invalidRequest(`Before version ${IDS_SINCE}, topics must be identified by name, not by id`)
     }
     const ids = wanted.map(({ topicId }) => topicId).filter((id) => id !== ZERO_UUID)
     if (ids.length > 0) return reply([...new Set(ids)].map((id) => byId(parts, context, { request, id })))
@@ -123,7 +119,7 @@ function byName(parts: Parts, context: RequestContext, requested: TopicRequest &
   if (topic !== undefined) return describe(parts, context, { request, topic })
   const operations = topicOperations(context, request, name)
   if (topicNameProblem(name) !== null) return { ...failed('INVALID_TOPIC_EXCEPTION', { name }), ...operations }
-  const isRejected = mayCreate(parts, request) && !isAllowedToCreate(context, name)
+  const isRejected = mayCreate(parts, request) && !mayCreateTopic(context, { name, configs: [] })
   if (isRejected) return failed('TOPIC_AUTHORIZATION_FAILED', { name })
   // As in Kafka, the response for a missing topic also indicates whether the name belongs to an internal topic.
   return { ...failed('UNKNOWN_TOPIC_OR_PARTITION', { name }), isInternal: isInternalTopic(name), ...operations }
@@ -133,10 +129,6 @@ function mayCreate(parts: Pick<BrokerParts, 'config'>, request: Request): boolea
   return request.allowAutoTopicCreation && parts.config().autoCreateTopics
 }
 
-function isAllowedToCreate(context: RequestContext, name: string): boolean {
-  return context.authorize('create', 'cluster', CLUSTER_RESOURCE_NAME) || context.authorize('create', 'topic', name)
-}
-
 function isCreatable(
   parts: Pick<BrokerParts, 'image' | 'config'>,
   context: RequestContext,
@@ -144,7 +136,7 @@ function isCreatable(
 ): boolean {
   if (parts.image().topicsByName.has(name) || !mayCreate(parts, request)) return false
   if (topicNameProblem(name) !== null || !context.authorize('describe', 'topic', name)) return false
-  return isAllowedToCreate(context, name)
+  return mayCreateTopic(context, { name, configs: [] })
 }
 
 interface Rejected {
@@ -298,15 +290,8 @@ function respond(
     clusterId: image.clusterId,
     controllerId: controllerFor(image, parts.brokerId, context.listener),
     topics,
-    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-      ? clusterOperations(context)
-      : OPERATIONS_OMITTED,
+    clusterAuthorizedOperations: clusterOperations(context, request),
   }
-}
-
-function clusterOperations(context: RequestContext): number {
-  if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) return 0
-  return authorizedOperations(context, 'cluster', CLUSTER_RESOURCE_NAME)
 }
 
 function failedReply({ topics }: Request, { code, version }: Failure): Response {

@@ -3,13 +3,21 @@
  * partitions that were not already rejected.
  */
 
-import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
-import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
+import {
+  type CheckedTopic,
+  checkTopics,
+  codesOf,
+  failedCommit,
+  merged,
+  permitted,
+  repeatedCode,
+} from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof OffsetCommit>
 type Response = ResponseInputOf<typeof OffsetCommit>
@@ -19,7 +27,7 @@ type RequestedTopic = Request['topics'][number]
 const IDS_FROM = 10
 
 export function offsetCommit(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetCommit> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof OffsetCommit> = (context, request) => {
     if (!context.authorize('read', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
     const byId = context.apiVersion >= IDS_FROM
     const checked = checkTopics({ image: parts.image(), context, byId }, request.topics)
@@ -37,17 +45,11 @@ async function commit(
 ): Promise<Response> {
   try {
     const caller = callerOf(context)
-    const { topics } = await groups.submit<Response>(request.groupId, (machine, ticket, nowMs) =>
+    const reply = await groups.submit<Response>(request.groupId, (machine, ticket, nowMs) =>
       machine.commitOffsets({ request, caller, ticket }, nowMs),
     )
-    return { topics: merged(checked, codesOf(topics)) }
+    return { topics: merged(checked, codesOf(reply)) }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    const codes = request.topics.flatMap(({ partitions }) => partitions.map(() => error.code))
-    return { topics: merged(checked, codes) }
+    return { topics: merged(checked, repeatedCode(request.topics, protocolErrorOf(error).code)) }
   }
-}
-
-function codesOf(topics: Response['topics']): number[] {
-  return topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
 }

@@ -14,8 +14,14 @@ import {
 } from '@ottla/protocol'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type Failure, neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import {
+  type Failure,
+  type Handler,
+  neverLogged,
+  type RequestContext,
+  type ServedApi,
+  serve,
+} from './request/handler.ts'
 
 type Request = RequestOf<typeof OffsetFetch>
 type Response = ResponseInputOf<typeof OffsetFetch>
@@ -31,15 +37,11 @@ const BATCHES_FROM = 8
 const IDS_FROM = 10
 
 export function offsetFetch(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetFetch> {
-  return serve(
-    OffsetFetch,
-    (context, request) => {
-      const fetches = requestedGroups(context, request).map((group) => fetchGroup(parts, context, { request, group }))
-      return Promise.all(fetches).then((groups) => shaped(context, groups))
-    },
-    failedReply,
-    neverLogged,
-  )
+  const handle: Handler<typeof OffsetFetch> = (context, request) => {
+    const fetches = requestedGroups(context, request).map((group) => fetchGroup(parts, context, { request, group }))
+    return Promise.all(fetches).then((groups) => shaped(context, groups))
+  }
+  return serve(OffsetFetch, handle, failedReply, neverLogged)
 }
 
 function requestedGroups({ apiVersion }: Versioned, { groupId, topics, groups }: Request): readonly RequestedGroup[] {

@@ -7,11 +7,10 @@
 import { endpointOf, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { FindCoordinator } from '@ottla/protocol/apis/10-find-coordinator.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { leaderState } from './partitions/topic-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
 type Parts = Pick<BrokerParts, 'groups' | 'transactions' | 'shares' | 'image'>
 type Request = RequestOf<typeof FindCoordinator>
@@ -34,16 +33,12 @@ interface Found {
 }
 
 export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator> {
-  return serve(
-    FindCoordinator,
-    (context, request) => {
-      const keys = context.apiVersion < BATCHES_FROM ? [request.key] : request.coordinatorKeys
-      const found = keys.map((key) => find(parts, context, { keyType: request.keyType, key }))
-      return Promise.all(found).then((places) => shaped(context, keys, places))
-    },
-    failedReply,
-    hasPermanentError,
-  )
+  const handle: Handler<typeof FindCoordinator> = (context, request) => {
+    const keys = context.apiVersion < BATCHES_FROM ? [request.key] : request.coordinatorKeys
+    const found = keys.map((key) => find(parts, context, { keyType: request.keyType, key }))
+    return Promise.all(found).then((places) => shaped(context, keys, places))
+  }
+  return serve(FindCoordinator, handle, failedReply, hasPermanentError)
 }
 
 /**
@@ -85,9 +80,7 @@ function rejection(context: RequestContext, keyType: number, key: string): Error
       return context.authorize('describe', 'transactionalId', key) ? null : 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
     case SHARE:
       if (context.apiVersion < SHARE_FROM || !SHARE_KEY.test(key)) return 'INVALID_REQUEST'
-      return context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)
-        ? null
-        : 'CLUSTER_AUTHORIZATION_FAILED'
+      return mayOnCluster(context, 'clusterAction') ? null : 'CLUSTER_AUTHORIZATION_FAILED'
     default:
       return 'INVALID_REQUEST'
   }

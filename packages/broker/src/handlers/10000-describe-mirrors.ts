@@ -1,20 +1,14 @@
 /** DescribeMirrors (10000), an Ottla extension: returns the progress of the mirror partitions that this broker leads. */
 
-import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode } from '@ottla/protocol'
 import { DescribeMirrors } from '@ottla/protocol/apis/10000-describe-mirrors.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof DescribeMirrors>
-type Response = ResponseInputOf<typeof DescribeMirrors>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
 export function describeMirrors(parts: Pick<BrokerParts, 'mirrors'>): ServedApi<typeof DescribeMirrors> {
-  const handle: Handler<Request, Response> = (context, { link: requestedLink }) => {
-    if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), mirrors: [] }
-    }
+  const handle: Handler<typeof DescribeMirrors> = (context, { link: requestedLink }) => {
+    if (!mayOnCluster(context, 'describe')) return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), mirrors: [] }
     const all = Array.from(parts.mirrors())
     const mirrors = all
       .filter(({ link }) => requestedLink === null || link === requestedLink)

@@ -1,23 +1,21 @@
 /** DescribeRemoteLogs (10002), an Ottla extension: describes the remote logs of the tiered partitions that this broker leads. */
 
-import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-logs.ts'
 import type { Partition } from '../partition/partition.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
-type Request = RequestOf<typeof DescribeRemoteLogs>
 type Response = ResponseInputOf<typeof DescribeRemoteLogs>
 
 const STORELESS =
   'This broker has no object store configured: start it with remote.log.storage.system.enable=true and the same object.store as the other brokers'
 
 export function describeRemoteLogs(parts: Pick<BrokerParts, 'partitions'>): ServedApi<typeof DescribeRemoteLogs> {
-  const handle: Handler<Request, Response> = (context, { topic }) => {
+  const handle: Handler<typeof DescribeRemoteLogs> = (context, { topic }) => {
     // This API requires the same permission as DescribeLogDirs.
-    if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
+    if (!mayOnCluster(context, 'describe')) {
       return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), partitions: [] }
     }
     const led = Array.from(parts.partitions.all()).filter(

@@ -2,17 +2,15 @@
 
 import { errorCode } from '@ottla/protocol'
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
 export function describeTaskFailures(parts: Pick<BrokerParts, 'health'>): ServedApi<typeof DescribeTaskFailures> {
-  return serve(
-    DescribeTaskFailures,
-    (context) =>
-      context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)
-        ? { errorCode: 0, failures: parts.health.failures() }
-        : { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), failures: [] },
-    (_, { code }) => ({ errorCode: code, failures: [] }),
-  )
+  const handle: Handler<typeof DescribeTaskFailures> = (context) => {
+    if (!mayOnCluster(context, 'describe'))
+      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), failures: [] }
+    return { errorCode: 0, failures: parts.health.failures() }
+  }
+  return serve(DescribeTaskFailures, handle, (_, { code }) => ({ errorCode: code, failures: [] }))
 }

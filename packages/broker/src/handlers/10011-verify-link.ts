@@ -1,29 +1,28 @@
 /** VerifyLink (10011), an Ottla extension: compares this cluster with the source of a link, using `link/comparison.ts`. */
 
-import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
-import { type AclOperation, CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
+import type { AclOperation } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
-type Request = RequestOf<typeof VerifyLink>
 type Response = ResponseInputOf<typeof VerifyLink>
 
 export function verifyLink(parts: Pick<BrokerParts, 'verifyLink'>): ServedApi<typeof VerifyLink> {
-  const handle: Handler<Request, Response> = async (context, request) => {
+  const handle: Handler<typeof VerifyLink> = async (context, request) => {
     // Both permissions are required, because the response reveals the topics, groups, ACLs and quotas of both clusters.
     const operations: AclOperation[] = ['describe', 'describeConfigs']
     // A proposed link makes the broker connect to an address of the client's choice, so it needs the permission to create a link.
     if (request.proposed.length > 0) operations.push('alterConfigs')
-    if (!operations.every((operation) => context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME))) {
+    if (!operations.every((operation) => mayOnCluster(context, operation))) {
       return failed(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
     }
     try {
       return { errorCode: 0, ...(await parts.verifyLink(request)) }
     } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error
-      return failed(error)
+      return failed(protocolErrorOf(error))
     }
   }
   return serve(VerifyLink, handle, (_, error) => failed(error))

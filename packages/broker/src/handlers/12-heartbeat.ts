@@ -7,26 +7,22 @@ import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type ServedApi, serve } from './request/handler.ts'
 
 type Response = ResponseInputOf<typeof Heartbeat>
 
 export function heartbeat({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof Heartbeat> {
-  return serve(
-    Heartbeat,
-    (context, request) => {
-      const { groupId } = request
-      const error = memberRejection(context, groupId)
-      if (error !== null) return rejectWith(error)
-      const caller = callerOf(context)
-      const reply = groups.submit<Response>(groupId, (machine, ticket, nowMs) =>
-        machine.heartbeat({ request, caller, ticket }, nowMs),
-      )
-      return reply.catch(succeedWhileLoading)
-    },
-    (_, { code }) => ({ errorCode: code }),
-    neverLogged,
-  )
+  const handle: Handler<typeof Heartbeat> = (context, request) => {
+    const { groupId } = request
+    const error = memberRejection(context, groupId)
+    if (error !== null) return rejectWith(error)
+    const caller = callerOf(context)
+    const reply = groups.submit<Response>(groupId, (machine, ticket, nowMs) =>
+      machine.heartbeat({ request, caller, ticket }, nowMs),
+    )
+    return reply.catch(succeedWhileLoading)
+  }
+  return serve(Heartbeat, handle, (_, { code }) => ({ errorCode: code }), neverLogged)
 }
 
 function succeedWhileLoading(error: unknown): Response {

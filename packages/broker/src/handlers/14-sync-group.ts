@@ -5,26 +5,22 @@ import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { syncRejection } from '../coordinator/group/classic/classic-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { callerOf, memberRejection, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type ServedApi, serve } from './request/handler.ts'
 
 const VERSION_WITH_PROTOCOL = 5
 
 export function syncGroup({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof SyncGroup> {
-  return serve(
-    SyncGroup,
-    (context, request) => {
-      const { groupId, protocolType, protocolName } = request
-      // As in Kafka, the protocol is validated before authorization.
-      const lacksProtocol = protocolType === null || protocolName === null
-      if (lacksProtocol && context.apiVersion >= VERSION_WITH_PROTOCOL) {
-        return rejectWith('INCONSISTENT_GROUP_PROTOCOL')
-      }
-      const error = memberRejection(context, groupId)
-      if (error !== null) return rejectWith(error)
-      const caller = callerOf(context)
-      return groups.submit(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
-    },
-    (_, { code }) => syncRejection(errorName(code)),
-    neverLogged,
-  )
+  const handle: Handler<typeof SyncGroup> = (context, request) => {
+    const { groupId, protocolType, protocolName } = request
+    // As in Kafka, the protocol is validated before authorization.
+    const lacksProtocol = protocolType === null || protocolName === null
+    if (lacksProtocol && context.apiVersion >= VERSION_WITH_PROTOCOL) {
+      return rejectWith('INCONSISTENT_GROUP_PROTOCOL')
+    }
+    const error = memberRejection(context, groupId)
+    if (error !== null) return rejectWith(error)
+    const caller = callerOf(context)
+    return groups.submit(groupId, (machine, ticket, nowMs) => machine.sync({ request, caller, ticket }, nowMs))
+  }
+  return serve(SyncGroup, handle, (_, { code }) => syncRejection(errorName(code)), neverLogged)
 }

@@ -1,14 +1,12 @@
 /** DescribeGroups (15): describes classic groups and their members. */
 
-import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
-import { authorizedOperations, OPERATIONS_OMITTED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
 import { forPermittedGroups } from './request/group-requests.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { authorizedOperations, OPERATIONS_OMITTED } from './request/permissions.ts'
 
-type Request = RequestOf<typeof DescribeGroups>
 type Response = ResponseInputOf<typeof DescribeGroups>
 type DescribedGroup = Response['groups'][number]
 
@@ -16,28 +14,21 @@ type DescribedGroup = Response['groups'][number]
 const MESSAGE_FROM = 6
 
 export function describeGroups(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof DescribeGroups> {
-  return serve(
-    DescribeGroups,
-    (context, request) => describe(parts, context, request),
-    ({ groups }, failure) => ({ groups: groups.map((groupId) => undescribed(groupId, failure)) }),
-  )
-}
-
-async function describe(
-  { groups }: Pick<BrokerParts, 'groups'>,
-  context: RequestContext,
-  { groups: groupIds, includeAuthorizedOperations }: Request,
-): Promise<Response> {
-  const outcomes = await forPermittedGroups({ context, operation: 'describe' }, groupIds, (groupId) =>
-    groups.read(groupId, (machine) => machine.describe(groupId, context.apiVersion)),
-  )
-  const described = outcomes.map(({ groupId, outcome }) =>
-    outcome instanceof ProtocolError
-      ? undescribed(groupId, { code: outcome.code, message: outcome.message, version: context.apiVersion })
-      : outcome,
-  )
-  if (!includeAuthorizedOperations) return { groups: described }
-  return { groups: described.map((group) => withOperations(context, group)) }
+  const handle: Handler<typeof DescribeGroups> = async (context, { groups: groupIds, includeAuthorizedOperations }) => {
+    const outcomes = await forPermittedGroups({ context, operation: 'describe' }, groupIds, (groupId) =>
+      parts.groups.read(groupId, (machine) => machine.describe(groupId, context.apiVersion)),
+    )
+    const described = outcomes.map(({ groupId, outcome }) =>
+      outcome instanceof ProtocolError
+        ? undescribed(groupId, { code: outcome.code, message: outcome.message, version: context.apiVersion })
+        : outcome,
+    )
+    if (!includeAuthorizedOperations) return { groups: described }
+    return { groups: described.map((group) => withOperations(context, group)) }
+  }
+  return serve(DescribeGroups, handle, ({ groups }, failure) => ({
+    groups: groups.map((groupId) => undescribed(groupId, failure)),
+  }))
 }
 
 function withOperations(context: RequestContext, group: DescribedGroup): DescribedGroup {

@@ -5,7 +5,7 @@
 
 import { ProtocolError } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type ServedApi, serve } from './request/handler.ts'
 
 export function saslHandshake(): ServedApi<typeof SaslHandshake> {
   return serve(

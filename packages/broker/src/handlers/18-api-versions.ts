@@ -8,9 +8,8 @@
 import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf, type VersionRange } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
 import { verifyPrincipal } from './request/forwarded-principal.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 type Request = RequestOf<typeof ApiVersions>
 type Response = ResponseInputOf<typeof ApiVersions>
@@ -37,7 +36,7 @@ export function apiVersions(
   parts: Pick<BrokerParts, 'brokerId' | 'image' | 'features'>,
   served: () => readonly Versions[],
 ): ServedApi<typeof ApiVersions> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof ApiVersions> = (context, request) => {
     if (context.apiVersion >= 3) {
       const { clientSoftwareName: name, clientSoftwareVersion: version } = request
       if (!SOFTWARE.test(name) || !SOFTWARE.test(version)) {

@@ -9,12 +9,11 @@ import type { CreatedTopic, CreateTopic } from '../cluster/commands/controller-c
 import { pauseOf } from '../cluster/commands/mutation-quota.ts'
 import { topicEntries } from './config/config-entries.ts'
 import { logIgnoredSettings } from './config/ignored-settings.ts'
-import { duplicates, errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-authorization.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayCreateTopic } from './request/permissions.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { duplicates, errorFields, invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof CreateTopics>
 type Response = ResponseInputOf<typeof CreateTopics>
@@ -28,40 +27,31 @@ const STRICT_SINCE = 6
 export function createTopics(
   parts: Pick<BrokerParts, 'controllerAs' | 'config' | 'logger'>,
 ): ServedApi<typeof CreateTopics> {
-  return serve(
-    CreateTopics,
-    (context, request) => create(parts, context, request),
-    ({ topics }, { code, message }) => ({
-      topics: topics.map(({ name }) => ({ name, errorCode: code, errorMessage: message })),
-    }),
-  )
-}
-
-async function create(
-  parts: Pick<BrokerParts, 'controllerAs' | 'config' | 'logger'>,
-  context: RequestContext,
-  request: Request,
-): Promise<Response> {
-  const twice = duplicates(request.topics, ({ name }) => name)
-  const topics = [...new Map(request.topics.map((topic) => [topic.name, topic])).values()]
-  const rejections = new Map(topics.map((topic) => [topic.name, rejection(context, topic, twice)]))
-  const accepted = topics.filter(({ name }) => rejections.get(name) === null)
-  const options = {
-    validateOnly: request.validateOnly,
-    quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
+  const handle: Handler<typeof CreateTopics> = async (context, request) => {
+    const twice = duplicates(request.topics, ({ name }) => name)
+    const topics = [...new Map(request.topics.map((topic) => [topic.name, topic])).values()]
+    const rejections = new Map(topics.map((topic) => [topic.name, rejection(context, topic, twice)]))
+    const accepted = topics.filter(({ name }) => rejections.get(name) === null)
+    const options = {
+      validateOnly: request.validateOnly,
+      quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }),
+    }
+    const outcomes = await parts.controllerAs(context, request).createTopics(accepted.map(commandOf), options)
+    context.pauseFor(pauseOf(outcomes))
+    const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))
+    for (const { name, configs } of request.validateOnly ? [] : accepted) {
+      if (byName.get(name) instanceof ProtocolError) continue
+      logIgnoredSettings(parts.logger, { type: 'topic', name, settings: configs })
+    }
+    return {
+      topics: topics.map(({ name }) =>
+        reply(parts, context, { name, outcome: rejections.get(name) ?? byName.get(name)! }),
+      ),
+    }
   }
-  const outcomes = await parts.controllerAs(context, request).createTopics(accepted.map(commandOf), options)
-  context.pauseFor(pauseOf(outcomes))
-  const byName = new Map(accepted.map(({ name }, i) => [name, outcomes[i]!]))
-  for (const { name, configs } of request.validateOnly ? [] : accepted) {
-    if (byName.get(name) instanceof ProtocolError) continue
-    logIgnoredSettings(parts.logger, { type: 'topic', name, settings: configs })
-  }
-  return {
-    topics: topics.map(({ name }) =>
-      reply(parts, context, { name, outcome: rejections.get(name) ?? byName.get(name)! }),
-    ),
-  }
+  return serve(CreateTopics, handle, ({ topics }, { code, message }) => ({
+    topics: topics.map(({ name }) => ({ name, errorCode: code, errorMessage: message })),
+  }))
 }
 
 function rejection(
@@ -69,9 +59,9 @@ function rejection(
   { name, configs }: Request['topics'][number],
   twice: ReadonlySet<string>,
 ): ProtocolError | null {
-  if (twice.has(name)) return new ProtocolError('INVALID_REQUEST', 'Duplicate topic name.')
+  if (twice.has(name)) return invalidRequest('Duplicate topic name.')
   if (name === CLUSTER_METADATA_TOPIC) {
-    return new ProtocolError('INVALID_REQUEST', `Creation of internal topic ${CLUSTER_METADATA_TOPIC} is prohibited.`)
+    return invalidRequest(`Creation of internal topic ${CLUSTER_METADATA_TOPIC} is prohibited.`)
   }
   if (mayCreateTopic(context, { name, configs })) return null
   return new ProtocolError('TOPIC_AUTHORIZATION_FAILED', 'Authorization failed.')

@@ -8,12 +8,11 @@ import { type MetadataImage, type TopicImage, type Uuid, ZERO_UUID } from '@ottl
 import { errorWithoutStack, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { pauseOf } from '../cluster/commands/mutation-quota.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { errorFields, invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof DeleteTopics>
 type Response = ResponseInputOf<typeof DeleteTopics>
@@ -41,37 +40,34 @@ interface Decision {
 }
 
 export function deleteTopics(parts: Parts): ServedApi<typeof DeleteTopics> {
-  return serve(DeleteTopics, (context, request) => remove(parts, context, request), failedReply)
-}
-
-async function remove(parts: Parts, context: RequestContext, request: Request): Promise<Response> {
-  const targets =
-    context.apiVersion >= 6 ? request.topics : request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))
-  const decisions = parts.config().deleteTopics
-    ? await validateOnLatestImage(parts, context, targets)
-    : targets.map((shown) => ({ shown, outcome: deletionDisabled(context) }))
-  const doomed = decisions
-    .map(({ outcome }) => outcome)
-    .filter((outcome): outcome is TopicImage => !(outcome instanceof ProtocolError))
-  const outcomes = await parts.controllerAs(context, request).deleteTopics(
-    doomed.map(({ id }) => id),
-    { quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }) },
-  )
-  context.pauseFor(pauseOf(outcomes))
-  const byId = new Map(doomed.map(({ id }, i) => [id, outcomes[i]!]))
-  return {
-    responses: decisions.map(({ shown, outcome }) => ({
-      name: shown.name,
-      topicId: shown.topicId,
-      ...errorFields(outcome instanceof ProtocolError ? outcome : byId.get(outcome.id)),
-    })),
+  const handle: Handler<typeof DeleteTopics> = async (context, request) => {
+    const targets =
+      context.apiVersion >= 6 ? request.topics : request.topicNames.map((name) => ({ name, topicId: ZERO_UUID }))
+    const decisions = parts.config().deleteTopics
+      ? await validateOnLatestImage(parts, context, targets)
+      : targets.map((shown) => ({ shown, outcome: deletionDisabled(context) }))
+    const doomed = decisions
+      .map(({ outcome }) => outcome)
+      .filter((outcome): outcome is TopicImage => !(outcome instanceof ProtocolError))
+    const outcomes = await parts.controllerAs(context, request).deleteTopics(
+      doomed.map(({ id }) => id),
+      { quotaEntity: quotaEntityOf(context, { strictSince: STRICT_SINCE }) },
+    )
+    context.pauseFor(pauseOf(outcomes))
+    const byId = new Map(doomed.map(({ id }, i) => [id, outcomes[i]!]))
+    return {
+      responses: decisions.map(({ shown, outcome }) => ({
+        name: shown.name,
+        topicId: shown.topicId,
+        ...errorFields(outcome instanceof ProtocolError ? outcome : byId.get(outcome.id)),
+      })),
+    }
   }
+  return serve(DeleteTopics, handle, failedReply)
 }
 
 function deletionDisabled({ apiVersion }: RequestContext): ProtocolError {
-  return apiVersion >= 3
-    ? new ProtocolError('TOPIC_DELETION_DISABLED')
-    : new ProtocolError('INVALID_REQUEST', 'Topic deletion is disabled.')
+  return apiVersion >= 3 ? new ProtocolError('TOPIC_DELETION_DISABLED') : invalidRequest('Topic deletion is disabled.')
 }
 
 /** Looks up unknown topics again in the latest image, because they may just have been created through another broker. */
@@ -101,7 +97,7 @@ function validateTopics(image: MetadataImage, context: RequestContext, targets: 
       name: same.find(({ name }) => name !== null)?.name ?? null,
       topicId: same.find(({ topicId }) => topicId !== ZERO_UUID)?.topicId ?? ZERO_UUID,
     }
-    return [{ shown, outcome: new ProtocolError('INVALID_REQUEST', 'The request lists the topic more than once.') }]
+    return [{ shown, outcome: invalidRequest('The request lists the topic more than once.') }]
   })
 }
 
@@ -126,7 +122,7 @@ const isMalformed = ({ name, topicId }: Target): boolean => (name === null) === 
 function malformedError({ name }: Target): ProtocolError {
   const message =
     name === null ? 'Neither topic name nor id were specified.' : 'You may not specify both topic name and topic id.'
-  return new ProtocolError('INVALID_REQUEST', message)
+  return invalidRequest(message)
 }
 
 function validateTopic(image: MetadataImage, context: RequestContext, target: Target): Decision {
@@ -154,7 +150,7 @@ function validateByName(image: MetadataImage, context: RequestContext, shown: Ta
 
 /** Delete permission on the cluster allows a client to delete, and therefore to describe, every topic. */
 function isAllowed(context: RequestContext, operation: 'describe' | 'delete', name: string): boolean {
-  return context.authorize('delete', 'cluster', CLUSTER_RESOURCE_NAME) || context.authorize(operation, 'topic', name)
+  return mayOnCluster(context, 'delete') || context.authorize(operation, 'topic', name)
 }
 
 function failedReply({ topics, topicNames }: Request, { code, message, version }: Failure): Response {

@@ -6,49 +6,42 @@
 
 import { deferred } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
-import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { isProtected } from '../cluster/controller/deletion-protection.ts'
 import type { PartitionListener } from '../partition/leader/partition-requests.ts'
 import type { Partition } from '../partition/partition.ts'
-import { findPartition } from './partitions/partition-errors.ts'
+import { findPartition } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 /** How often the low watermark is polled. Polling is needed because waiters are not notified when an out-of-sync replica fails. */
 const RECHECK_MS = 500
 
-type Request = RequestOf<typeof DeleteRecords>
-type Response = ResponseInputOf<typeof DeleteRecords>
 type Parts = Pick<BrokerParts, 'image' | 'partitions' | 'timers'>
 
 export function deleteRecords(parts: Parts): ServedApi<typeof DeleteRecords> {
-  return serve(
-    DeleteRecords,
-    (context, request) => deleteAll(parts, context, request),
-    ({ topics }, { code }) => ({
-      topics: topics.map(({ name, partitions }) => ({
-        name,
-        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, lowWatermark: -1, errorCode: code })),
-      })),
-    }),
-  )
-}
-
-async function deleteAll(parts: Parts, context: RequestContext, { topics, timeoutMs }: Request): Promise<Response> {
-  const results = topics.map(async ({ name, partitions }) => ({
-    name,
-    partitions: await Promise.all(
-      partitions.map(async ({ partitionIndex, offset }) => {
-        const outcome = await deleteOne(parts, context, { name, partitionIndex, offset, timeoutMs })
-        return typeof outcome === 'number'
-          ? { partitionIndex, lowWatermark: outcome, errorCode: 0 }
-          : { partitionIndex, lowWatermark: -1, errorCode: errorCode(outcome) }
-      }),
-    ),
+  const handle: Handler<typeof DeleteRecords> = async (context, { topics, timeoutMs }) => {
+    const results = topics.map(async ({ name, partitions }) => ({
+      name,
+      partitions: await Promise.all(
+        partitions.map(async ({ partitionIndex, offset }) => {
+          const outcome = await deleteOne(parts, context, { name, partitionIndex, offset, timeoutMs })
+          return typeof outcome === 'number'
+            ? { partitionIndex, lowWatermark: outcome, errorCode: 0 }
+            : { partitionIndex, lowWatermark: -1, errorCode: errorCode(outcome) }
+        }),
+      ),
+    }))
+    return { topics: await Promise.all(results) }
+  }
+  return serve(DeleteRecords, handle, ({ topics }, { code }) => ({
+    topics: topics.map(({ name, partitions }) => ({
+      name,
+      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, lowWatermark: -1, errorCode: code })),
+    })),
   }))
-  return { topics: await Promise.all(results) }
 }
 
 /** Returns the lowest log start offset of all replicas that may become leader, or an error if it is unknown. */
@@ -70,8 +63,7 @@ async function deleteOne(
     const { offset, timeoutMs } = requested
     return await deletedEverywhere(partition, { offset, timeoutMs, timers: parts.timers })
   } catch (error) {
-    if (error instanceof ProtocolError) return error.error
-    throw error
+    return protocolErrorOf(error).error
   }
 }
 

@@ -4,13 +4,13 @@
  */
 
 import type { BrokerConfig } from '@ottla/config'
-import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof InitProducerId>
 type Response = ResponseInputOf<typeof InitProducerId>
@@ -23,26 +23,20 @@ const FENCED_FROM = 4
 const NO_TIMEOUT_MS = 2_147_483_647
 
 export function initProducerId(parts: Parts): ServedApi<typeof InitProducerId> {
-  return serve(
-    InitProducerId,
-    (context, request) => respond(parts, context, request),
-    (_, { code }) => ({ errorCode: code, producerEpoch: -1 }),
-  )
-}
-
-async function respond(parts: Parts, context: RequestContext, request: Request): Promise<Response> {
-  const rejection = check(parts, context, request)
-  if (rejection) return rejected(rejection)
-  try {
-    if (request.transactionalId === null) {
-      return { errorCode: 0, producerId: await parts.producerIds.next(), producerEpoch: 0 }
+  const handle: Handler<typeof InitProducerId> = async (context, request) => {
+    const rejection = check(parts, context, request)
+    if (rejection) return rejected(rejection)
+    try {
+      if (request.transactionalId === null) {
+        return { errorCode: 0, producerId: await parts.producerIds.next(), producerEpoch: 0 }
+      }
+      const { producerId, epoch } = await initTransactional(parts, request, request.transactionalId)
+      return { errorCode: 0, producerId, producerEpoch: epoch }
+    } catch (error) {
+      return rejected(forClient(protocolErrorOf(error).error, context.apiVersion, FENCED_FROM))
     }
-    const { producerId, epoch } = await initTransactional(parts, request, request.transactionalId)
-    return { errorCode: 0, producerId, producerEpoch: epoch }
-  } catch (error) {
-    if (error instanceof ProtocolError) return rejected(forClient(error.error, context.apiVersion, FENCED_FROM))
-    throw error
   }
+  return serve(InitProducerId, handle, (_, { code }) => ({ errorCode: code, producerEpoch: -1 }))
 }
 
 function initTransactional({ transactions }: Parts, request: Request, transactionalId: string) {
@@ -60,11 +54,8 @@ function check(parts: Parts, context: RequestContext, request: Request): ErrorNa
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
   // A two-phase commit transaction never times out and can block consumers indefinitely, so it requires its own permission.
-  if (
-    enable2Pc &&
-    transactionalId !== null &&
-    !context.authorize('twoPhaseCommit', 'transactionalId', transactionalId)
-  ) {
+  const isTwoPhase = enable2Pc && transactionalId !== null
+  if (isTwoPhase && !context.authorize('twoPhaseCommit', 'transactionalId', transactionalId)) {
     return 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED'
   }
   if (transactionalId === null && !mayWriteAnyTopic(context)) return 'CLUSTER_AUTHORIZATION_FAILED'
@@ -85,10 +76,7 @@ function checkTransaction(config: BrokerConfig, request: Request): ErrorName | n
 
 /** Whether the client has IdempotentWrite on the cluster, or Write on any topic. */
 function mayWriteAnyTopic(context: RequestContext): boolean {
-  return (
-    context.authorize('idempotentWrite', 'cluster', CLUSTER_RESOURCE_NAME) ||
-    context.authorizeByResourceType('write', 'topic')
-  )
+  return mayOnCluster(context, 'idempotentWrite') || context.authorizeByResourceType('write', 'topic')
 }
 
 function rejected(error: ErrorName): Response {

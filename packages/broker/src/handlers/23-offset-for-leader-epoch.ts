@@ -5,11 +5,10 @@
 
 import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { findPartition } from './partitions/partition-errors.ts'
+import { findNamedPartition } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
 type Request = RequestOf<typeof OffsetForLeaderEpoch>
 type Parts = Pick<BrokerParts, 'image' | 'partitions'>
@@ -46,12 +45,9 @@ function endOf(
   name: string,
   requested: RequestedPartition,
 ): { epoch: number; endOffset: number } | ErrorName {
-  const isVisible =
-    context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME) || context.authorize('describe', 'topic', name)
+  const isVisible = mayOnCluster(context, 'clusterAction') || context.authorize('describe', 'topic', name)
   if (!isVisible) return 'TOPIC_AUTHORIZATION_FAILED'
-  const topic = parts.image().topicsByName.get(name)
-  if (topic === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-  const partition = findPartition(parts.partitions, topic, requested.partition)
+  const partition = findNamedPartition(parts, name, requested.partition)
   if (typeof partition === 'string') return partition
   const epochError = partition.checkLeaderEpoch(requested.currentLeaderEpoch)
   if (epochError) return epochError

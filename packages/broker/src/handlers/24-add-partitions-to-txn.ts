@@ -4,13 +4,12 @@
  */
 
 import { isInternalTopic } from '@ottla/metadata'
-import { type ErrorName, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorName, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { addPartitionsToTransactions, eachPartition, partitionsOf } from '../coordinator/transaction/add-partitions.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
 
 type Request = RequestOf<typeof AddPartitionsToTxn>
 type Response = ResponseInputOf<typeof AddPartitionsToTxn>
@@ -22,11 +21,9 @@ const BROKERS_FROM = 4
 const FENCED_FROM = 2
 
 export function addPartitionsToTxn(parts: Parts): ServedApi<typeof AddPartitionsToTxn> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof AddPartitionsToTxn> = (context, request) => {
     if (context.apiVersion < BROKERS_FROM) return addForClient(parts, context, request)
-    if (!context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-    }
+    requireOnCluster(context, 'clusterAction')
     return addPartitionsToTransactions(parts, request)
   }
   const bytesQuota = ({ transactions }: Request) => (transactions.length > 0 ? null : undefined)
@@ -70,10 +67,5 @@ export function forClient(error: ErrorName, apiVersion: number, fencedFrom = FEN
 }
 
 function failedReply({ v3AndBelowTopics }: Request, { code }: Failure): Response {
-  const error = (): ErrorName => 'UNKNOWN_SERVER_ERROR'
-  const resultsByTopicV3AndBelow = eachPartition(v3AndBelowTopics, error).map(({ name, resultsByPartition }) => ({
-    name,
-    resultsByPartition: resultsByPartition.map((result) => ({ ...result, partitionErrorCode: code })),
-  }))
-  return { errorCode: code, resultsByTopicV3AndBelow }
+  return { errorCode: code, resultsByTopicV3AndBelow: eachPartition(v3AndBelowTopics, () => errorName(code)) }
 }

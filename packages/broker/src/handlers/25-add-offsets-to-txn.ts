@@ -5,15 +5,15 @@ import { AddOffsetsToTxn } from '@ottla/protocol/apis/25-add-offsets-to-txn.ts'
 import { OFFSETS_TOPIC } from '../coordinator/group/group-coordinator.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof AddOffsetsToTxn>
 type Response = ResponseInputOf<typeof AddOffsetsToTxn>
 type Parts = Pick<BrokerParts, 'transactions' | 'groups'>
 
 export function addOffsetsToTxn(parts: Parts): ServedApi<typeof AddOffsetsToTxn> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof AddOffsetsToTxn> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
       return { errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') }
     }
@@ -35,7 +35,6 @@ async function add({ transactions, groups }: Parts, context: RequestContext, req
     await transactions.addPartitions({ transactionalId, producerId, epoch, partitions, version: 0 })
     return { errorCode: 0 }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return { errorCode: errorCode(forClient(error.error, context.apiVersion)) }
+    return { errorCode: errorCode(forClient(protocolErrorOf(error).error, context.apiVersion)) }
   }
 }

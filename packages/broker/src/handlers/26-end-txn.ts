@@ -3,12 +3,12 @@
  * background. From version 5, the response contains the producer id and epoch of the next transaction (KIP-890).
  */
 
-import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { EndTxn } from '@ottla/protocol/apis/26-end-txn.ts'
 import { forClient } from './24-add-partitions-to-txn.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof EndTxn>
 type Response = ResponseInputOf<typeof EndTxn>
@@ -18,7 +18,7 @@ type Parts = Pick<BrokerParts, 'transactions'>
 const EPOCHS_FROM = 5
 
 export function endTxn(parts: Parts): ServedApi<typeof EndTxn> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof EndTxn> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
       return { errorCode: errorCode('TRANSACTIONAL_ID_AUTHORIZATION_FAILED') }
     }
@@ -36,7 +36,6 @@ async function end({ transactions }: Parts, { apiVersion }: RequestContext, requ
     const next = await transactions.end({ transactionalId, producerId, epoch, outcome, version: hasEpochs ? 2 : 0 })
     return hasEpochs ? { errorCode: 0, producerId: next.producerId, producerEpoch: next.epoch } : { errorCode: 0 }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return { errorCode: errorCode(forClient(error.error, apiVersion)) }
+    return { errorCode: errorCode(forClient(protocolErrorOf(error).error, apiVersion)) }
   }
 }

@@ -8,11 +8,19 @@ import { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.ts'
 import type { TransactionalCommitCall } from '../coordinator/group/offset-requests.ts'
 import type { CommitReply } from '../coordinator/group/offsets-of-groups.ts'
 import type { ClientProtocol } from '../coordinator/transaction/leader-transactions.ts'
-import { type CheckedTopic, checkTopics, failedCommit, merged, permitted } from './partitions/offset-partitions.ts'
+import {
+  type CheckedTopic,
+  checkTopics,
+  codesOf,
+  failedCommit,
+  merged,
+  permitted,
+  repeatedCode,
+} from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof TxnOffsetCommit>
 type Response = ResponseInputOf<typeof TxnOffsetCommit>
@@ -32,7 +40,7 @@ const BY_LEADER_FROM = 5
 const IDS_FROM = 6
 
 export function txnOffsetCommit(parts: Parts): ServedApi<typeof TxnOffsetCommit> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof TxnOffsetCommit> = (context, request) => {
     if (!context.authorize('write', 'transactionalId', request.transactionalId)) {
       return rejectWith('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')
     }
@@ -65,20 +73,13 @@ async function commit(
           protocol: protocolOf(context.apiVersion),
         })
     const caller = callerOf(context)
-    const { topics } = await groups.submit<CommitReply>(request.groupId, (machine, ticket, nowMs) =>
+    const reply = await groups.submit<CommitReply>(request.groupId, (machine, ticket, nowMs) =>
       machine.commitInTransaction({ request: { ...request, guard }, caller, ticket }, nowMs),
     )
-    const codes = topics.flatMap(({ partitions }) => partitions.map((partition) => partition.errorCode))
-    return { topics: merged(checked, codes) }
+    return { topics: merged(checked, codesOf(reply)) }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    const code = errorCode(forClient(error.error, context.apiVersion))
-    return {
-      topics: merged(
-        checked,
-        request.topics.flatMap(({ partitions }) => partitions.map(() => code)),
-      ),
-    }
+    const code = errorCode(forClient(protocolErrorOf(error).error, context.apiVersion))
+    return { topics: merged(checked, repeatedCode(request.topics, code)) }
   }
 }
 

@@ -2,6 +2,7 @@
  * CreateAcls (30): creates ACLs. Valid ACLs are created even if others are rejected. Unlike Kafka, Ottla rejects a host or principal that
  * cannot match any client, because an ineffective DENY rule could otherwise go unnoticed.
  */
+
 import {
   ACL_OPERATIONS,
   ACL_PATTERN_TYPES,
@@ -19,25 +20,22 @@ import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { isHostOfClients } from '../security/address-range.ts'
 import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { checkAclRequest, rejectUnknown } from './request/acl-requests.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { errorFields, invalidRequest } from './request/reply-errors.ts'
 
 type Creation = RequestOf<typeof CreateAcls>['creations'][number]
 type Parts = Pick<BrokerParts, 'config' | 'controllerAs'>
 
 export function createAcls(parts: Parts): ServedApi<typeof CreateAcls> {
-  return serve(
-    CreateAcls,
-    (context, { creations }) => {
-      rejectUnknown(creations.map((creation) => ({ ...creation, patternType: creation.resourcePatternType })))
-      checkAclRequest(parts, context, 'alter')
-      return create(parts.controllerAs(context), creations.map(aclOf))
-    },
-    ({ creations }, { code, message }) => ({
-      results: creations.map(() => ({ errorCode: code, errorMessage: message })),
-    }),
-  )
+  const handle: Handler<typeof CreateAcls> = (context, { creations }) => {
+    rejectUnknown(creations.map((creation) => ({ ...creation, patternType: creation.resourcePatternType })))
+    checkAclRequest(parts, context, 'alter')
+    return create(parts.controllerAs(context), creations.map(aclOf))
+  }
+  return serve(CreateAcls, handle, ({ creations }, { code, message }) => ({
+    results: creations.map(() => ({ errorCode: code, errorMessage: message })),
+  }))
 }
 
 async function create(
@@ -62,24 +60,20 @@ function aclOf(creation: Creation): Acl | ProtocolError {
   const patternType = nameOfCode(ACL_PATTERN_TYPES, creation.resourcePatternType)
   const operation = nameOfCode(ACL_OPERATIONS, creation.operation)
   const permission = nameOfCode(ACL_PERMISSIONS, creation.permissionType)
-  if (resourceType === undefined) return invalid(`Invalid resource type ${creation.resourceType}`)
-  if (patternType === undefined) return invalid(`Invalid pattern type ${creation.resourcePatternType}`)
-  if (operation === undefined) return invalid(`Invalid operation ${creation.operation}`)
-  if (permission === undefined) return invalid(`Invalid permission type ${creation.permissionType}`)
+  if (resourceType === undefined) return invalidRequest(`Invalid resource type ${creation.resourceType}`)
+  if (patternType === undefined) return invalidRequest(`Invalid pattern type ${creation.resourcePatternType}`)
+  if (operation === undefined) return invalidRequest(`Invalid operation ${creation.operation}`)
+  if (permission === undefined) return invalidRequest(`Invalid permission type ${creation.permissionType}`)
   if (resourceType === 'cluster' && resourceName !== CLUSTER_RESOURCE_NAME) {
-    return invalid(`The only valid name for the CLUSTER resource is ${CLUSTER_RESOURCE_NAME}`)
+    return invalidRequest(`The only valid name for the CLUSTER resource is ${CLUSTER_RESOURCE_NAME}`)
   }
-  if (resourceName === '') return invalid('Invalid empty resource name')
+  if (resourceName === '') return invalidRequest('Invalid empty resource name')
   if (!isOfClients(principal))
-    return invalid(
+    return invalidRequest(
       `Invalid principal "${principal}": it cannot match any client; expected User:NAME, such as User:alice`,
     )
   if (!isHostOfClients(host)) {
-    return invalid(`Invalid host "${host}": expected an IP address, a range such as 10.0.0.0/8, or * for all`)
+    return invalidRequest(`Invalid host "${host}": expected an IP address, a range such as 10.0.0.0/8, or * for all`)
   }
   return { resourceType, patternType, resourceName, principal, host, operation, permission }
-}
-
-function invalid(message: string): ProtocolError {
-  return new ProtocolError('INVALID_REQUEST', message)
 }

@@ -1,27 +1,25 @@
 /** DeleteAcls (31): deletes the ACLs that match the filters, and returns them. */
+
 import { type Acl, type AclFilter, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DeleteAcls } from '@ottla/protocol/apis/31-delete-acls.ts'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { checkAclRequest, codesOf, filterCodes, filterOf, rejectUnknown } from './request/acl-requests.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { errorFields, invalidRequest } from './request/reply-errors.ts'
 
 type Response = ResponseInputOf<typeof DeleteAcls>
 type Parts = Pick<BrokerParts, 'config' | 'controllerAs'>
 
 export function deleteAcls(parts: Parts): ServedApi<typeof DeleteAcls> {
-  return serve(
-    DeleteAcls,
-    (context, { filters }) => {
-      rejectUnknown(filters.map(filterCodes))
-      checkAclRequest(parts, context, 'alter')
-      return remove(parts.controllerAs(context), filters)
-    },
-    ({ filters }, { code, message }) => ({
-      filterResults: filters.map(() => ({ errorCode: code, errorMessage: message, matchingAcls: [] })),
-    }),
-  )
+  const handle: Handler<typeof DeleteAcls> = (context, { filters }) => {
+    rejectUnknown(filters.map(filterCodes))
+    checkAclRequest(parts, context, 'alter')
+    return remove(parts.controllerAs(context), filters)
+  }
+  return serve(DeleteAcls, handle, ({ filters }, { code, message }) => ({
+    filterResults: filters.map(() => ({ errorCode: code, errorMessage: message, matchingAcls: [] })),
+  }))
 }
 
 async function remove(
@@ -36,15 +34,8 @@ async function remove(
   return {
     filterResults: filters.map((filter) => {
       if (filter !== null) return { ...errorFields(null), matchingAcls: byFilter.get(filter)!.map(deletedAcl) }
-      return {
-        ...errorFields(
-          new ProtocolError(
-            'INVALID_REQUEST',
-            'The ACL filter contains an unknown resource type, pattern type, operation or permission type',
-          ),
-        ),
-        matchingAcls: [],
-      }
+      const message = 'The ACL filter contains an unknown resource type, pattern type, operation or permission type'
+      return { ...errorFields(invalidRequest(message)), matchingAcls: [] }
     }),
   }
 }

@@ -17,10 +17,9 @@ import {
   topicEntries,
 } from './config/config-entries.ts'
 import { type ResourceKind, resourceKind, unauthorized, wrongBroker } from './config/config-resources.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof DescribeConfigs>
 type Response = ResponseInputOf<typeof DescribeConfigs>
@@ -43,28 +42,22 @@ const TYPE_CODE: { readonly [T in ConfigType]: number } = {
 }
 
 export function describeConfigs(parts: Parts): ServedApi<typeof DescribeConfigs> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof DescribeConfigs> = (context, request) => {
     const unknown = request.resources.find(({ resourceType }) => resourceKind(resourceType) === undefined)
     const describe = (documentation: Documentation): Response => ({
       throttleTimeMs: 0,
       results: eachOnce(request.resources).map((resource) =>
         unknown === undefined
           ? describeResource(parts, context, { request, resource, documentation })
-          : failed(resource, invalid(`Unexpected resource type ${unknown.resourceType}`)),
+          : failed(resource, invalidRequest(`Unexpected resource type ${unknown.resourceType}`)),
       ),
     })
     if (!request.includeDocumentation) return describe(() => null)
     const loading = import('@ottla/config/documentation')
     return loading.then((module) => describe(module.documentationOf))
   }
-  return serve(DescribeConfigs, handle, ({ resources }, { code, message }) => ({
-    results: resources.map(({ resourceType, resourceName }) => ({
-      errorCode: code,
-      errorMessage: message,
-      resourceType,
-      resourceName,
-      configs: [],
-    })),
+  return serve(DescribeConfigs, handle, ({ resources }, failure) => ({
+    results: resources.map((resource) => failed(resource, failure)),
   }))
 }
 
@@ -123,16 +116,16 @@ const ENTRIES_OF: {
     return wrongBroker(name, parts.brokerId) ?? brokerEntries(parts.config(), parts.image())
   },
   'broker-logger': (parts, name) => {
-    if (name === '') return invalid('Broker id must not be empty')
+    if (name === '') return invalidRequest('Broker id must not be empty')
     return wrongBroker(name, parts.brokerId) ?? []
   },
   group(parts, name) {
-    if (name === '') return invalid('Group name must not be empty')
+    if (name === '') return invalidRequest('Group name must not be empty')
     return groupEntries(dynamicConfig(parts.image(), 'group', name).values, parts.config())
   },
   link: (parts, name) => linkEntries(dynamicConfig(parts.image(), 'link', name).values),
   'client-metrics': (parts, name) => {
-    if (name === '') return invalid('Client metrics subscription name must not be empty')
+    if (name === '') return invalidRequest('Client metrics subscription name must not be empty')
     return clientMetricsEntries(dynamicConfig(parts.image(), 'client-metrics', name).values)
   },
 }
@@ -157,10 +150,9 @@ function configReply(
   }
 }
 
-function failed({ resourceType, resourceName }: Resource, error: ProtocolError): Result {
-  return { ...errorFields(error), resourceType, resourceName, configs: [] }
-}
-
-function invalid(message: string): ProtocolError {
-  return new ProtocolError('INVALID_REQUEST', message)
+function failed(
+  { resourceType, resourceName }: Resource,
+  { code, message }: Pick<Failure, 'code' | 'message'>,
+): Result {
+  return { errorCode: code, errorMessage: message, resourceType, resourceName, configs: [] }
 }

@@ -3,20 +3,15 @@
  * removed.
  */
 
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { AlterConfigs } from '@ottla/protocol/apis/33-alter-configs.ts'
 import { changeConfigs, failedChanges, SET } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof AlterConfigs>
-type Response = ResponseInputOf<typeof AlterConfigs>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 export function alterConfigs(
   parts: Pick<BrokerParts, 'brokerId' | 'controllerAs' | 'logger'>,
 ): ServedApi<typeof AlterConfigs> {
-  const handle: Handler<Request, Response> = (context, { resources, validateOnly }) => {
+  const handle: Handler<typeof AlterConfigs> = (context, { resources, validateOnly }) => {
     const changes = resources.map(({ resourceType, resourceName, configs }) => ({
       resourceType,
       resourceName,

@@ -5,15 +5,16 @@
  * As in Kafka, the request fails for a replica that this broker does not host yet, but the replica is later created in the requested
  * directory.
  */
+
 import { resolve } from 'node:path'
 import { DiskError } from '@ottla/base/disk'
-import { type ErrorName, errorCode, ProtocolError, type RequestOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, type RequestOf } from '@ottla/protocol'
 import { AlterReplicaLogDirs } from '@ottla/protocol/apis/34-alter-replica-log-dirs.ts'
 import { isMovable } from '../partition/storage/partition-directories.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { findPartition } from './partitions/partition-errors.ts'
+import { findNamedPartition } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'config' | 'partitions' | 'logger'>
 type Request = RequestOf<typeof AlterReplicaLogDirs>
@@ -28,22 +29,17 @@ interface Placement {
 const STARTED_TOGETHER_MAX = 100
 
 export function alterReplicaLogDirs(parts: Parts): ServedApi<typeof AlterReplicaLogDirs> {
-  return serve(
-    AlterReplicaLogDirs,
-    async (context, request) => {
-      if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
-      const placements = placementsOf(request)
-      const errors: ErrorName[] = []
-      for (let at = 0; at < placements.length; at += STARTED_TOGETHER_MAX) {
-        const some = placements.slice(at, at + STARTED_TOGETHER_MAX)
-        errors.push(...(await Promise.all(some.map((placement) => place(parts, placement)))))
-      }
-      return resultsOf(request, (position) => errorCode(errors[position]!))
-    },
-    (request, { code }) => resultsOf(request, () => code),
-  )
+  const handle: Handler<typeof AlterReplicaLogDirs> = async (context, request) => {
+    requireOnCluster(context, 'alter')
+    const placements = placementsOf(request)
+    const errors: ErrorName[] = []
+    for (let at = 0; at < placements.length; at += STARTED_TOGETHER_MAX) {
+      const some = placements.slice(at, at + STARTED_TOGETHER_MAX)
+      errors.push(...(await Promise.all(some.map((placement) => place(parts, placement)))))
+    }
+    return resultsOf(request, (position) => errorCode(errors[position]!))
+  }
+  return serve(AlterReplicaLogDirs, handle, (request, { code }) => resultsOf(request, () => code))
 }
 
 function placementsOf({ dirs }: Request): Placement[] {
@@ -69,8 +65,7 @@ async function place({ image, config, partitions, logger }: Parts, placement: Pl
   const directory = partitions.directories.find((one) => resolve(one.path) === path)
   if (directory === undefined) return 'LOG_DIR_NOT_FOUND'
   if (directory.isOffline || directory.journal?.isRead === false) return 'KAFKA_STORAGE_ERROR'
-  const topic = image().topicsByName.get(topicName)
-  const partition = topic ? findPartition(partitions, topic, index) : 'UNKNOWN_TOPIC_OR_PARTITION'
+  const partition = findNamedPartition({ image, partitions }, topicName, index)
   // Unlike in Kafka, a move can always be cancelled, even if the replica's current directory is cordoned.
   const isThere = typeof partition !== 'string' && partitions.directoryOf(partition) === directory
   if (!isThere && !isMovable(placement)) return 'INVALID_TOPIC_EXCEPTION'

@@ -3,16 +3,16 @@
  * version 5 adds whether a directory accepts new partitions. Partitions that are not on this broker are omitted from the response.
  * A moving replica is also listed in its destination, as a future replica.
  */
+
 import { resolve } from 'node:path'
 import { errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeLogDirs } from '@ottla/protocol/apis/35-describe-log-dirs.ts'
 import type { MoveProgress } from '../partition/maintenance/replica-moves.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { LogDirectory } from '../partition/storage/log-directories.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
 
 type Request = RequestOf<typeof DescribeLogDirs>
 type Response = ResponseInputOf<typeof DescribeLogDirs>
@@ -20,10 +20,8 @@ type DirectoryResult = Response['results'][number]
 type ReplicaResult = DirectoryResult['topics'][number]['partitions'][number]
 
 export function describeLogDirs(parts: Pick<BrokerParts, 'partitions' | 'config'>): ServedApi<typeof DescribeLogDirs> {
-  const handle: Handler<Request, Response> = (context, request) => {
-    if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] }
-    }
+  const handle: Handler<typeof DescribeLogDirs> = (context, request) => {
+    if (!mayOnCluster(context, 'describe')) return { errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED'), results: [] }
     const wanted = wantedPartitions(request)
     const moves = [...parts.partitions.moves.progress()].filter(({ partition }) => wanted(partition))
     const results = parts.partitions.directories.map((directory) => {

@@ -5,7 +5,7 @@
 
 import { ProtocolError } from '@ottla/protocol'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type ServedApi, serve } from './request/handler.ts'
 
 export function saslAuthenticate(): ServedApi<typeof SaslAuthenticate> {
   return serve(

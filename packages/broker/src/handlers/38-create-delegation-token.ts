@@ -4,8 +4,8 @@ import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '
 import { CreateDelegationToken } from '@ottla/protocol/apis/38-create-delegation-token.ts'
 import { tokenHmac } from '../security/sasl/scram-credential-lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 import { checkTokenClient, principalParts, secretKeyOf, timeOfFailure } from './request/token-requests.ts'
 
 type Parts = Pick<BrokerParts, 'config' | 'controllerAs'>
@@ -13,19 +13,19 @@ type Request = RequestOf<typeof CreateDelegationToken>
 type Reply = ResponseInputOf<typeof CreateDelegationToken>
 
 export function createDelegationToken(parts: Parts): ServedApi<typeof CreateDelegationToken> {
-  return serve(
-    CreateDelegationToken,
-    (context, request) => {
-      const { ownerPrincipalType: type, ownerPrincipalName: name } = request
-      const owner = name ? `${type ?? 'User'}:${name}` : context.principal
-      const principals = { ...principalParts(owner), ...requesterOf(context) }
-      return create(parts, { context, request, owner }).catch((error: unknown) => {
-        if (!(error instanceof ProtocolError)) throw error
-        return { ...failed(errorCode(error.error)), ...principals }
-      })
-    },
-    (_, { code }) => ({ ...failed(code), principalType: '', principalName: '' }),
-  )
+  const handle: Handler<typeof CreateDelegationToken> = (context, request) => {
+    const { ownerPrincipalType: type, ownerPrincipalName: name } = request
+    const owner = name ? `${type ?? 'User'}:${name}` : context.principal
+    const principals = { ...principalParts(owner), ...requesterOf(context) }
+    return create(parts, { context, request, owner }).catch((error: unknown) => {
+      return { ...failed(errorCode(protocolErrorOf(error).error)), ...principals }
+    })
+  }
+  return serve(CreateDelegationToken, handle, (_, { code }) => ({
+    ...failed(code),
+    principalType: '',
+    principalName: '',
+  }))
 }
 
 async function create(

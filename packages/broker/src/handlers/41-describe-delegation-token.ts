@@ -2,13 +2,13 @@
  * DescribeDelegationToken (41): returns the tokens that the client owns, may renew, or is authorized to describe. There may be thousands of
  * tokens, so they are scanned in time slices that yield to the event loop.
  */
+
 import { SlicedJobs } from '@ottla/base/time'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
 import type { ResponseInputOf } from '@ottla/protocol'
 import { DescribeDelegationToken } from '@ottla/protocol/apis/41-describe-delegation-token.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { checkTokenClient, principalParts, secretKeyOf, TokenHmacs } from './request/token-requests.ts'
 
 type Row = ResponseInputOf<typeof DescribeDelegationToken>['tokens'][number]
@@ -18,18 +18,15 @@ export function describeDelegationToken(
 ): ServedApi<typeof DescribeDelegationToken> {
   const hmacs = new TokenHmacs()
   const jobs = new SlicedJobs(parts)
-  return serve(
-    DescribeDelegationToken,
-    (context, { owners }) => {
-      checkTokenClient(context, parts.config())
-      const secretKey = secretKeyOf(parts.config())
-      const wanted =
-        owners && new Set(owners.map(({ principalType, principalName }) => `${principalType}:${principalName}`))
-      const rows = visibleRows(parts.image(), context, { wanted, hmacOf: (token) => hmacs.of(token, secretKey) })
-      return jobs.finish(rows).then((tokens) => ({ errorCode: 0, tokens }))
-    },
-    (_, { code }) => ({ errorCode: code, tokens: [] }),
-  )
+  const handle: Handler<typeof DescribeDelegationToken> = (context, { owners }) => {
+    checkTokenClient(context, parts.config())
+    const secretKey = secretKeyOf(parts.config())
+    const wanted =
+      owners && new Set(owners.map(({ principalType, principalName }) => `${principalType}:${principalName}`))
+    const rows = visibleRows(parts.image(), context, { wanted, hmacOf: (token) => hmacs.of(token, secretKey) })
+    return jobs.finish(rows).then((tokens) => ({ errorCode: 0, tokens }))
+  }
+  return serve(DescribeDelegationToken, handle, (_, { code }) => ({ errorCode: code, tokens: [] }))
 }
 
 /** Only tokens that match a principal in `wanted` are returned. If `wanted` is null, all tokens match. */

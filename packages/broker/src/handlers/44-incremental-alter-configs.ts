@@ -3,20 +3,15 @@
  * list settings.
  */
 
-import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { IncrementalAlterConfigs } from '@ottla/protocol/apis/44-incremental-alter-configs.ts'
 import { changeConfigs, failedChanges } from './config/config-changes.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof IncrementalAlterConfigs>
-type Response = ResponseInputOf<typeof IncrementalAlterConfigs>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 export function incrementalAlterConfigs(
   parts: Pick<BrokerParts, 'brokerId' | 'controllerAs' | 'logger'>,
 ): ServedApi<typeof IncrementalAlterConfigs> {
-  const handle: Handler<Request, Response> = (context, { resources, validateOnly }) => {
+  const handle: Handler<typeof IncrementalAlterConfigs> = (context, { resources, validateOnly }) => {
     const changes = resources.map(({ resourceType, resourceName, configs }) => ({
       resourceType,
       resourceName,

@@ -6,11 +6,10 @@
 
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { AlterPartitionReassignments } from '@ottla/protocol/apis/45-alter-partition-reassignments.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { errorFields } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof AlterPartitionReassignments>
 type Response = ResponseInputOf<typeof AlterPartitionReassignments>
@@ -21,44 +20,33 @@ const FACTOR_CHANGE_SINCE = 1
 export function alterPartitionReassignments(
   parts: Pick<BrokerParts, 'controllerAs'>,
 ): ServedApi<typeof AlterPartitionReassignments> {
-  return serve(AlterPartitionReassignments, (context, request) => alter(parts, context, request), failedReply)
-}
-
-async function alter(
-  parts: Pick<BrokerParts, 'controllerAs'>,
-  context: RequestContext,
-  request: Request,
-): Promise<Response> {
-  const { topics, allowReplicationFactorChange } = request
-  const { apiVersion: version } = context
-  const rejected = ({ code, message }: ProtocolError): Response => failedReply(request, { code, message, version })
-  if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-    return rejected(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+  const handle: Handler<typeof AlterPartitionReassignments> = async (context, request) => {
+    const { topics, allowReplicationFactorChange } = request
+    const { apiVersion: version } = context
+    const rejected = ({ code, message }: ProtocolError): Response => failedReply(request, { code, message, version })
+    if (!mayOnCluster(context, 'alter')) return rejected(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+    // As in Kafka, an empty request succeeds without further checks.
+    if (topics.length === 0) return { errorCode: errorCode('NONE'), errorMessage: '', responses: [] }
+    const wanted = topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map(({ partitionIndex: index, replicas }) => ({ topic, index, replicas })),
+    )
+    const command = { allowsFactorChange: allowReplicationFactorChange, partitions: wanted }
+    const outcome = await parts.controllerAs(context, request).alterReassignments(command)
+    if (outcome instanceof ProtocolError) return rejected(outcome)
+    const results = outcome.values()
+    return {
+      ...echoed(request, version),
+      ...errorFields(null),
+      responses: topics.map(({ name, partitions }) => ({
+        name,
+        partitions: partitions.map(({ partitionIndex }) => {
+          const { error } = results.next().value!
+          return { partitionIndex, errorCode: errorCode(error?.name ?? 'NONE'), errorMessage: error?.message ?? null }
+        }),
+      })),
+    }
   }
-  // As in Kafka, an empty request succeeds without further checks.
-  if (topics.length === 0) return { errorCode: errorCode('NONE'), errorMessage: '', responses: [] }
-  const wanted = topics.flatMap(({ name: topic, partitions }) =>
-    partitions.map(({ partitionIndex: index, replicas }) => ({ topic, index, replicas })),
-  )
-  const command = { allowsFactorChange: allowReplicationFactorChange, partitions: wanted }
-  const outcome = await parts.controllerAs(context, request).alterReassignments(command)
-  if (outcome instanceof ProtocolError) return rejected(outcome)
-  const results = outcome.values()
-  return {
-    ...echoed(request, version),
-    ...errorFields(null),
-    responses: topics.map(({ name, partitions }) => ({
-      name,
-      partitions: partitions.map(({ partitionIndex }) => {
-        const { error } = results.next().value!
-        return {
-          partitionIndex,
-          errorCode: errorCode(error?.name ?? 'NONE'),
-          errorMessage: error?.message ?? null,
-        }
-      }),
-    })),
-  }
+  return serve(AlterPartitionReassignments, handle, failedReply)
 }
 
 /** The response if the whole request fails. Each partition also carries the error. */

@@ -5,11 +5,10 @@
 
 import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ListPartitionReassignments } from '@ottla/protocol/apis/46-list-partition-reassignments.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { errorFields } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof ListPartitionReassignments>
 type Response = ResponseInputOf<typeof ListPartitionReassignments>
@@ -17,35 +16,30 @@ type Response = ResponseInputOf<typeof ListPartitionReassignments>
 export function listPartitionReassignments(
   parts: Pick<BrokerParts, 'controllerAs'>,
 ): ServedApi<typeof ListPartitionReassignments> {
-  return serve(ListPartitionReassignments, (context, request) => list(parts, context, request), failedReply)
-}
-
-async function list(
-  { controllerAs }: Pick<BrokerParts, 'controllerAs'>,
-  context: RequestContext,
-  request: Request,
-): Promise<Response> {
-  if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-    return failedReply(request, new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
-  }
-  const requested = request.topics?.flatMap(({ name: topic, partitionIndexes }) =>
-    partitionIndexes.map((index) => ({ topic, index })),
-  )
-  const outcome = await controllerAs(context, request).listReassignments(requested ?? null)
-  if (outcome instanceof ProtocolError) return failedReply(request, outcome)
-  const byTopic = Map.groupBy(outcome, ({ topic }) => topic)
-  return {
-    ...errorFields(null),
-    topics: [...byTopic].map(([name, partitions]) => ({
-      name,
-      partitions: partitions.map(({ index, replicas, adding, removing }) => ({
-        partitionIndex: index,
-        replicas,
-        addingReplicas: adding,
-        removingReplicas: removing,
+  const handle: Handler<typeof ListPartitionReassignments> = async (context, request) => {
+    if (!mayOnCluster(context, 'describe')) {
+      return failedReply(request, new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+    }
+    const requested = request.topics?.flatMap(({ name: topic, partitionIndexes }) =>
+      partitionIndexes.map((index) => ({ topic, index })),
+    )
+    const outcome = await parts.controllerAs(context, request).listReassignments(requested ?? null)
+    if (outcome instanceof ProtocolError) return failedReply(request, outcome)
+    const byTopic = Map.groupBy(outcome, ({ topic }) => topic)
+    return {
+      ...errorFields(null),
+      topics: [...byTopic].map(([name, partitions]) => ({
+        name,
+        partitions: partitions.map(({ index, replicas, adding, removing }) => ({
+          partitionIndex: index,
+          replicas,
+          addingReplicas: adding,
+          removingReplicas: removing,
+        })),
       })),
-    })),
+    }
   }
+  return serve(ListPartitionReassignments, handle, failedReply)
 }
 
 /** As in Kafka, an error response contains the requested partitions, without replicas. */

@@ -6,10 +6,10 @@
 import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { OffsetDelete } from '@ottla/protocol/apis/47-offset-delete.ts'
 import type { DeleteReply } from '../coordinator/group/offset-requests.ts'
-import { type CheckedTopic, checkTopics, merged, permitted } from './partitions/offset-partitions.ts'
+import { type CheckedTopic, checkTopics, codesOf, merged, permitted } from './partitions/offset-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { rejectWith } from './request/group-requests.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 type Request = RequestOf<typeof OffsetDelete>
 type Response = ResponseInputOf<typeof OffsetDelete>
@@ -17,15 +17,12 @@ type Response = ResponseInputOf<typeof OffsetDelete>
 const NONE = errorCode('NONE')
 
 export function offsetDelete(parts: Pick<BrokerParts, 'groups' | 'image'>): ServedApi<typeof OffsetDelete> {
-  return serve(
-    OffsetDelete,
-    (context, request) => {
-      if (!context.authorize('delete', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
-      const checked = checkTopics({ image: parts.image(), context, byId: false }, request.topics)
-      return remove(parts, { ...request, topics: permitted(checked) }, checked)
-    },
-    (_, { code }) => ({ errorCode: code, topics: [] }),
-  )
+  const handle: Handler<typeof OffsetDelete> = (context, request) => {
+    if (!context.authorize('delete', 'group', request.groupId)) return rejectWith('GROUP_AUTHORIZATION_FAILED')
+    const checked = checkTopics({ image: parts.image(), context, byId: false }, request.topics)
+    return remove(parts, { ...request, topics: permitted(checked) }, checked)
+  }
+  return serve(OffsetDelete, handle, (_, { code }) => ({ errorCode: code, topics: [] }))
 }
 
 /** Deletes the offsets. If there is a group-level error, the response contains no partitions. */
@@ -39,6 +36,5 @@ async function remove(
     machine.deleteOffsets(request, ticket),
   )
   if (reply.errorCode !== NONE) return { errorCode: reply.errorCode, topics: [] }
-  const codes = reply.topics.flatMap(({ partitions }) => partitions.map((partition) => partition.errorCode))
-  return { errorCode: NONE, topics: merged(checked, codes) }
+  return { errorCode: NONE, topics: merged(checked, codesOf(reply)) }
 }

@@ -9,9 +9,10 @@ import {
   type RequestOf,
 } from '@ottla/protocol'
 import { DescribeClientQuotas } from '@ottla/protocol/apis/48-describe-client-quotas.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
+import { invalidRequest } from './request/reply-errors.ts'
 
 type Component = RequestOf<typeof DescribeClientQuotas>['components'][number]
 
@@ -29,41 +30,42 @@ const VALUE_ORDER: readonly QuotaName[] = [
 const [EXACT, DEFAULT, SPECIFIED] = [0, 1, 2]
 
 export function describeClientQuotas({ image }: Pick<BrokerParts, 'image'>): ServedApi<typeof DescribeClientQuotas> {
-  return serve(
-    DescribeClientQuotas,
-    (context, { components, strict }) => {
-      if (!context.authorize('describeConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
-      check(components)
-      const found = image()
-        .quotas.values()
-        .filter(({ entity }) => matches(components, entity, strict))
-      const entries = found.map(({ entity, values }) => ({
-        entity: typesOf(entity).map((type) => ({ entityType: type, entityName: entity[type] ?? null })),
-        values: VALUE_ORDER.filter((key) => values.has(key)).map((key) => ({ key, value: values.get(key)! })),
-      }))
-      return { errorCode: 0, errorMessage: '', entries: [...entries] }
-    },
-    (_, { code, message }) => ({ errorCode: code, errorMessage: message, entries: null }),
-  )
+  const handle: Handler<typeof DescribeClientQuotas> = (context, { components, strict }) => {
+    requireOnCluster(context, 'describeConfigs')
+    check(components)
+    const found = image()
+      .quotas.values()
+      .filter(({ entity }) => matches(components, entity, strict))
+    const entries = found.map(({ entity, values }) => ({
+      entity: typesOf(entity).map((type) => ({ entityType: type, entityName: entity[type] ?? null })),
+      values: VALUE_ORDER.filter((key) => values.has(key)).map((key) => ({ key, value: values.get(key)! })),
+    }))
+    return { errorCode: 0, errorMessage: '', entries: [...entries] }
+  }
+  return serve(DescribeClientQuotas, handle, (_, { code, message }) => ({
+    errorCode: code,
+    errorMessage: message,
+    entries: null,
+  }))
 }
 
 function check(components: readonly Component[]): void {
   const types = components.map(({ entityType }) => entityType)
-  if (types.includes('')) throw invalid('Unexpected empty filter component entity type')
+  if (types.includes('')) throw invalidRequest('Unexpected empty filter component entity type')
   for (const { entityType, matchType, match } of components) {
     if (!(QUOTA_ENTITY_TYPES as readonly string[]).includes(entityType)) {
       throw new ProtocolError('UNSUPPORTED_VERSION', `Custom entity type ${entityType} not supported`)
     }
     if (types.indexOf(entityType) !== types.lastIndexOf(entityType)) {
-      throw invalid(`Duplicate filter component entity type ${entityType}`)
+      throw invalidRequest(`Duplicate filter component entity type ${entityType}`)
     }
     const isValid = matchType === EXACT ? match !== null : [DEFAULT, SPECIFIED].includes(matchType) && match === null
-    if (!isValid) throw invalid(`The match value for ${entityType} is not valid for match type ${matchType}`)
+    if (!isValid) throw invalidRequest(`The match value for ${entityType} is not valid for match type ${matchType}`)
   }
   if (types.includes('ip') && types.length > 1) {
-    throw invalid('Invalid entity filter component combination, IP filter component should not be used with others')
+    throw invalidRequest(
+      'Invalid entity filter component combination, IP filter component should not be used with others',
+    )
   }
 }
 
@@ -77,8 +79,4 @@ function matches(components: readonly Component[], entity: QuotaEntity, strict: 
 
 function typesOf(entity: QuotaEntity): QuotaEntityType[] {
   return ENTITY_ORDER.filter((type) => entity[type] !== undefined)
-}
-
-function invalid(message: string): ProtocolError {
-  return new ProtocolError('INVALID_REQUEST', message)
 }

@@ -2,38 +2,33 @@
  * AlterClientQuotas (49): changes the quotas of users, client ids and IP addresses. Valid entries are applied even if others are rejected.
  */
 
-import { ProtocolError } from '@ottla/protocol'
+import type { ProtocolError } from '@ottla/protocol'
 import { AlterClientQuotas } from '@ottla/protocol/apis/49-alter-client-quotas.ts'
 import type { AlterQuotas, ControllerClient } from '../cluster/commands/controller-client.ts'
 import { isAddress } from '../security/address-range.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
+import { errorFields, invalidRequest } from './request/reply-errors.ts'
 
 type Parts = Pick<BrokerParts, 'controllerAs' | 'addressOf'>
 
 export function alterClientQuotas(parts: Parts): ServedApi<typeof AlterClientQuotas> {
-  return serve(
-    AlterClientQuotas,
-    (context, { entries, validateOnly }) => {
-      if (!context.authorize('alterConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
-      const alterations = entries.map(({ entity, ops }) => ({
-        entity: entity.map(({ entityType, entityName }) => ({ type: entityType, name: entityName })),
-        changes: ops.map(({ key, value, remove }) => ({ name: key, value: remove ? null : finite(value) })),
-      }))
-      return alter({ ...parts, controller: parts.controllerAs(context) }, alterations, { validateOnly }).then(
-        (outcomes) => ({
-          entries: entries.map(({ entity }, i) => ({ entity, ...errorFields(outcomes[i]) })),
-        }),
-      )
-    },
-    ({ entries }, { code, message }) => ({
-      entries: entries.map(({ entity }) => ({ entity, errorCode: code, errorMessage: message })),
-    }),
-  )
+  const handle: Handler<typeof AlterClientQuotas> = (context, { entries, validateOnly }) => {
+    requireOnCluster(context, 'alterConfigs')
+    const alterations = entries.map(({ entity, ops }) => ({
+      entity: entity.map(({ entityType, entityName }) => ({ type: entityType, name: entityName })),
+      changes: ops.map(({ key, value, remove }) => ({ name: key, value: remove ? null : finite(value) })),
+    }))
+    return alter({ ...parts, controller: parts.controllerAs(context) }, alterations, { validateOnly }).then(
+      (outcomes) => ({
+        entries: entries.map(({ entity }, i) => ({ entity, ...errorFields(outcomes[i]) })),
+      }),
+    )
+  }
+  return serve(AlterClientQuotas, handle, ({ entries }, { code, message }) => ({
+    entries: entries.map(({ entity }) => ({ entity, errorCode: code, errorMessage: message })),
+  }))
 }
 
 /** Alters the quotas. Host names are resolved on this broker, because the controller's decision logic cannot do I/O. */
@@ -58,7 +53,7 @@ async function hostProblem(
     () => true,
     () => false,
   )
-  return isKnown ? null : new ProtocolError('INVALID_REQUEST', `${name} is not a valid IP or resolvable host.`)
+  return isKnown ? null : invalidRequest(`${name} is not a valid IP or resolvable host.`)
 }
 
 /**

@@ -3,40 +3,35 @@
  */
 
 import type { ScramUser } from '@ottla/metadata'
-import { errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
 import { SCRAM_CODES } from '@ottla/protocol/sasl'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { duplicates } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
+import { duplicates } from './request/reply-errors.ts'
 
 type Result = ResponseInputOf<typeof DescribeUserScramCredentials>['results'][number]
 
 export function describeUserScramCredentials(
   parts: Pick<BrokerParts, 'image'>,
 ): ServedApi<typeof DescribeUserScramCredentials> {
-  return serve(
-    DescribeUserScramCredentials,
-    (context, { users }) => {
-      if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
-      const known = Map.groupBy(parts.image().scramUsers.values(), ({ user }) => user)
-      const requested = (users ?? []).map(({ name }) => name)
-      const twice = duplicates(requested, (name) => name)
-      const names = requested.length === 0 ? [...known.keys()] : [...new Set(requested)]
-      const results = names.map((user) => resultOf(user, twice.has(user) ? 'twice' : known.get(user)))
-      // As in DescribeConfigs, Kafka sends an empty error message on success.
-      return { errorCode: 0, errorMessage: '', results }
-    },
-    ({ users }, { code, message }) => ({
-      errorCode: code,
-      errorMessage: message,
-      // Like Kafka, repeat the error once per requested user, but without the user names.
-      results: (users ?? []).map(() => ({ user: '', errorCode: code, errorMessage: null, credentialInfos: [] })),
-    }),
-  )
+  const handle: Handler<typeof DescribeUserScramCredentials> = (context, { users }) => {
+    requireOnCluster(context, 'describe')
+    const known = Map.groupBy(parts.image().scramUsers.values(), ({ user }) => user)
+    const requested = (users ?? []).map(({ name }) => name)
+    const twice = duplicates(requested, (name) => name)
+    const names = requested.length === 0 ? [...known.keys()] : [...new Set(requested)]
+    const results = names.map((user) => resultOf(user, twice.has(user) ? 'twice' : known.get(user)))
+    // As in DescribeConfigs, Kafka sends an empty error message on success.
+    return { errorCode: 0, errorMessage: '', results }
+  }
+  return serve(DescribeUserScramCredentials, handle, ({ users }, { code, message }) => ({
+    errorCode: code,
+    errorMessage: message,
+    // Like Kafka, repeat the error once per requested user, but without the user names.
+    results: (users ?? []).map(() => ({ user: '', errorCode: code, errorMessage: null, credentialInfos: [] })),
+  }))
 }
 
 function resultOf(user: string, found: readonly ScramUser[] | 'twice' | undefined): Result {

@@ -8,34 +8,28 @@ import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/prot
 import { AlterUserScramCredentials } from '@ottla/protocol/apis/51-alter-user-scram-credentials.ts'
 import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN, scramOfCode } from '@ottla/protocol/sasl'
 import type { ScramChange } from '../cluster/commands/controller-client.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { scramUser } from '../security/sasl/scram-users.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
+import { errorFields } from './request/reply-errors.ts'
 
 type Parts = Pick<BrokerParts, 'controllerAs' | 'image'>
 type Request = RequestOf<typeof AlterUserScramCredentials>
 type Entry = Request['deletions'][number] & Partial<Request['upsertions'][number]>
 
 export function alterUserScramCredentials(parts: Parts): ServedApi<typeof AlterUserScramCredentials> {
-  return serve(
-    AlterUserScramCredentials,
-    (context, { deletions, upsertions }) => {
-      if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
-      return alter(parts, context, [...deletions, ...upsertions])
-    },
-    ({ deletions, upsertions }, { code, message }) => ({
-      results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) => ({
-        user,
-        errorCode: code,
-        errorMessage: message,
-      })),
-    }),
-  )
+  const handle: Handler<typeof AlterUserScramCredentials> = (context, { deletions, upsertions }) => {
+    requireOnCluster(context, 'alter')
+    return alter(parts, context, [...deletions, ...upsertions])
+  }
+  return serve(AlterUserScramCredentials, handle, ({ deletions, upsertions }, { code, message }) => ({
+    results: [...new Set([...deletions, ...upsertions].map(({ name }) => name))].map((user) => ({
+      user,
+      errorCode: code,
+      errorMessage: message,
+    })),
+  }))
 }
 
 /** Returns one result per user. */

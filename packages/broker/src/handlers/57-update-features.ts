@@ -4,17 +4,13 @@
  * Kafka's controller ignores `allowDowngrade` in version 0.
  */
 
-import { errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { errorCode, ProtocolError } from '@ottla/protocol'
 import { UpdateFeatures } from '@ottla/protocol/apis/57-update-features.ts'
 import type { FeatureUpdate } from '../cluster/commands/controller-client.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
-import { errorFields } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof UpdateFeatures>
-type Response = ResponseInputOf<typeof UpdateFeatures>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { mayOnCluster } from './request/permissions.ts'
+import { errorFields } from './request/reply-errors.ts'
 
 const DIRECTIONS: readonly FeatureUpdate['direction'][] = ['unknown', 'upgrade', 'safe downgrade', 'unsafe downgrade']
 const NAMES_FEATURES_UNTIL = 1
@@ -22,28 +18,17 @@ const NAMES_FEATURES_UNTIL = 1
 const DONE = { errorCode: errorCode('NONE'), errorMessage: 'NONE' }
 
 export function updateFeatures(parts: Pick<BrokerParts, 'controllerAs'>): ServedApi<typeof UpdateFeatures> {
-  return serve(
-    UpdateFeatures,
-    (context, request) => update(parts, context, request),
-    (_, { code, message }) => ({ errorCode: code, errorMessage: message }),
-  )
-}
-
-async function update(
-  parts: Pick<BrokerParts, 'controllerAs'>,
-  context: RequestContext,
-  { featureUpdates, validateOnly, timeoutMs }: Request,
-): Promise<Response> {
-  if (!context.authorize('alter', 'cluster', CLUSTER_RESOURCE_NAME)) {
-    return errorFields(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+  const handle: Handler<typeof UpdateFeatures> = async (context, { featureUpdates, validateOnly, timeoutMs }) => {
+    if (!mayOnCluster(context, 'alter')) return errorFields(new ProtocolError('CLUSTER_AUTHORIZATION_FAILED'))
+    const updates = featureUpdates.map(({ feature, maxVersionLevel, upgradeType }) => ({
+      name: feature,
+      level: maxVersionLevel,
+      direction: DIRECTIONS[upgradeType] ?? 'unknown',
+    }))
+    const outcome = await parts.controllerAs(context, { timeoutMs }).updateFeatures(updates, { validateOnly })
+    const isDone = !(outcome instanceof ProtocolError)
+    const named = isDone && context.apiVersion <= NAMES_FEATURES_UNTIL ? featureUpdates : []
+    return { ...errorFields(outcome), results: named.map(({ feature }) => ({ feature, ...DONE })) }
   }
-  const updates = featureUpdates.map(({ feature, maxVersionLevel, upgradeType }) => ({
-    name: feature,
-    level: maxVersionLevel,
-    direction: DIRECTIONS[upgradeType] ?? 'unknown',
-  }))
-  const outcome = await parts.controllerAs(context, { timeoutMs }).updateFeatures(updates, { validateOnly })
-  const isDone = !(outcome instanceof ProtocolError)
-  const named = isDone && context.apiVersion <= NAMES_FEATURES_UNTIL ? featureUpdates : []
-  return { ...errorFields(outcome), results: named.map(({ feature }) => ({ feature, ...DONE })) }
+  return serve(UpdateFeatures, handle, (_, { code, message }) => ({ errorCode: code, errorMessage: message }))
 }

@@ -14,7 +14,7 @@
  */
 
 import { controlsAccess, isInternalTopic, type MetadataImage } from '@ottla/metadata'
-import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, ProtocolError, type ResponseInputOf } from '@ottla/protocol'
 import { Envelope } from '@ottla/protocol/apis/58-envelope.ts'
 import { type ControllerClient, notController } from '../cluster/commands/controller-client.ts'
 import {
@@ -27,19 +27,19 @@ import {
   type Result,
 } from '../cluster/commands/forwarded-call.ts'
 import { authenticatedBrokerId } from '../cluster/commands/introduction.ts'
-import { type AclOperation, CLUSTER_RESOURCE_NAME, operationBit } from '../security/authorizer.ts'
+import { type AclOperation, operationBit } from '../security/authorizer.ts'
 import { unauthorized } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-authorization.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayCreateTopic, mayOnCluster } from './request/permissions.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
   createTopics: (access, topic) => rejectionUnless(mayCreateTopic(access, topic), 'TOPIC_AUTHORIZATION_FAILED'),
   deleteTopics: (access, id) => {
     const name = access.image.topicsById.get(id)?.name
     // Let an unknown topic pass authorization, so that the controller reports that the topic does not exist.
-    const isAllowed = name === undefined || onCluster(access, 'delete') || access.authorize('delete', 'topic', name)
+    const isAllowed = name === undefined || mayOnCluster(access, 'delete') || access.authorize('delete', 'topic', name)
     return rejectionUnless(isAllowed, 'TOPIC_AUTHORIZATION_FAILED')
   },
   createPartitions: (access, { name }) =>
@@ -66,16 +66,15 @@ const CHECKS: { readonly [Method in ControllerMethod]: Check<Method> } = {
   reportFailedLogs: clusterCheck('clusterAction'),
 }
 
-type Request = RequestOf<typeof Envelope>
 type Response = ResponseInputOf<typeof Envelope>
 type Parts = Pick<BrokerParts, 'config' | 'localController' | 'image' | 'brokerId' | 'authorizer'>
 type Authorize = Access['authorize']
 
 export function envelope(parts: Parts): ServedApi<typeof Envelope> {
-  const handle: Handler<Request, Response> = (context, { requestData, requestPrincipal }) => {
+  const handle: Handler<typeof Envelope> = (context, { requestData, requestPrincipal }) => {
     if (requestPrincipal !== null) return introduced(parts, context, requestPrincipal)
     const isBrokers = context.listener === parts.config().interBrokerListenerName
-    if (!isBrokers || !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
+    if (!isBrokers || !mayOnCluster(context, 'clusterAction')) {
       return { responseData: null, errorCode: errorCode('CLUSTER_AUTHORIZATION_FAILED') }
     }
     const call = decodeCall(requestData)
@@ -95,8 +94,7 @@ async function replyTo(call: ForwardedCall, outcome: Promise<Result>): Promise<R
   try {
     return { responseData: encodeResult(call.method, await outcome), errorCode: 0 }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return { responseData: encodeResult(call.method, failAll(call, error)), errorCode: 0 }
+    return { responseData: encodeResult(call.method, failAll(call, protocolErrorOf(error))), errorCode: 0 }
   }
 }
 
@@ -143,11 +141,7 @@ function rejectionOf(method: ControllerMethod, command: unknown, access: Access)
 }
 
 function clusterCheck(operation: AclOperation): (access: Access) => ProtocolError | null {
-  return (access) => rejectionUnless(onCluster(access, operation), 'CLUSTER_AUTHORIZATION_FAILED')
-}
-
-function onCluster({ authorize }: Access, operation: AclOperation): boolean {
-  return authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)
+  return (access) => rejectionUnless(mayOnCluster(access, operation), 'CLUSTER_AUTHORIZATION_FAILED')
 }
 
 function rejectionUnless(isAllowed: boolean, error: ErrorName): ProtocolError | null {

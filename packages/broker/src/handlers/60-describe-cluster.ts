@@ -5,23 +5,19 @@
  */
 
 import { endpointOf } from '@ottla/metadata'
-import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { ProtocolError } from '@ottla/protocol'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { controllerFor, isOnline } from './partitions/topic-partitions.ts'
-import { authorizedOperations, errorFields, OPERATIONS_OMITTED } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof DescribeCluster>
-type Response = ResponseInputOf<typeof DescribeCluster>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { clusterOperations } from './request/permissions.ts'
+import { errorFields } from './request/reply-errors.ts'
 
 const ENDPOINT_BROKERS = 1
 const ENDPOINT_CONTROLLERS = 2
 
 export function describeCluster(parts: Pick<BrokerParts, 'brokerId' | 'image'>): ServedApi<typeof DescribeCluster> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof DescribeCluster> = (context, request) => {
     const problem = endpointProblem(request.endpointType)
     if (problem !== null) return { ...errorFields(problem), clusterId: '', brokers: [] }
     const image = parts.image()
@@ -58,10 +54,4 @@ function endpointProblem(endpointType: number): ProtocolError | null {
     'MISMATCHED_ENDPOINT_TYPE',
     'The request was sent to a broker endpoint, but a controller endpoint was expected.',
   )
-}
-
-function clusterOperations(context: RequestContext, request: Request): number {
-  if (!request.includeClusterAuthorizedOperations) return OPERATIONS_OMITTED
-  if (!context.authorize('describe', 'cluster', CLUSTER_RESOURCE_NAME)) return 0
-  return authorizedOperations(context, 'cluster', CLUSTER_RESOURCE_NAME)
 }

@@ -7,10 +7,9 @@ import { topicNameProblem } from '@ottla/metadata'
 import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol'
 import { DescribeProducers } from '@ottla/protocol/apis/61-describe-producers.ts'
 import type { DescribedProducer } from '@ottla/storage'
-import { findPartition, readError } from './partitions/partition-errors.ts'
+import { findNamedPartition, readError } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type RequestContext, type ServedApi, serve } from './request/handler.ts'
 
 type Parts = Pick<BrokerParts, 'image' | 'partitions'>
 
@@ -43,9 +42,7 @@ function producersOf(
 ): DescribedProducer[] | ErrorName {
   if (topicNameProblem(name) !== null) return 'INVALID_TOPIC_EXCEPTION'
   if (!context.authorize('read', 'topic', name)) return 'TOPIC_AUTHORIZATION_FAILED'
-  const topic = parts.image().topicsByName.get(name)
-  if (topic === undefined) return 'UNKNOWN_TOPIC_OR_PARTITION'
-  const partition = findPartition(parts.partitions, topic, partitionIndex)
+  const partition = findNamedPartition(parts, name, partitionIndex)
   if (typeof partition === 'string') return partition
   if (partition.isOffline) return 'KAFKA_STORAGE_ERROR'
   // This replica is truncating its log. Its producer state will be available shortly.

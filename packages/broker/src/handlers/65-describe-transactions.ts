@@ -1,10 +1,10 @@
 /** DescribeTransactions (65): returns the state of transactional ids that this broker coordinates (KIP-664). */
 
-import { type ErrorName, errorCode, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeTransactions } from '@ottla/protocol/apis/65-describe-transactions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof DescribeTransactions>
 type Response = ResponseInputOf<typeof DescribeTransactions>
@@ -12,7 +12,7 @@ type Described = Response['transactionStates'][number]
 type Parts = Pick<BrokerParts, 'transactions'>
 
 export function describeTransactions(parts: Parts): ServedApi<typeof DescribeTransactions> {
-  const handle: Handler<Request, Response> = (context, { transactionalIds }) => {
+  const handle: Handler<typeof DescribeTransactions> = (context, { transactionalIds }) => {
     const described = transactionalIds.map((transactionalId) => describe(parts, context, transactionalId))
     return Promise.all(described).then((transactionStates) => ({ transactionStates }))
   }
@@ -41,8 +41,7 @@ async function describe({ transactions }: Parts, context: RequestContext, transa
       ),
     }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return failed(transactionalId, error.error)
+    return failed(transactionalId, protocolErrorOf(error).error)
   }
 }
 

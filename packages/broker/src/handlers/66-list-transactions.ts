@@ -3,14 +3,15 @@
  * (KIP-664). There may be thousands of ids, and matching a client-supplied pattern may take milliseconds, so the ids are scanned in time
  * slices that yield to the event loop.
  */
+
 import { SlicedJobs } from '@ottla/base/time'
 import { clientPattern } from '@ottla/config'
-import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import type { RequestOf, ResponseInputOf } from '@ottla/protocol'
 import { ListTransactions } from '@ottla/protocol/apis/66-list-transactions.ts'
 import { TRANSACTION_STATES, type Transaction } from '../coordinator/transaction/transaction.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type Failure, type ServedApi, serve } from './request/served-api.ts'
+import { type Failure, type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { protocolErrorOf } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof ListTransactions>
 type Response = ResponseInputOf<typeof ListTransactions>
@@ -21,25 +22,18 @@ const STATES: readonly string[] = [...TRANSACTION_STATES, 'Dead', 'PrepareEpochF
 
 export function listTransactions(parts: Parts): ServedApi<typeof ListTransactions> {
   const jobs = new SlicedJobs(parts)
-  const handle: Handler<Request, Response> = (context, request) => list({ ...parts, jobs }, context, request)
-  return serve(ListTransactions, handle, failedReply)
-}
-
-async function list(
-  parts: Parts & { readonly jobs: SlicedJobs },
-  context: RequestContext,
-  request: Request,
-): Promise<Response> {
-  const unknownStateFilters = request.stateFilters.filter((state) => !STATES.includes(state))
-  try {
-    const fits = filterOf(request, parts.clock.wallMs())
-    const transactions = await parts.transactions.list()
-    const shown = await parts.jobs.finish(matchingTransactions(transactions, context, fits))
-    return { errorCode: 0, unknownStateFilters, transactionStates: shown.map(row) }
-  } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return { errorCode: error.code, unknownStateFilters: [], transactionStates: [] }
+  const handle: Handler<typeof ListTransactions> = async (context, request) => {
+    const unknownStateFilters = request.stateFilters.filter((state) => !STATES.includes(state))
+    try {
+      const fits = filterOf(request, parts.clock.wallMs())
+      const transactions = await parts.transactions.list()
+      const shown = await jobs.finish(matchingTransactions(transactions, context, fits))
+      return { errorCode: 0, unknownStateFilters, transactionStates: shown.map(row) }
+    } catch (error) {
+      return failedReply(request, protocolErrorOf(error))
+    }
   }
+  return serve(ListTransactions, handle, failedReply)
 }
 
 function* matchingTransactions(
@@ -75,6 +69,6 @@ function row({ transactionalId, producerId, state }: Transaction) {
   return { transactionalId, producerId, transactionState: state }
 }
 
-function failedReply(_request: Request, { code }: Failure): Response {
+function failedReply(_request: Request, { code }: Pick<Failure, 'code'>): Response {
   return { errorCode: code, unknownStateFilters: [], transactionStates: [] }
 }

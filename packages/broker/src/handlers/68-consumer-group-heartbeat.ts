@@ -7,9 +7,9 @@ import {
   LEAVE_GROUP_STATIC_MEMBER_EPOCH,
 } from '../coordinator/group/consumer/consumer-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof ConsumerGroupHeartbeat>
 
@@ -17,16 +17,17 @@ type Request = RequestOf<typeof ConsumerGroupHeartbeat>
 const OWN_MEMBER_ID_VERSION = 1
 
 export function consumerGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ConsumerGroupHeartbeat> {
+  const handle: Handler<typeof ConsumerGroupHeartbeat> = (context, request) => {
+    const error = rejection(parts, context, request)
+    if (error !== null) return rejectWith(error)
+    const caller = callerOf(context)
+    return parts.groups.submit(request.groupId, (machine, ticket, nowMs) =>
+      machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
+    )
+  }
   return serve(
     ConsumerGroupHeartbeat,
-    (context, request) => {
-      const error = rejection(parts, context, request)
-      if (error !== null) return rejectWith(error)
-      const caller = callerOf(context)
-      return parts.groups.submit(request.groupId, (machine, ticket, nowMs) =>
-        machine.consumerHeartbeat({ request, caller, ticket }, nowMs),
-      )
-    },
+    handle,
     // Builds the error response, for errors from both this handler and the group.
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,
@@ -54,7 +55,7 @@ export function heartbeatProblem(
   { apiVersion, assignors }: { readonly apiVersion: number; readonly assignors: readonly string[] },
 ): ProtocolError | null {
   const message = blankField(request, apiVersion) ?? invalidRequestReason(request)
-  if (message !== null) return new ProtocolError('INVALID_REQUEST', message)
+  if (message !== null) return invalidRequest(message)
   const { serverAssignor } = request
   if (serverAssignor === null || assignors.includes(serverAssignor)) return null
   const supported = `Supported assignors: ${assignors.join(', ')}.`

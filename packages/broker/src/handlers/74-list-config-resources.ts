@@ -4,26 +4,20 @@
  */
 
 import { configuredNames, type MetadataImage } from '@ottla/metadata'
-import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { ProtocolError } from '@ottla/protocol'
 import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resources.ts'
-import { CLUSTER_RESOURCE_NAME } from '../security/authorizer.ts'
 import { CONFIG_RESOURCE_TYPES, type ResourceKind, resourceKind } from './config/config-resources.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
-
-type Request = RequestOf<typeof ListConfigResources>
-type Response = ResponseInputOf<typeof ListConfigResources>
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
+import { requireOnCluster } from './request/permissions.ts'
 
 const CLIENT_METRICS_TYPE = 16
 /** The first version in which a request lists resource types; an empty list means all. */
 const TYPES_FROM = 1
 
 export function listConfigResources(parts: Pick<BrokerParts, 'image'>): ServedApi<typeof ListConfigResources> {
-  const handle: Handler<Request, Response> = (context, { resourceTypes }) => {
-    if (!context.authorize('describeConfigs', 'cluster', CLUSTER_RESOURCE_NAME)) {
-      throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-    }
+  const handle: Handler<typeof ListConfigResources> = (context, { resourceTypes }) => {
+    requireOnCluster(context, 'describeConfigs')
     const image = parts.image()
     const configResources = wantedTypes(context.apiVersion, resourceTypes).flatMap((resourceType) =>
       namesOf(kindOf(resourceType), image).map((resourceName) => ({ resourceName, resourceType })),

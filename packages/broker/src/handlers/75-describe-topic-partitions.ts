@@ -8,10 +8,9 @@ import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from 
 import { DescribeTopicPartitions } from '@ottla/protocol/apis/75-describe-topic-partitions.ts'
 import type { Partitions } from '../partition/partitions.ts'
 import { leaderState, localPartitionView, offlineReplicas, type SeenPartition } from './partitions/topic-partitions.ts'
-import { authorizedOperations } from './request/admin-replies.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Handler, RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { authorizedOperations } from './request/permissions.ts'
 
 type Request = RequestOf<typeof DescribeTopicPartitions>
 type Response = ResponseInputOf<typeof DescribeTopicPartitions>
@@ -23,7 +22,7 @@ type Parts = Pick<BrokerParts, 'brokerId' | 'config' | 'image'> & {
 }
 
 export function describeTopicPartitions(parts: Parts): ServedApi<typeof DescribeTopicPartitions> {
-  const handle: Handler<Request, Response> = (context, request) => {
+  const handle: Handler<typeof DescribeTopicPartitions> = (context, request) => {
     const image = parts.image()
     const names = wantedNames(image, request)
     if (isInvalid(request, names)) {

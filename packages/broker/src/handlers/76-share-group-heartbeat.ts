@@ -1,12 +1,12 @@
 /** ShareGroupHeartbeat (76): joins a share group, renews a member's session, or leaves the group (KIP-932). */
 
-import { type ErrorName, ProtocolError, type RequestOf } from '@ottla/protocol'
+import type { ErrorName, ProtocolError, RequestOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import { LEAVE_GROUP_MEMBER_EPOCH } from '../coordinator/group/share/share-member.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { invalidRequest } from './request/reply-errors.ts'
 
 type Request = RequestOf<typeof ShareGroupHeartbeat>
 
@@ -14,16 +14,17 @@ type Request = RequestOf<typeof ShareGroupHeartbeat>
 const MEMBER_ID_LENGTH_MAX = 36
 
 export function shareGroupHeartbeat(parts: Pick<BrokerParts, 'groups'>): ServedApi<typeof ShareGroupHeartbeat> {
+  const handle: Handler<typeof ShareGroupHeartbeat> = (context, request) => {
+    const error = rejection(parts, context, request)
+    if (error !== null) return rejectWith(error)
+    const caller = callerOf(context)
+    return parts.groups.submit(request.groupId, (machine, ticket) =>
+      machine.shareHeartbeat({ request, caller, ticket }),
+    )
+  }
   return serve(
     ShareGroupHeartbeat,
-    (context, request) => {
-      const error = rejection(parts, context, request)
-      if (error !== null) return rejectWith(error)
-      const caller = callerOf(context)
-      return parts.groups.submit(request.groupId, (machine, ticket) =>
-        machine.shareHeartbeat({ request, caller, ticket }),
-      )
-    },
+    handle,
     (_, { code, message }) => ({ errorCode: code, errorMessage: message, memberEpoch: 0, heartbeatIntervalMs: 0 }),
     neverLogged,
   )
@@ -38,7 +39,7 @@ function rejection(
   if (!groups.hasShareGroups) return 'UNSUPPORTED_VERSION'
   if (!context.authorize('read', 'group', groupId)) return 'GROUP_AUTHORIZATION_FAILED'
   if (memberId === '' || memberId.length > MEMBER_ID_LENGTH_MAX) {
-    return new ProtocolError('INVALID_REQUEST', 'Invalid member id in the request.')
+    return invalidRequest('Invalid member id in the request.')
   }
   const mayDescribeAll = subscribedTopicNames?.every((name) => context.authorize('describe', 'topic', name)) ?? true
   return mayDescribeAll ? heartbeatProblem(request) : 'TOPIC_AUTHORIZATION_FAILED'
@@ -52,9 +53,9 @@ function heartbeatProblem(request: Request): ProtocolError | null {
     ['GroupId', groupId],
     ['RackId', rackId],
   ].find(([, text]) => text !== null && text!.trim() === '')
-  if (blank !== undefined) return new ProtocolError('INVALID_REQUEST', `${blank[0]} can't be empty.`)
+  if (blank !== undefined) return invalidRequest(`${blank[0]} can't be empty.`)
   if (memberEpoch === 0 && (subscribedTopicNames === null || subscribedTopicNames.length === 0)) {
-    return new ProtocolError('INVALID_REQUEST', 'SubscribedTopicNames must be set in first request.')
+    return invalidRequest('SubscribedTopicNames must be set in first request.')
   }
-  return memberEpoch < LEAVE_GROUP_MEMBER_EPOCH ? new ProtocolError('INVALID_REQUEST', 'MemberEpoch is invalid.') : null
+  return memberEpoch < LEAVE_GROUP_MEMBER_EPOCH ? invalidRequest('MemberEpoch is invalid.') : null
 }

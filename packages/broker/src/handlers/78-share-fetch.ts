@@ -6,10 +6,10 @@
  * A client that exceeds its quota receives its records, and is throttled afterwards. Kafka instead sends an empty response, although the
  * acquired records stay locked.
  */
+
 import { pause } from '@ottla/base/time'
-import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, errorName, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ShareFetch } from '@ottla/protocol/apis/78-share-fetch.ts'
-import { userOf } from '../quotas/client-quotas.ts'
 import { ShareFetchOperation, type ShareFetchResult } from '../share-partition/share-fetch.ts'
 import type { SharePartition } from '../share-partition/share-partition.ts'
 import {
@@ -18,10 +18,18 @@ import {
   type ShareSession,
   type TopicPartitionId,
 } from '../share-partition/share-sessions.ts'
-import { findPartition, readError } from './partitions/partition-errors.ts'
+import { findPartition, readError } from './partitions/lookup.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { Draft, Handled, RequestContext } from './request/context.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import {
+  type Draft,
+  type Handled,
+  type Handler,
+  neverLogged,
+  type RequestContext,
+  type ServedApi,
+  serve,
+} from './request/handler.ts'
+import { fetchBurstOf } from './request/quota-entity.ts'
 import { type AcknowledgeResult, acknowledgeAll } from './share/acknowledgements.ts'
 import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
@@ -37,15 +45,11 @@ type Row = Draft<Response['responses'][number]['partitions'][number]>
 const RECORD_LIMIT = 1
 
 export function shareFetch(parts: Parts): ServedApi<typeof ShareFetch> {
-  const served = serve(
-    ShareFetch,
-    (context, request) => {
-      const rejection = rejectionOf(parts, context, request) ?? renewalProblem(request)
-      return rejection === null ? fetch(parts, context, request) : failed(rejection)
-    },
-    (_, { code }) => ({ errorCode: code, acquisitionLockTimeoutMs: 0, responses: [], nodeEndpoints: [] }),
-    neverLogged,
-  )
+  const handle: Handler<typeof ShareFetch> = (context, request) => {
+    const rejection = rejectionOf(parts, context, request) ?? renewalProblem(request)
+    return rejection === null ? fetch(parts, context, request) : failed(rejection)
+  }
+  const served = serve(ShareFetch, handle, (_, { code }) => failed(errorName(code)), neverLogged)
   return { ...served, bytesQuota: () => 'consumer_byte_rate' }
 }
 
@@ -150,11 +154,7 @@ function operationOf(
   },
 ): ShareFetchOperation {
   const { context, request, partitions } = requested
-  const { principal, clientId, receivedMs, closed } = context
-  const { quotas, config } = parts
-  // Limit the response size to the consumer's byte allowance for one quota window.
-  const burst =
-    quotas.count === 0 ? Infinity : quotas.burstOf('consumer_byte_rate', { user: userOf(principal), clientId })
+  const { receivedMs, closed } = context
   return new ShareFetchOperation(
     {
       ...parts,
@@ -167,7 +167,7 @@ function operationOf(
       partitions,
       deadlineMs: receivedMs + request.maxWaitMs,
       minBytes: request.minBytes,
-      maxBytes: Math.min(request.maxBytes, config().fetchBytesMax, burst),
+      maxBytes: Math.min(request.maxBytes, parts.config().fetchBytesMax, fetchBurstOf(parts.quotas, context)),
       recordsMax: request.maxRecords,
       rangeRecordsMax: request.batchSize,
       isExact: request.shareAcquireMode === RECORD_LIMIT,

@@ -3,12 +3,11 @@
  * session epoch also closes the session, which releases the consumer's remaining records to other consumers.
  */
 
-import { type ErrorName, errorCode, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import { type ErrorName, errorCode, errorName, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import { FINAL_EPOCH } from '../share-partition/share-sessions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
 import { acknowledgeAll } from './share/acknowledgements.ts'
 import { NO_LEADER, rejectionOf, replyOf } from './share/share-requests.ts'
 
@@ -16,15 +15,11 @@ type Parts = Pick<BrokerParts, 'image' | 'shareDelivery'>
 type Response = ResponseInputOf<typeof ShareAcknowledge>
 
 export function shareAcknowledge(parts: Parts): ServedApi<typeof ShareAcknowledge> {
-  return serve(
-    ShareAcknowledge,
-    (context, request) => {
-      const rejection = rejectionOf(parts, context, request)
-      return rejection === null ? acknowledge(parts, context, request) : failed(rejection)
-    },
-    (_, { code }) => ({ errorCode: code, responses: [], nodeEndpoints: [] }),
-    neverLogged,
-  )
+  const handle: Handler<typeof ShareAcknowledge> = (context, request) => {
+    const rejection = rejectionOf(parts, context, request)
+    return rejection === null ? acknowledge(parts, context, request) : failed(rejection)
+  }
+  return serve(ShareAcknowledge, handle, (_, { code }) => failed(errorName(code)), neverLogged)
 }
 
 async function acknowledge(

@@ -16,11 +16,10 @@ import {
 } from '../coordinator/group/streams/streams-heartbeat-request.ts'
 import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { mayCreateTopic } from './request/creation-authorization.ts'
 import { callerOf, rejectWith } from './request/group-requests.ts'
+import { type Handler, neverLogged, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { mayCreateTopic } from './request/permissions.ts'
 import { quotaEntityOf } from './request/quota-entity.ts'
-import { neverLogged, type ServedApi, serve } from './request/served-api.ts'
 
 /** The maximum number of topics created in one batch. Creation is slow, so brokers serve other requests between batches. */
 const CREATED_AT_ONCE_MAX = 100
@@ -32,12 +31,13 @@ type Parts = Pick<BrokerParts, 'groups' | 'controllerAs' | 'clock' | 'logger'>
 
 export function streamsGroupHeartbeat(parts: Parts): ServedApi<typeof StreamsGroupHeartbeat> {
   const internalTopics = new InternalTopics(parts)
+  const handle: Handler<typeof StreamsGroupHeartbeat> = (context, request) => {
+    const error = rejection(parts, context, request)
+    return error === null ? processHeartbeat(parts, internalTopics, { context, request }) : rejectWith(error)
+  }
   return serve(
     StreamsGroupHeartbeat,
-    (context, request) => {
-      const error = rejection(parts, context, request)
-      return error === null ? processHeartbeat(parts, internalTopics, { context, request }) : rejectWith(error)
-    },
+    handle,
     (_, { code, message }) => ({
       errorCode: code,
       errorMessage: message,

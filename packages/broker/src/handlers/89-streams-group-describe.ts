@@ -1,4 +1,5 @@
 /** StreamsGroupDescribe (89): describes streams groups with their topology, members and tasks. */
+
 import { StreamsGroupDescribe } from '@ottla/protocol/apis/89-streams-group-describe.ts'
 import { undescribedGroup } from '../coordinator/group/group-admin.ts'
 import { describeStreamsGroup } from '../coordinator/group/streams/describe-streams-group.ts'
@@ -6,24 +7,20 @@ import { namedTopics } from '../coordinator/group/streams/topology.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import { describedGroups } from './request/described-groups.ts'
 import { rejectWith } from './request/group-requests.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type ServedApi, serve } from './request/handler.ts'
 
 export function streamsGroupDescribe({ groups }: Pick<BrokerParts, 'groups'>): ServedApi<typeof StreamsGroupDescribe> {
-  return serve(
-    StreamsGroupDescribe,
-    (context, request) => {
-      if (!groups.hasStreamsGroups) return rejectWith('UNSUPPORTED_VERSION')
-      const described = describedGroups(context, request, {
-        describe: (groupId) =>
-          groups.read(groupId, (machine) => machine.describeStreams(groupId, describeStreamsGroup)),
-        topicsOf: ({ topology }) => namedTopics({ subtopologies: topology?.subtopologies ?? [] }),
-      })
-      return described.then((reply) => ({ groups: reply.groups.map(withoutAssignor) }))
-    },
-    ({ groupIds }, failure) => ({
-      groups: groupIds.map((groupId) => withoutAssignor(undescribedGroup(groupId, failure))),
-    }),
-  )
+  const handle: Handler<typeof StreamsGroupDescribe> = (context, request) => {
+    if (!groups.hasStreamsGroups) return rejectWith('UNSUPPORTED_VERSION')
+    const described = describedGroups(context, request, {
+      describe: (groupId) => groups.read(groupId, (machine) => machine.describeStreams(groupId, describeStreamsGroup)),
+      topicsOf: ({ topology }) => namedTopics({ subtopologies: topology?.subtopologies ?? [] }),
+    })
+    return described.then((reply) => ({ groups: reply.groups.map(withoutAssignor) }))
+  }
+  return serve(StreamsGroupDescribe, handle, ({ groupIds }, failure) => ({
+    groups: groupIds.map((groupId) => withoutAssignor(undescribedGroup(groupId, failure))),
+  }))
 }
 
 /** Sets the assignor name to null for a group with an error. The describe APIs of other group types use an empty string instead. */

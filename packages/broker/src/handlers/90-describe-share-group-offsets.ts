@@ -1,20 +1,13 @@
 /** DescribeShareGroupOffsets (90): returns the start offset and lag of share groups in each of their partitions. */
 
 import { ZERO_UUID } from '@ottla/metadata'
-import {
-  type ErrorName,
-  errorCode,
-  errorMessage,
-  ProtocolError,
-  type RequestOf,
-  type ResponseInputOf,
-} from '@ottla/protocol'
+import { ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
 import { DescribeShareGroupOffsets } from '@ottla/protocol/apis/90-describe-share-group-offsets.ts'
 import { type TopicPartitions, toList } from '../coordinator/group/assignors/topic-partitions.ts'
 import type { DescribedShare } from '../coordinator/group/share/share-offsets.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
-import type { RequestContext } from './request/context.ts'
-import { type ServedApi, serve } from './request/served-api.ts'
+import { type Handler, type RequestContext, type ServedApi, serve } from './request/handler.ts'
+import { errorFields, namedErrorFields, protocolErrorOf } from './request/reply-errors.ts'
 
 type RequestedGroup = RequestOf<typeof DescribeShareGroupOffsets>['groups'][number]
 type DescribedGroup = ResponseInputOf<typeof DescribeShareGroupOffsets>['groups'][number]
@@ -24,14 +17,11 @@ type Parts = Pick<BrokerParts, 'groups' | 'shareOffsets' | 'image'>
 const UNKNOWN: DescribedShare = { startOffset: -1, leaderEpoch: 0, lag: -1, error: 'NONE' }
 
 export function describeShareGroupOffsets(parts: Parts): ServedApi<typeof DescribeShareGroupOffsets> {
-  return serve(
-    DescribeShareGroupOffsets,
-    (context, { groups }) =>
-      Promise.all(groups.map((group) => describe(parts, context, group))).then((all) => ({ groups: all })),
-    ({ groups }, { code, message }) => ({
-      groups: groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: code, errorMessage: message })),
-    }),
-  )
+  const handle: Handler<typeof DescribeShareGroupOffsets> = (context, { groups }) =>
+    Promise.all(groups.map((group) => describe(parts, context, group))).then((all) => ({ groups: all }))
+  return serve(DescribeShareGroupOffsets, handle, ({ groups }, { code, message }) => ({
+    groups: groups.map(({ groupId }) => ({ groupId, topics: [], errorCode: code, errorMessage: message })),
+  }))
 }
 
 async function describe(
@@ -46,8 +36,7 @@ async function describe(
       topics === null ? describeAll(parts, context, groupId) : describeNamed(parts, context, { groupId, topics })
     return { groupId, topics: await described, errorCode: 0 }
   } catch (error) {
-    if (!(error instanceof ProtocolError)) throw error
-    return { groupId, topics: [], errorCode: error.code, errorMessage: error.message }
+    return { groupId, topics: [], ...errorFields(protocolErrorOf(error)) }
   }
 }
 
@@ -96,9 +85,5 @@ async function describeNamed(
 }
 
 function row(partitionIndex: number, { startOffset, leaderEpoch, lag, error }: DescribedShare) {
-  return { partitionIndex, startOffset, leaderEpoch, lag, ...outcome(error) }
-}
-
-function outcome(error: ErrorName) {
-  return { errorCode: errorCode(error), errorMessage: error === 'NONE' ? null : errorMessage(error) }
+  return { partitionIndex, startOffset, leaderEpoch, lag, ...namedErrorFields(error) }
 }

@@ -15,8 +15,7 @@ import {
   readResponseHeader,
   responseHeaderVersion,
 } from '@ottla/protocol'
-import type { RequestContext } from '../handlers/request/context.ts'
-import type { ServedApi } from '../handlers/request/served-api.ts'
+import type { RequestContext, ServedApi } from '../handlers/request/handler.ts'
 import type { AclOperation, ResourceType } from '../security/authorizer.ts'
 
 export type Denied = readonly (readonly [operation: AclOperation, type: ResourceType, name: string])[]

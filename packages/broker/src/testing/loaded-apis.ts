@@ -4,7 +4,7 @@
  */
 import { lazyParts } from '../handlers/dispatch/lazy-parts.ts'
 import { servedApis } from '../handlers/dispatch/served.ts'
-import type { ServedApi } from '../handlers/request/served-api.ts'
+import type { ServedApi } from '../handlers/request/handler.ts'
 import '@ottla/storage/testing/log-fixture.ts'
 
 export function loadedApis(): Promise<ServedApi[]> {

@@ -1,10 +1,10 @@
 /** Code shared by AlterConfigs and IncrementalAlterConfigs. Validates each resource, and then calls the controller once. */
+
 import { ProtocolError } from '@ottla/protocol'
 import type { AlterConfig, ConfigChange, ConfigOperation } from '../../cluster/commands/controller-client.ts'
-import { duplicates, type ErrorFields, errorFields } from '../request/admin-replies.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { RequestContext } from '../request/context.ts'
-import type { Failure } from '../request/served-api.ts'
+import type { Failure, RequestContext } from '../request/handler.ts'
+import { duplicates, type ErrorFields, errorFields, invalidRequest } from '../request/reply-errors.ts'
 import { type ResourceKind, resourceKind, unauthorized, wrongBroker } from './config-resources.ts'
 import { logIgnoredSettings } from './ignored-settings.ts'
 
@@ -67,12 +67,12 @@ function check(
 ): AlterConfig | ProtocolError {
   const kind = resourceKind(resource.resourceType)
   const name = resource.resourceName
-  if (twice.has(identity(resource))) return invalid('Each resource must appear at most once.')
+  if (twice.has(identity(resource))) return invalidRequest('Each resource must appear at most once.')
   const malformed = malformedChanges(resource)
-  if (malformed !== null) return invalid(malformed)
+  if (malformed !== null) return invalidRequest(malformed)
   // AlterConfigs does not support the broker logger resource type, which was added later.
   const isKnown = kind !== undefined && !(complete && kind === 'broker-logger')
-  if (!isKnown) return invalid(`Unknown resource type ${resource.resourceType}`)
+  if (!isKnown) return invalidRequest(`Unknown resource type ${resource.resourceType}`)
   const elsewhere = wrongName(parts, { kind, name })
   if (elsewhere !== null) return elsewhere
   const denied = unauthorized(context, 'alterConfigs', { kind, name })
@@ -96,15 +96,11 @@ function wrongName(
   { brokerId }: Pick<BrokerParts, 'brokerId'>,
   { kind, name }: { kind: ResourceKind; name: string },
 ): ProtocolError | null {
-  if (kind === 'topic') return name === '' ? invalid('Default topic resources are not allowed.') : null
+  if (kind === 'topic') return name === '' ? invalidRequest('Default topic resources are not allowed.') : null
   if (kind === 'broker') return name === '' ? null : wrongBroker(name, brokerId)
   return kind === 'broker-logger' ? wrongBroker(name, brokerId) : null
 }
 
 function noSuchLogger({ configs }: ResourceChange): ProtocolError {
   return new ProtocolError('INVALID_CONFIG', `Logger ${configs[0]?.name ?? ''} does not exist!`)
-}
-
-function invalid(message: string): ProtocolError {
-  return new ProtocolError('INVALID_REQUEST', message)
 }

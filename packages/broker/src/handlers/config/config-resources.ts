@@ -2,10 +2,12 @@
  * The resources whose settings can be described and altered: their type codes, the required permissions, and the valid names of a broker
  * resource. The broker logger type (8) is accepted but empty, because this broker has no named loggers with an adjustable level.
  */
-import { errorWithoutStack, ProtocolError } from '@ottla/protocol'
+
+import { errorWithoutStack, type ProtocolError } from '@ottla/protocol'
 import type { AclOperation } from '../../security/authorizer.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
-import type { RequestContext } from '../request/context.ts'
+import type { RequestContext } from '../request/handler.ts'
+import { mayOnCluster } from '../request/permissions.ts'
+import { invalidRequest } from '../request/reply-errors.ts'
 
 export type ResourceKind = 'topic' | 'broker' | 'broker-logger' | 'client-metrics' | 'group' | 'link'
 
@@ -51,7 +53,7 @@ export function unauthorized(
     case 'group':
       return context.authorize(operation, 'group', name) ? null : GROUP_DENIED
     default: {
-      const isAllowed = context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)
+      const isAllowed = mayOnCluster(context, operation)
       return isAllowed ? null : CLUSTER_DENIED
     }
   }
@@ -59,9 +61,7 @@ export function unauthorized(
 
 /** Returns an error if the resource names another broker. `name` must not be empty, because an empty name means all brokers. */
 export function wrongBroker(name: string, brokerId: number): ProtocolError | null {
-  if (!/^-?\d{1,10}$/.test(name)) {
-    return new ProtocolError('INVALID_REQUEST', `Broker id must be an integer, but it is: ${name}`)
-  }
+  if (!/^-?\d{1,10}$/.test(name)) return invalidRequest(`Broker id must be an integer, but it is: ${name}`)
   if (Number(name) === brokerId) return null
-  return new ProtocolError('INVALID_REQUEST', `Unexpected broker id, expected ${brokerId}, but received ${name}`)
+  return invalidRequest(`Unexpected broker id, expected ${brokerId}, but received ${name}`)
 }

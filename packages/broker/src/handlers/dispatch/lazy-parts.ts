@@ -2,6 +2,7 @@
  * The broker components that are created on the first request that needs them, because most brokers never need them and their code takes
  * time to load.
  */
+
 import type { ShareDelivery, ShareDeliveryOptions } from '../../share-partition/share-delivery.ts'
 import type { ClientTelemetry, ClientTelemetryOptions } from '../../telemetry/client-telemetry.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'

@@ -5,11 +5,12 @@
  * A producer's bytes are charged as soon as the request arrives. Many pipelined requests can be waiting for the disk at once, and no
  * further request may be accepted after the request that violates the quota. Everything else is charged when the response is sent.
  */
+
 import type { AnyApi, RequestOf } from '@ottla/protocol'
 import { type ClientQuotas, type QuotaClient, userOf } from '../../quotas/client-quotas.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { ClientIdentity } from '../request/client-identity.ts'
-import type { ServedApi } from '../request/served-api.ts'
+import type { ServedApi } from '../request/handler.ts'
+import { mayOnCluster } from '../request/permissions.ts'
 
 export interface ArrivedRequest {
   readonly served: ServedApi
@@ -55,7 +56,7 @@ export class RequestQuotas {
   charge(client: ClientIdentity, completed: CompletedRequest, nowMs: number): number {
     const name = completed.served.bytesQuota?.(completed.request)
     if (client.isBroker || client.isLoggingIn) return 0
-    if (name === null && client.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) return 0
+    if (name === null && mayOnCluster(client, 'clusterAction')) return 0
     const of = quotaClientOf(client)
     const busyPauseMs = this.#quotas.charge('request_percentage', of, { amount: completed.busyMs / 10, nowMs })
     const isFetch = name === 'consumer_byte_rate'

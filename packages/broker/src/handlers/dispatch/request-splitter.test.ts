@@ -12,7 +12,7 @@ import { loadedApis } from '../../testing/loaded-apis.ts'
 import { minimalRequest } from '../../testing/minimal-requests.ts'
 import { requestBytes } from '../../testing/raw-client.ts'
 import { ClientIdentity } from '../request/client-identity.ts'
-import type { ServedApi } from '../request/served-api.ts'
+import type { ServedApi } from '../request/handler.ts'
 import { RequestDispatcher } from './dispatcher.ts'
 
 /** The maximum number of items (names and partition numbers, in any array) that a handler may receive in one call. */

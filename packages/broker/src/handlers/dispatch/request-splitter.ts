@@ -18,8 +18,7 @@ import {
   type ResponseInputOf,
 } from '@ottla/protocol'
 import type { ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
-import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { ServedApi } from '../request/served-api.ts'
+import { ConnectionCloseError, type ServedApi } from '../request/handler.ts'
 
 /** The approximate number of items in one chunk. A handler needs up to 20 µs per item. */
 export const PIECE_MAX = 1000

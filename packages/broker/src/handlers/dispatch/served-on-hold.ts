@@ -4,8 +4,7 @@
  */
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
 import type { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
-import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { LazyApi, ServedApi } from '../request/served-api.ts'
+import { ConnectionCloseError, type LazyApi, type ServedApi } from '../request/handler.ts'
 
 const REASON = 'The cluster is on hold until "ottla cluster recover" has run'
 

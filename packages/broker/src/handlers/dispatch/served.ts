@@ -5,6 +5,7 @@
  * The handlers that producers, consumers and followers need are imported eagerly. The other handlers are loaded on the first request to
  * their API, because most brokers never receive most of these requests, and each module costs startup time and memory.
  */
+
 import { DescribeGroups } from '@ottla/protocol/apis/15-describe-groups.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
@@ -87,7 +88,7 @@ import { txnOffsetCommit } from '../28-txn-offset-commit.ts'
 import { saslAuthenticate } from '../36-sasl-authenticate.ts'
 import { consumerGroupHeartbeat } from '../68-consumer-group-heartbeat.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import { type LazyApi, lazy, type ServedApi } from '../request/served-api.ts'
+import { type LazyApi, lazy, type ServedApi } from '../request/handler.ts'
 import type { LazyParts } from './lazy-parts.ts'
 
 type PartsAtStart = Omit<BrokerParts, keyof LazyParts> & { readonly late: LazyParts }

@@ -4,7 +4,7 @@ import { errorName } from '@ottla/protocol'
 import { LARGE_BLOCK_BYTES } from '@ottla/storage'
 import { FetchFixture as Fixture, responseOf, SHARE_BYTES } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
-import { ConnectionCloseError } from '../request/connection-close.ts'
+import { ConnectionCloseError } from '../request/handler.ts'
 
 test('the memory of a response is charged to the budget until it is released', async () => {
   const fixture = await Fixture.open()

@@ -9,6 +9,7 @@
  * reserved from the budget before it is allocated. If no memory is free, the operation waits for memory, but only while it holds none
  * itself, because operations could otherwise deadlock.
  */
+
 import { assert, deferred } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import { errorCode } from '@ottla/protocol'
@@ -17,8 +18,7 @@ import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES, type WhenFull } from '@ottla/stor
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { Draft } from '../request/context.ts'
+import { ConnectionCloseError, type Draft } from '../request/handler.ts'
 import {
   type FetchResponse,
   groupByTopic,

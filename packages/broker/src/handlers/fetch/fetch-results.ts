@@ -7,7 +7,7 @@ import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { noRecords, type ReadLease } from '@ottla/storage'
 import type { Partition } from '../../partition/partition.ts'
 import type { FetchPartition, SessionPartition } from '../fetch-session/session-partitions.ts'
-import type { Draft } from '../request/context.ts'
+import type { Draft } from '../request/handler.ts'
 
 export type FetchResponse = ResponseInputOf<typeof Fetch>
 

@@ -13,14 +13,13 @@ import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
 import type { TombstoneBounds } from '../../partition/storage/removed-tombstones.ts'
-import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { SessionStart } from '../fetch-session/fetch-sessions.ts'
 import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-session/session-partitions.ts'
-import { findPartition, readError } from '../partitions/partition-errors.ts'
+import { findPartition, missingTopic, readError, resolveTopic } from '../partitions/lookup.ts'
 import { isOnline } from '../partitions/topic-partitions.ts'
-import { missingTopic, resolveTopic } from '../partitions/topics.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { RequestContext } from '../request/context.ts'
+import type { RequestContext } from '../request/handler.ts'
+import { mayOnCluster } from '../request/permissions.ts'
 import { failedResult, isUrgent, type PartitionResponse, type PartitionResult } from './fetch-results.ts'
 import type { SendingThrottle } from './sending-throttle.ts'
 
@@ -285,7 +284,7 @@ function storageError(fetch: PartitionFetch): ErrorName {
 function find(fetch: PartitionFetch, requested: FetchPartition): Partition | ErrorName {
   const { isFollower } = fetch
   const { context } = fetch.request
-  const isRejected = isFollower && !context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)
+  const isRejected = isFollower && !mayOnCluster(context, 'clusterAction')
   if (isRejected) return 'TOPIC_AUTHORIZATION_FAILED'
   const { topicName: name, topicId } = requested
   const topic = resolveTopic(fetch.parts.image(), { name, topicId }, context.apiVersion >= TOPIC_IDS_FROM)

@@ -2,6 +2,7 @@
  * Applies the leader's replication quota (KIP-73) to one follower fetch. While the quota is exhausted, throttled partitions return no
  * records, unless the follower is in their ISR. Consumer fetches are not subject to this quota.
  */
+
 import type { Partition } from '../../partition/partition.ts'
 import { isSendingThrottled } from '../../partition/throttle/throttled-replicas.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'

@@ -5,8 +5,7 @@
 
 import type { MetadataImage, TopicImage, Uuid } from '@ottla/metadata'
 import { type ErrorName, errorCode } from '@ottla/protocol'
-import type { RequestContext } from '../request/context.ts'
-import type { Failure } from '../request/served-api.ts'
+import type { Failure, RequestContext } from '../request/handler.ts'
 
 interface RequestedTopic {
   readonly name: string
@@ -80,6 +79,20 @@ export function merged<Topic extends RequestedTopic>(checked: readonly CheckedTo
       return { partitionIndex, errorCode: error ? errorCode(error) : (rest.next().value ?? MISSING_RESULT) }
     }),
   }))
+}
+
+/** The error codes of the coordinator's reply, for `merged`. */
+export function codesOf({
+  topics,
+}: {
+  readonly topics: readonly { readonly partitions: readonly { readonly errorCode: number }[] }[]
+}): number[] {
+  return topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
+}
+
+/** Like `codesOf`, if the coordinator has rejected all of these topics with one error. */
+export function repeatedCode(topics: readonly RequestedTopic[], code: number): number[] {
+  return topics.flatMap(({ partitions }) => partitions.map(() => code))
 }
 
 const MISSING_RESULT = errorCode('UNKNOWN_SERVER_ERROR')

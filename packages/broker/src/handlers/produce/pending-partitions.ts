@@ -8,9 +8,10 @@
  * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
  * librdkafka before 2.3.
  */
+
 import { deferred } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
-import { resolveTopic } from '../partitions/topics.ts'
+import { resolveTopic } from '../partitions/lookup.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 
 type Parts = Pick<BrokerParts, 'brokerId' | 'image' | 'newestImage' | 'partitions' | 'clock' | 'timers'>

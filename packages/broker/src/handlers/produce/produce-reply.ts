@@ -10,10 +10,9 @@ import type { BatchWaiter } from '../../partition/leader/offset-waiters.ts'
 import type { AppendResult } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
-import { resolveTopic } from '../partitions/topics.ts'
+import { resolveTopic } from '../partitions/lookup.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import { ConnectionCloseError } from '../request/connection-close.ts'
-import type { Draft, RequestContext } from '../request/context.ts'
+import { ConnectionCloseError, type Draft, type RequestContext } from '../request/handler.ts'
 
 type ProduceReply = Draft<ResponseInputOf<typeof Produce>>
 export type Row = Draft<ProduceReply['responses'][number]['partitionResponses'][number]>

@@ -3,6 +3,7 @@
  * in Kafka, these APIs return SECURITY_DISABLED if there is no authorizer, so that tools that also sync ACLs, such as MirrorMaker, keep
  * running.
  */
+
 import {
   ACL_OPERATIONS,
   ACL_PATTERN_TYPES,
@@ -15,10 +16,9 @@ import {
   nameOfCode,
   ProtocolError,
 } from '@ottla/protocol'
-import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
 import type { BrokerParts } from './broker-parts.ts'
-import { ConnectionCloseError } from './connection-close.ts'
-import type { RequestContext } from './context.ts'
+import { ConnectionCloseError, type RequestContext } from './handler.ts'
+import { requireOnCluster } from './permissions.ts'
 
 const FILTER_TYPES = { ...ANY, ...ACL_RESOURCE_TYPES }
 const FILTER_PATTERNS = { ...ANY, ...MATCH, ...ACL_PATTERN_TYPES }
@@ -47,9 +47,7 @@ export function checkAclRequest(
   context: RequestContext,
   operation: 'describe' | 'alter',
 ): void {
-  if (!context.authorize(operation, 'cluster', CLUSTER_RESOURCE_NAME)) {
-    throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-  }
+  requireOnCluster(context, operation)
   if (!parts.config().hasAuthorizer) {
     throw new ProtocolError('SECURITY_DISABLED', 'No authorizer is configured on the broker')
   }

@@ -20,7 +20,7 @@ import type { Authorizer } from '../../security/authorizer.ts'
 import type { ShareDelivery } from '../../share-partition/share-delivery.ts'
 import type { ClientTelemetry } from '../../telemetry/client-telemetry.ts'
 import type { FetchSessions } from '../fetch-session/fetch-sessions.ts'
-import type { RequestContext } from './context.ts'
+import type { RequestContext } from './handler.ts'
 
 export interface BrokerParts {
   readonly brokerId: number

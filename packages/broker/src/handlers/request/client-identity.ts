@@ -2,8 +2,8 @@
 import { truncatedText } from '@ottla/base'
 import { AuthorizationCache } from '../../security/authorization-cache.ts'
 import type { AclOperation, Authorizer, ResourceType } from '../../security/authorizer.ts'
-import type { RequestBytes, RequestContext } from './context.ts'
 import type { ForwardedPrincipal } from './forwarded-principal.ts'
+import type { RequestBytes, RequestContext } from './handler.ts'
 
 /** Kafka's principal for an unauthenticated client. */
 export const ANONYMOUS = 'User:ANONYMOUS'

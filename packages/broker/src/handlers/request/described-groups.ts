@@ -1,9 +1,10 @@
 /** Code shared by ConsumerGroupDescribe and ShareGroupDescribe. */
+
 import { errorCode, ProtocolError } from '@ottla/protocol'
 import { undescribedGroup } from '../../coordinator/group/group-admin.ts'
-import { authorizedOperations } from './admin-replies.ts'
-import type { RequestContext } from './context.ts'
 import { forPermittedGroups, rejectWith } from './group-requests.ts'
+import type { RequestContext } from './handler.ts'
+import { authorizedOperations } from './permissions.ts'
 
 const HIDDEN_TOPIC = 'The group has described topic(s) that the client is not authorized to describe.'
 

@@ -1,8 +1,10 @@
 /** Code shared by the group API handlers. Checks the calling member, and collects the results for several groups. */
+
 import { type ErrorName, errorWithoutStack, ProtocolError } from '@ottla/protocol'
 import type { Caller } from '../../coordinator/group/group.ts'
 import type { AclOperation } from '../../security/authorizer.ts'
-import type { RequestContext } from './context.ts'
+import type { RequestContext } from './handler.ts'
+import { protocolErrorOf } from './reply-errors.ts'
 
 /** The result for one group in a request that may list several groups. */
 export type GroupOutcome<Reply> = { readonly groupId: string; readonly outcome: Reply | ProtocolError }
@@ -50,7 +52,7 @@ export async function forPermittedGroups<Reply>(
   const pending = new Map<string, Promise<Reply | ProtocolError>>()
   for (const groupId of groupIds) {
     if (pending.has(groupId) || !context.authorize(operation, 'group', groupId)) continue
-    pending.set(groupId, action(groupId).catch(protocolError))
+    pending.set(groupId, action(groupId).catch(protocolErrorOf))
   }
   return Promise.all(
     groupIds.map(async (groupId) => {
@@ -58,9 +60,4 @@ export async function forPermittedGroups<Reply>(
       return { groupId, outcome }
     }),
   )
-}
-
-function protocolError(error: unknown): ProtocolError {
-  if (error instanceof ProtocolError) return error
-  throw error
 }

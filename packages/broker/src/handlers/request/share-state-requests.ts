@@ -1,7 +1,8 @@
 /** Code shared by the share coordinator's inter-broker APIs: authorization, and the response if a whole request fails. */
-import { type AnyApi, ProtocolError, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
-import { CLUSTER_RESOURCE_NAME } from '../../security/authorizer.ts'
-import { type ServedApi, serve } from './served-api.ts'
+
+import type { AnyApi, RequestOf, ResponseInputOf } from '@ottla/protocol'
+import { type ServedApi, serve } from './handler.ts'
+import { requireOnCluster } from './permissions.ts'
 
 /** Defines an API that only brokers may call. `none` contains the placeholder field values for a failed result. */
 export function serveBrokers<A extends AnyApi>(
@@ -12,9 +13,7 @@ export function serveBrokers<A extends AnyApi>(
   const served = serve<A>(
     api,
     (context, request) => {
-      if (!context.authorize('clusterAction', 'cluster', CLUSTER_RESOURCE_NAME)) {
-        throw new ProtocolError('CLUSTER_AUTHORIZATION_FAILED')
-      }
+      requireOnCluster(context, 'clusterAction')
       return respond(request)
     },
     ({ topics }, { code, message }) => {

@@ -1,4 +1,5 @@
 /** Code shared by the delegation token APIs (38 to 41). */
+
 import { timingSafeEqual } from 'node:crypto'
 import type { BrokerConfig } from '@ottla/config'
 import type { MetadataImage, TokenImage } from '@ottla/metadata'
@@ -7,7 +8,7 @@ import type { AlterToken } from '../../cluster/commands/controller-client.ts'
 import { tokenHmac, tokenSecretKey } from '../../security/sasl/scram-credential-lookup.ts'
 import type { BrokerParts } from './broker-parts.ts'
 import { ANONYMOUS } from './client-identity.ts'
-import type { RequestContext } from './context.ts'
+import type { RequestContext } from './handler.ts'
 
 /**
  * The errors that the receiving broker returns without calling the controller. The response timestamp is -1 for these errors, and 0 for

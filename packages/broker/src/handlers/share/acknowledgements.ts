@@ -1,8 +1,9 @@
 /** Validates the acknowledgements in a share consumer's request, and passes them to each share-partition. */
+
 import { type ErrorName, errorCode, errorMessage } from '@ottla/protocol'
 import { ACK_TYPES, type AcknowledgedBatch } from '../../share-partition/acknowledged-batches.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { RequestContext } from '../request/context.ts'
+import type { RequestContext } from '../request/handler.ts'
 
 /** The first version in which a consumer may renew its acquisition locks. */
 const RENEWALS_FROM = 2

@@ -4,7 +4,7 @@ import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode } from '@ottla/protocol'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { Draft, RequestContext } from '../request/context.ts'
+import type { Draft, RequestContext } from '../request/handler.ts'
 
 const MEMBER_ID_LENGTH_MAX = 36
 const UNKNOWN_PARTITIONS_MAX = 4_000

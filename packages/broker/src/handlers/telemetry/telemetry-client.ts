@@ -1,6 +1,6 @@
 /** Extracts the client's attributes from a client telemetry request (71, 72). */
 import type { TelemetryClient } from '../../telemetry/client-telemetry.ts'
-import type { RequestContext } from '../request/context.ts'
+import type { RequestContext } from '../request/handler.ts'
 
 export function telemetryClient(context: RequestContext, instanceId: string): TelemetryClient {
   const { clientId, clientSoftwareName, clientSoftwareVersion, clientAddress, clientPort } = context

@@ -1,11 +1,40 @@
-/** The errors for a partition that is not on this broker, whose disk has failed, or whose records are corrupt. */
+/**
+ * Finds the topics and partitions that a request names, and chooses the error for one that is missing, is not on this broker, or cannot be
+ * read. All layers below the handlers use topic ids.
+ */
+
 import { DiskError } from '@ottla/base/disk'
-import type { TopicImage } from '@ottla/metadata'
+import type { MetadataImage, TopicImage } from '@ottla/metadata'
 import type { ErrorName } from '@ottla/protocol'
 import { DecompressionError, RecordFormatError } from '@ottla/protocol/records'
 import { CorruptLogError, LogOfflineError, RemoteLogError } from '@ottla/storage'
 import type { Partition } from '../../partition/partition.ts'
 import type { Partitions } from '../../partition/partitions.ts'
+import type { BrokerParts } from '../request/broker-parts.ts'
+import type { RequestContext } from '../request/handler.ts'
+
+/** Returns the topic, or an error if it does not exist. With `byId`, the request identifies topics by id. */
+export function resolveTopic(
+  image: MetadataImage,
+  topic: { readonly name: string; readonly topicId: string },
+  byId: boolean,
+): TopicImage | ErrorName {
+  if (byId) return image.topicsById.get(topic.topicId) ?? 'UNKNOWN_TOPIC_ID'
+  return image.topicsByName.get(topic.name) ?? 'UNKNOWN_TOPIC_OR_PARTITION'
+}
+
+/**
+ * The error for a topic that does not exist. A client that is not authorized for the name receives TOPIC_AUTHORIZATION_FAILED, so that it
+ * cannot discover which topics exist.
+ */
+export function missingTopic(
+  context: RequestContext,
+  lookup: { readonly error: ErrorName; readonly name: string; readonly operation: 'read' | 'write' },
+): ErrorName {
+  const { error, name, operation } = lookup
+  const isNamed = error === 'UNKNOWN_TOPIC_OR_PARTITION'
+  return isNamed && !context.authorize(operation, 'topic', name) ? 'TOPIC_AUTHORIZATION_FAILED' : error
+}
 
 /**
  * Returns the partition if its log has been opened, even if the log has since failed. If another broker hosts the partition, or its log is
@@ -20,6 +49,16 @@ export function findPartition(
   if (partition !== undefined) return partition
   if (partitions.isOffline(topic.id, index)) return 'KAFKA_STORAGE_ERROR'
   return topic.partitions[index] === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'NOT_LEADER_OR_FOLLOWER'
+}
+
+/** Like `findPartition`, for a request that identifies topics by name. */
+export function findNamedPartition(
+  { image, partitions }: Pick<BrokerParts, 'image' | 'partitions'>,
+  name: string,
+  index: number,
+): Partition | ErrorName {
+  const topic = image().topicsByName.get(name)
+  return topic === undefined ? 'UNKNOWN_TOPIC_OR_PARTITION' : findPartition(partitions, topic, index)
 }
 
 /** Logs a failed read, and returns Kafka's error for it. Rethrows errors that were not caused by the disk or by corrupt records. */
