@@ -7,42 +7,45 @@
  *
  * - its partition is still being opened on this broker, or compared with the object store (produce/pending-partitions.ts);
  * - it is expensive to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
- * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (produce/transactional-batches.ts).
+ * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (`appendInTransaction`).
  */
 
-import { freeBuffer } from '@ottla/base'
+import { type Deferred, deferred, freeBuffer } from '@ottla/base'
 import type { TopicImage } from '@ottla/metadata'
-import { type ErrorName, errorMessage, type RequestOf, type ResponseInputOf } from '@ottla/protocol'
+import {
+  type ErrorName,
+  errorCode,
+  errorMessage,
+  ProtocolError,
+  type RequestOf,
+  type ResponseInputOf,
+} from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import {
+  batchAttributes,
+  batchBaseSequence,
+  batchProducerEpoch,
+  batchProducerId,
+  isTransactional,
+} from '@ottla/protocol/records'
+import type {
+  ClientProtocol,
+  LeaderTransactions,
+  TransactionalWrite,
+} from '../coordinator/transaction/leader-transactions.ts'
 import type { InspectedCopy, RequestInspections } from '../partition/leader/batch-inspector.ts'
-import { rejectBatch } from '../partition/leader/batch-validation.ts'
-import type { AppendRequest, AppendResult } from '../partition/leader/partition-requests.ts'
-import { checkProducedRecords, startsTransactional } from '../partition/leader/produced-records.ts'
+import { checkProducedRecords, rejectBatch, startsTransactional } from '../partition/leader/batch-validation.ts'
+import type { AppendRequest, AppendResult, BatchWaiter } from '../partition/leader/partition-requests.ts'
 import { sequenceOf } from '../partition/leader/rejected-batches.ts'
+import type { TransactionGuard } from '../partition/leader/transaction-guards.ts'
 import type { Partition } from '../partition/partition.ts'
+import { LeaderHints } from './partitions/leader-hint.ts'
 import { findPartition, missingTopic, resolveTopic } from './partitions/lookup.ts'
 import { PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
-import {
-  closedOnError,
-  failedRow,
-  hasRejectedBatch,
-  PendingBatch,
-  PendingReply,
-  type Row,
-  rowOf,
-  TOPIC_IDS_FROM,
-} from './produce/produce-reply.ts'
-import {
-  type FirstBatch,
-  guardAtOnce,
-  mayBeginTransaction,
-  type ProducedBatch,
-  RequestProducer,
-  verifyTransaction,
-} from './produce/transactional-batches.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import {
   ConnectionCloseError,
+  type Draft,
   type Failure,
   type Handler,
   type RequestContext,
@@ -329,4 +332,293 @@ function checkBatch(
 
 function rejectionWith(error: ErrorName, message: string | null = null): Rejection {
   return { error, message }
+}
+
+// The response has one entry per partition. The entry of an appended batch is created immediately; if the batch fails before it is as
+// durable as `acks` requires, the error is written into that entry.
+
+type ProduceReply = Draft<Response>
+type Row = Draft<ProduceReply['responses'][number]['partitionResponses'][number]>
+
+/** The first version with leader hints in the response, and the first version with topic ids in the request. */
+const HINTS_FROM = 10
+const TOPIC_IDS_FROM = 13
+const NOT_LEADER = errorCode('NOT_LEADER_OR_FOLLOWER')
+
+/** The errors for which Kafka omits the log start offset. Kafka includes the offset with all other append errors. */
+const OMITS_LOG_START: ReadonlySet<ErrorName> = new Set([
+  ...(['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR', 'CORRUPT_MESSAGE'] as const),
+  ...(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'] as const),
+])
+
+function failedRow(index: number, error: ErrorName, message: string | null = null): Row {
+  return { index, errorCode: errorCode(error), baseOffset: -1, errorMessage: message }
+}
+
+function rowOf(partition: Partition, result: AppendResult): Row {
+  if (result.kind === 'rejected') {
+    const { error, message, recordErrors } = result
+    return {
+      ...failedRow(partition.index, error, message),
+      logStartOffset: OMITS_LOG_START.has(error) ? -1 : partition.logStartOffset,
+      recordErrors: recordErrors.map(({ batchIndex, message }) => ({ batchIndex, batchIndexErrorMessage: message })),
+    }
+  }
+  return {
+    index: partition.index,
+    errorCode: 0,
+    baseOffset: result.baseOffset,
+    logAppendTimeMs: result.logAppendTimeMs,
+    logStartOffset: partition.logStartOffset,
+  }
+}
+
+type HintParts = Pick<BrokerParts, 'image' | 'partitions'>
+
+interface PostAppendFailure {
+  readonly batch: PendingBatch
+  readonly error: Error
+}
+
+/**
+ * The response to one Produce request. It counts the batches that are not yet as durable as `acks` requires, so that the request needs only
+ * one promise. If a batch fails after the append because of a timeout or a disk error, only its partition gets an error.
+ */
+class PendingReply {
+  readonly reply: ProduceReply = { responses: [] }
+  readonly #parts: HintParts
+  readonly #context: RequestContext
+  #pendingCount = 0
+  /**
+   * The failures that occurred after the append. They are applied last, because a batch of a diskless topic may fail before its entry is
+   * filled in.
+   */
+  #failures: PostAppendFailure[] | null = null
+  /** The pending response. Null until all batches of the request are appended. */
+  #done: Deferred<ProduceReply> | null = null
+
+  constructor(parts: HintParts, context: RequestContext) {
+    this.#parts = parts
+    this.#context = context
+  }
+
+  /** Registers one more pending batch. The response waits until `settle` has been called for it. */
+  expect(): void {
+    this.#pendingCount++
+  }
+
+  settle(batch: PendingBatch, error: Error | null): void {
+    if (error !== null) {
+      this.#failures ??= []
+      this.#failures.push({ batch, error })
+    }
+    if (--this.#pendingCount === 0) this.#done?.resolve(this.#complete())
+  }
+
+  /** Returns the response once all batches are durable or have failed. Called once, after every batch has a response entry. */
+  whenAcknowledged(): ProduceReply | Promise<ProduceReply> {
+    if (this.#pendingCount === 0) return this.#complete()
+    this.#done = deferred()
+    return this.#done.promise
+  }
+
+  #complete(): ProduceReply | Promise<ProduceReply> {
+    return this.#failures === null ? this.#withHints() : this.#withFailures(this.#failures)
+  }
+
+  async #withFailures(failures: readonly PostAppendFailure[]): Promise<ProduceReply> {
+    // Yield first. A deposed leader fails its batches while the image with the new leader is still being published, and the leader hints
+    // need that image.
+    await undefined
+    for (const { batch, error } of failures) {
+      Object.assign(batch.row!, failedRow(batch.partition.index, postAppendError(batch.partition, error)))
+    }
+    return this.#withHints()
+  }
+
+  /** Adds the leader hints. This is done last, because the leader may change while batches wait for replicas or for the object store. */
+  #withHints(): ProduceReply {
+    hintLeaders(this.#parts, this.#context, this.reply)
+    return this.reply
+  }
+}
+
+/** Links a batch that was appended to a partition to its entry in the response. */
+class PendingBatch implements BatchWaiter {
+  readonly partition: Partition
+  /** The batch's response entry. Null until the append has returned its result. */
+  row: Row | null = null
+  readonly #reply: PendingReply
+
+  constructor(reply: PendingReply, partition: Partition) {
+    this.#reply = reply
+    this.partition = partition
+  }
+
+  expect(): void {
+    this.#reply.expect()
+  }
+
+  settle(error: Error | null): void {
+    this.#reply.settle(this, error)
+  }
+}
+
+function hasRejectedBatch({ responses }: Response): boolean {
+  for (const { partitionResponses } of responses) {
+    for (const { errorCode } of partitionResponses) if (errorCode !== 0) return true
+  }
+  return false
+}
+
+/** If the leader is deposed while a batch awaits replication, returns NOT_LEADER_OR_FOLLOWER so that the producer finds the new leader. */
+function postAppendError(partition: Partition, error: Error): ErrorName {
+  if (!(error instanceof ProtocolError)) return 'KAFKA_STORAGE_ERROR'
+  const isAbandoned = partition.leaderRole?.isAbandoned === true
+  return error.error === 'REQUEST_TIMED_OUT' && isAbandoned ? 'NOT_LEADER_OR_FOLLOWER' : error.error
+}
+
+/** Completes a request with acks=0, which has no response. Closes the connection if a batch has failed. */
+function closedOnError({ responses }: ProduceReply): null {
+  for (const { partitionResponses } of responses) {
+    const bad = partitionResponses.find(({ errorCode }) => errorCode !== 0)
+    if (bad) throw new ConnectionCloseError(`a batch sent with acks=0 failed with error ${bad.errorCode}`)
+  }
+  return null
+}
+
+/** From version 10, a producer that contacted the wrong broker receives the current leader (KIP-951), if this broker knows it. */
+function hintLeaders({ image: imageNow, partitions }: HintParts, context: RequestContext, reply: ProduceReply): void {
+  if (context.apiVersion < HINTS_FROM || !hasRejectedBatch(reply)) return
+  const image = imageNow()
+  const hints = new LeaderHints(image, context.listener)
+  for (const topic of reply.responses) {
+    for (const row of topic.partitionResponses as readonly Row[]) {
+      if (row.errorCode !== NOT_LEADER) continue
+      const requested = { name: topic.name ?? '', topicId: topic.topicId ?? '' }
+      const found = resolveTopic(image, requested, context.apiVersion >= TOPIC_IDS_FROM)
+      if (typeof found === 'string') continue
+      if (partitions.find(found.id, row.index)?.leaderRole?.isAbandoned === true) continue
+      const leader = hints.of(found.id, row.index)
+      if (leader !== undefined) row.currentLeader = leader
+    }
+  }
+  const { endpoints } = hints
+  if (endpoints.length > 0) reply.nodeEndpoints = endpoints
+}
+
+// A batch that may begin a transaction in its partition is appended once the transaction coordinator has verified that the partition is
+// part of the transaction.
+
+/**
+ * The first version that supports TRANSACTION_ABORTABLE, and the first version in which the leader adds partitions to the
+ * transaction on the producer's behalf.
+ */
+const ABORTABLE_FROM = 11
+const BY_LEADER_FROM = 12
+
+interface ProducedBatch {
+  readonly buffer: Buffer
+  readonly at: number
+  readonly end: number
+}
+
+/** A batch that is awaiting verification by the transaction coordinator. */
+interface VerifyingBatch {
+  /** A copy of the batch, which the caller owns. */
+  readonly ownedBatch: ProducedBatch
+  /** Resolves with the verification guard that allows the append, or with the error that rejects the batch. */
+  readonly agreement: Promise<TransactionGuard | 'none needed' | { readonly error: ErrorName }>
+}
+
+/** Whether the coordinator must confirm the partition before the batch is appended. */
+function mayBeginTransaction(partition: Partition, { buffer, at }: ProducedBatch): boolean {
+  const producerId = batchProducerId(buffer, at)
+  if (producerId < 0 || !isTransactional(batchAttributes(buffer, at))) return false
+  return !partition.transactions.isOpen(producerId, batchProducerEpoch(buffer, at))
+}
+
+interface FirstBatch {
+  readonly batch: ProducedBatch
+  readonly transactionalId: string
+  readonly apiVersion: number
+}
+
+/** Returns the verification guard if the batch can be appended now, or null if a request to the coordinator is needed. */
+function guardAtOnce(
+  transactions: LeaderTransactions,
+  partition: Partition,
+  first: FirstBatch,
+): TransactionGuard | 'none needed' | null {
+  try {
+    return transactions.addOrVerifyAtOnce(partition, writeOf(first))
+  } catch (error) {
+    // The error is ignored here, because `verifyTransaction` encounters the same error and reports it.
+    if (error instanceof ProtocolError) return null
+    throw error
+  }
+}
+
+/**
+ * Acquires the verification guard and queries the coordinator immediately, so that the guard detects a transaction that ends in the
+ * meantime.
+ */
+function verifyTransaction(transactions: LeaderTransactions, partition: Partition, first: FirstBatch): VerifyingBatch {
+  const { batch, apiVersion } = first
+  const { buffer, at, end } = batch
+  const write = writeOf(first)
+  const agreement = transactions.addOrVerify(partition, write).catch((error: unknown) => {
+    if (error instanceof ProtocolError) return { error: forProducer(error.error, apiVersion) }
+    throw error
+  })
+  // Copy the batch, because the connection reuses the request buffer as soon as the handler has returned.
+  const copy = Buffer.from(buffer.subarray(at, end))
+  return { ownedBatch: { buffer: copy, at: 0, end: copy.length }, agreement }
+}
+
+function writeOf({ batch: { buffer, at }, transactionalId, apiVersion }: FirstBatch): TransactionalWrite {
+  return {
+    transactionalId,
+    producerId: batchProducerId(buffer, at),
+    epoch: batchProducerEpoch(buffer, at),
+    baseSequence: batchBaseSequence(buffer, at),
+    protocol: protocolOf(apiVersion),
+  }
+}
+
+function protocolOf(apiVersion: number): ClientProtocol {
+  if (apiVersion >= BY_LEADER_FROM) return 'by leader'
+  return apiVersion >= ABORTABLE_FROM ? 'added, abortable' : 'added'
+}
+
+/** Maps coordinator errors, which producers do not expect from Produce, to NOT_ENOUGH_REPLICAS, which they retry. */
+function forProducer(error: ErrorName, apiVersion: number): ErrorName {
+  switch (error) {
+    case 'CONCURRENT_TRANSACTIONS':
+      return apiVersion >= BY_LEADER_FROM ? error : 'NOT_ENOUGH_REPLICAS'
+    case 'NETWORK_EXCEPTION':
+    case 'COORDINATOR_LOAD_IN_PROGRESS':
+    case 'COORDINATOR_NOT_AVAILABLE':
+    case 'NOT_COORDINATOR':
+      return 'NOT_ENOUGH_REPLICAS'
+    default:
+      return error
+  }
+}
+
+/** Detects whether the transactional batches of a request come from several producers, which Kafka rejects. */
+class RequestProducer {
+  #producerId = -1
+  #epoch = -1
+
+  /** Returns false if an earlier batch came from another producer. */
+  isSame(buffer: Buffer, at: number): boolean {
+    const [producerId, epoch] = [batchProducerId(buffer, at), batchProducerEpoch(buffer, at)]
+    if (this.#producerId < 0) {
+      this.#producerId = producerId
+      this.#epoch = epoch
+      return true
+    }
+    return producerId === this.#producerId && epoch === this.#epoch
+  }
 }

@@ -2,7 +2,7 @@
  * One client connection. It reads requests, and sends the responses in request order.
  *
  * A request starts when all earlier requests have completed, so a later response never shows an older state. The exceptions are
- * listed in handlers/dispatch/pipelined-requests.ts. The connection keeps reading its socket until a request arrives that cannot start, so
+ * listed in handlers/dispatch/dispatcher.ts. The connection keeps reading its socket until a request arrives that cannot start, so
  * a disconnect during a long poll is detected immediately.
  *
  * Three limits bound the memory that a client can use: the number of requests in flight, the number of unread response bytes, and the

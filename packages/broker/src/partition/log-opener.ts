@@ -35,7 +35,7 @@ import { OfflineLogs } from './storage/offline-logs.ts'
 import { OpeningProgress } from './storage/opening-progress.ts'
 import { directoryName, type PartitionDirectories } from './storage/partition-directories.ts'
 import { remedyFor } from './storage/storage-failures.ts'
-import type { TopicSettings } from './topic-settings.ts'
+import type { TopicSettings } from './topic-rules.ts'
 
 /** The metadata of a partition that has a replica on this broker. */
 export interface Replica {

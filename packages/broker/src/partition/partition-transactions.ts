@@ -6,11 +6,11 @@
 import type { Logger } from '@ottla/base/logging'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Log } from '@ottla/storage'
+import { PromiseWaiter } from './leader/acknowledgements.ts'
 import { rejectBatch } from './leader/batch-validation.ts'
 import { forgottenTransaction } from './leader/leader-appends.ts'
 import type { LeaderRole } from './leader/leader-role.ts'
-import { type BatchWaiter, PromiseWaiter } from './leader/offset-waiters.ts'
-import type { AppendResult, TransactionMarker } from './leader/partition-requests.ts'
+import type { AppendResult, BatchWaiter, TransactionMarker } from './leader/partition-requests.ts'
 import type { TransactionGuard } from './leader/transaction-guards.ts'
 import { nullOnStorageFailure } from './storage/storage-failures.ts'
 

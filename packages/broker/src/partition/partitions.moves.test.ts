@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
-import { PromiseWaiter } from './leader/offset-waiters.ts'
+import { PromiseWaiter } from './leader/acknowledgements.ts'
 import { RETRY_MS_MAX, RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 const DELETE_DELAY_MS = 60_000

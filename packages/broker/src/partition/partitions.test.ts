@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { idOf, PartitionsFixture } from '../testing/partitions-fixture.ts'
-import { PromiseWaiter } from './leader/offset-waiters.ts'
+import { PromiseWaiter } from './leader/acknowledgements.ts'
 import { RETRY_MS_MIN } from './storage/offline-logs.ts'
 
 test('opens the log of a partition in the metadata image, and writes the topic id to its directory', async () => {

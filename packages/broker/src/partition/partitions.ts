@@ -28,8 +28,7 @@ import { MissingDirectories } from './storage/missing-directories.ts'
 import { type DeletedPartition, PartitionDirectories, type PartitionName } from './storage/partition-directories.ts'
 import type { TombstoneBounds } from './storage/removed-tombstones.ts'
 import { unlessRejected } from './storage/storage-failures.ts'
-import { enablesTiering } from './topic-rules.ts'
-import { TopicSettings } from './topic-settings.ts'
+import { enablesTiering, TopicSettings } from './topic-rules.ts'
 
 export interface PartitionsOptions extends WithProbes, LogOpenerOptions {
   /** The log directory that also holds the cluster's metadata, if there is one. */

@@ -1,7 +1,6 @@
 /** Translates a topic's effective configuration into the rules for its partitions and logs. Performs no I/O. */
-
 import { type BrokerConfig, isDiskless, TopicConfig } from '@ottla/config'
-import type { TopicImage } from '@ottla/metadata'
+import { hasHistory, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import type { Codec } from '@ottla/protocol/records'
 import type { LogSettings, RetentionRules } from '@ottla/storage'
 import type { LeaderRules } from './leader/leader-appends.ts'
@@ -157,4 +156,51 @@ function compressionOf(value: string | null): Codec | 'producer' {
 
 function levelOf(config: TopicConfig, codec: Codec | 'producer'): number | undefined {
   return codec === 'gzip' || codec === 'zstd' ? config.number(`compression.${codec}.level`) : undefined
+}
+
+const WHOLE_JITTER = 1
+
+interface Settings {
+  readonly rules: PartitionRules
+  /** The log settings with the topic's maximum jitter. */
+  readonly log: LogSettings
+}
+
+/** Computes and caches the partition and log settings of each topic under the broker's configuration. */
+export class TopicSettings {
+  readonly #config: BrokerConfig
+  /** See `LogSettings`. */
+  readonly hasChecksums: boolean
+  /** The cached settings by topic image. A topic gets a new image when its own settings change. */
+  readonly #settings = new WeakMap<TopicImage, Settings>()
+
+  constructor(config: BrokerConfig, features: MetadataImage['features']) {
+    this.hasChecksums = hasHistory(features)
+    this.#config = config
+  }
+
+  rules(topic: TopicImage): PartitionRules {
+    return this.#of(topic).rules
+  }
+
+  /** Returns the settings of one log. If the topic has no segment jitter, all its logs share the same result. */
+  log(topic: TopicImage, segmentJitter: number): LogSettings {
+    const { log } = this.#of(topic)
+    return log.segmentJitterMs === 0 ? log : this.#logSettings(topic, segmentJitter)
+  }
+
+  #logSettings(topic: TopicImage, segmentJitter: number): LogSettings {
+    return { ...logSettings(this.#config, topic, segmentJitter), hasChecksums: this.hasChecksums }
+  }
+
+  #of(topic: TopicImage): Settings {
+    const known = this.#settings.get(topic)
+    if (known !== undefined) return known
+    const settings = {
+      rules: partitionRules(this.#config, topic),
+      log: this.#logSettings(topic, WHOLE_JITTER),
+    }
+    this.#settings.set(topic, settings)
+    return settings
+  }
 }

@@ -115,7 +115,7 @@ export class RecordCursor {
 
   /**
    * Moves to the next record if it has no headers and all its integers have one or two bytes. Returns false otherwise. Nearly all records
-   * qualify, and this path takes a fifth of the time, because it uses only local variables (like plain-records.ts).
+   * qualify, and this path takes a fifth of the time, because it uses only local variables (like `passPlainRecords`).
    */
   #nextPlain(): boolean {
     const { buffer, end } = this

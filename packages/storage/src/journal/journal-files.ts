@@ -1,14 +1,13 @@
 /**
- * Manages the files of a journal: creates and removes them, and tracks which logs need each file. The files are independent of each other.
- * A sealed file is removed as soon as every log with entries in it has been flushed or replayed.
+ * Manages the files of a journal: creates, writes and removes them, and tracks which logs need each file. The files are independent of each
+ * other. A sealed file is removed as soon as every log with entries in it has been flushed or replayed.
  */
-
 import type { Random } from '@ottla/base'
-import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
+import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { DAMAGED_SUFFIX } from '../files/file-names.ts'
 import { incarnationPath } from '../files/incarnation-file.ts'
-import type { GroupWriter } from './group-writer.ts'
+import { isDiskFull } from '../log-errors.ts'
 import {
   type JournalFileName,
   journalFileName,
@@ -178,4 +177,46 @@ function fileOf(name: JournalFileName & { readonly path: string }): JournalFile 
 
 function needsReplay(log: FlushableLog | null | undefined): boolean {
   return log === null || (log?.isOffline === true && !log.isFlushed)
+}
+
+/**
+ * The maximum size of a group for which space is preallocated. For a larger group, writing zeros would cost more than the metadata commit
+ * that preallocation avoids.
+ */
+const SMALL_GROUP_BYTES_MAX = 32 * 1024
+
+/**
+ * Writes groups (batches of entries that share one fsync) to one journal file. Small groups overwrite zeros that an earlier fsync has made
+ * durable. Their fsync then changes neither the file's size nor its block allocation, so the file system has no metadata to commit.
+ */
+export class GroupWriter {
+  readonly file: DiskFile
+  readonly #zeros: Buffer
+  #position = 0
+  /** The end of the zero-filled region. */
+  #filledTo = 0
+
+  /** The file must be empty. `zeros` is the block of zeros that each preallocation writes. */
+  constructor(file: DiskFile, zeros: Buffer) {
+    this.file = file
+    this.#zeros = zeros
+  }
+
+  /** Writes a group. Throws DiskError. After a failed write or fsync, no further group may be written to the file. */
+  write(group: Buffer): void {
+    const end = this.#position + group.length
+    if (group.length <= SMALL_GROUP_BYTES_MAX && end >= this.#filledTo) this.#fill(end)
+    this.file.write(group, this.#position)
+    this.#position = end
+  }
+
+  #fill(from: number): void {
+    this.#filledTo = from + this.#zeros.length
+    try {
+      this.file.write(this.#zeros, from)
+    } catch (error) {
+      // Ignore a failed preallocation on a full disk, because the write itself may still fit.
+      if (!isDiskFull(error)) throw error
+    }
+  }
 }

@@ -19,8 +19,14 @@ import { taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Timers } from '@ottla/base/time'
 import { newIncarnation } from '../files/incarnation-file.ts'
-import { GroupWriter } from './group-writer.ts'
-import { type FlushableLog, forEachLog, ignoreDiskError, type JournalFile, JournalFiles } from './journal-files.ts'
+import {
+  type FlushableLog,
+  forEachLog,
+  GroupWriter,
+  ignoreDiskError,
+  type JournalFile,
+  JournalFiles,
+} from './journal-files.ts'
 import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
 import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
 

@@ -18,9 +18,8 @@ import { isSnapshot, ProducerStates } from '../producers/producer-state.ts'
 import { replayProducers } from '../producers/replay-producers.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import { OffsetIndex } from '../segment/offset-index.ts'
-import { ReadEnds } from '../segment/read-ends.ts'
 import type { Segment } from '../segment/segment.ts'
-import { type ReadableSegment, readSegment } from '../segment/segment-read.ts'
+import { type ReadableSegment, ReadEnds, readSegment } from '../segment/segment-read.ts'
 import { TimeIndex } from '../segment/time-index.ts'
 import {
   type AbortedTransaction,

@@ -33,11 +33,17 @@ import {
   parseChecksums,
   truncateChecksums,
 } from './header-checksums.ts'
-import { indexesFromBatches } from './index-rebuild.ts'
+import { RELATIVE_OFFSET_MAX } from './index-entries.ts'
 import type { LogFiles } from './log-files.ts'
 import type { OffsetIndex } from './offset-index.ts'
-import type { ReadEnds } from './read-ends.ts'
-import { type IndexedBatch, type IndexesEnd, SegmentIndexes, type SegmentTimestamps } from './segment-indexes.ts'
+import {
+  type IndexedBatch,
+  type IndexesEnd,
+  indexedBatch,
+  SegmentIndexes,
+  type SegmentTimestamps,
+} from './segment-indexes.ts'
+import type { ReadEnds } from './segment-read.ts'
 import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
 import { truncateTransactionIndex } from './transaction-index.ts'
 
@@ -579,4 +585,27 @@ export class Segment {
 
 function closeFile(file: DiskFile): void {
   file.close()
+}
+
+/**
+ * Rebuilds a segment's indexes from its batches below position `to`, if their files are missing or invalid. `end` is the position after the
+ * last batch that can be indexed.
+ */
+async function indexesFromBatches(
+  segment: Segment,
+  to: number,
+  indexIntervalBytes: number,
+): Promise<{ readonly indexes: SegmentIndexes; readonly end: number }> {
+  const { baseOffset } = segment
+  const indexes = SegmentIndexes.empty(baseOffset)
+  let endOffset = baseOffset
+  const end = await segment.scan({ from: 0, to, depth: 'headers' }, (buffer, at, position) => {
+    const batch = indexedBatch(buffer, at)
+    if (batchBaseOffset(buffer, at) < endOffset || batch.lastOffset < endOffset) return false
+    if (batch.lastOffset - baseOffset > RELATIVE_OFFSET_MAX) return false
+    endOffset = batch.lastOffset + 1
+    indexes.add(batch, position, indexIntervalBytes)
+    return true
+  })
+  return { indexes, end }
 }

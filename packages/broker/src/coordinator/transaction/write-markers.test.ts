@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { errorName } from '@ottla/protocol'
 import { assignOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { PromiseWaiter } from '../../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../../partition/leader/acknowledgements.ts'
 import { NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import { appendMarkers, type MarkingParts } from './write-markers.ts'
 

@@ -5,7 +5,7 @@
 import { assert } from '@ottla/base'
 import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { type ErrorName, errorCode, ProtocolError } from '@ottla/protocol'
-import { PromiseWaiter } from '../../partition/leader/offset-waiters.ts'
+import { PromiseWaiter } from '../../partition/leader/acknowledgements.ts'
 import type { TransactionMarker } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import { type GroupCoordinator, OFFSETS_TOPIC } from '../group/group-coordinator.ts'

@@ -22,12 +22,13 @@ import {
   type VersionRange,
   Writer,
 } from '@ottla/protocol'
+import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
+import type { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import type { ClientQuotas } from '../../quotas/client-quotas.ts'
 import { unsupportedApiVersions } from '../18-api-versions.ts'
 import { type ClientIdentity, ClientRequestContext } from '../request/client-identity.ts'
 import { ConnectionCloseError, type Handled, type LazyApi, type ServedApi } from '../request/handler.ts'
 import { ChangeLog, isChange } from './change-log.ts'
-import { PIPELINED, type Pipelining } from './pipelined-requests.ts'
 import { RateLimitedLog } from './rate-limited-log.ts'
 import { RejectionLog, type TopicNameOf } from './rejection-log.ts'
 import { RequestQuotas } from './request-quotas.ts'
@@ -46,7 +47,7 @@ export interface EncodedReply {
 export interface Dispatched {
   /**
    * Whether the connection's next request may start before `reply` has resolved, provided that it uses the same API
-   * (pipelined-requests.ts).
+   * (`PIPELINED`).
    */
   readonly admitsNext?: boolean
   /** No further request starts until this promise has settled. */
@@ -435,4 +436,53 @@ function isServed(route: Route, version: number): boolean {
 
 function isLoaded(route: Route): route is LoadedRoute {
   return route.served !== null
+}
+
+/**
+ * Defines which requests may be pipelined on a connection. As in Kafka, a request normally starts only when all earlier requests on its
+ * connection have completed (network/connection.ts), so a later response never shows an older state. A request may start while
+ * earlier requests are in flight only if its API is in this table, and only if the earlier requests use the same API.
+ *
+ * Add an API here only if pipelining saves a wait for an fsync or a long poll, and if the client cannot be misled when the later response
+ * contains older state than the earlier response. The API's handler must apply requests in order, or call `holdNext`.
+ */
+interface Pipelining<A extends AnyApi = AnyApi> {
+  /** Whether the next request of this API may start while this one is in flight. */
+  admitsNext(request: RequestOf<A>): boolean
+  /** Whether this request may be pipelined after an earlier request. Otherwise the connection is closed. */
+  mayFollow(request: RequestOf<A>): boolean
+}
+
+const always = (): boolean => true
+const ALWAYS: Pipelining = { admitsNext: always, mayFollow: always }
+
+const FETCH: Pipelining<typeof Fetch> = {
+  admitsNext: ({ replicaState, sessionEpoch }) => replicaState.replicaId >= 0 && sessionEpoch > 0,
+  mayFollow: ({ replicaState, extendsLast }) => replicaState.replicaId >= 0 && extendsLast,
+}
+
+const ADD_PARTITIONS_TO_TXN: Pipelining<typeof AddPartitionsToTxn> = {
+  admitsNext: ({ transactions }) => transactions.length > 0,
+  mayFollow: always,
+}
+
+/** The pipelining rules, keyed by API name. */
+const PIPELINED: { readonly [name: string]: Pipelining | undefined } = {
+  // Pipelined batches share an fsync. They are appended in order, so their offsets increase. A stale leader hint is harmless, because
+  // clients compare leader epochs (KIP-951).
+  Produce: ALWAYS,
+  // A follower sends a second request to add partitions to its waiting incremental fetch, because producers are waiting for the follower's
+  // fetch offsets in those partitions. The response to that request is empty.
+  Fetch: FETCH,
+  // A broker sends the following requests on one connection per API, on behalf of many independent transactions, share-partitions or
+  // callers. Each response contains only its own outcome, and the requests share fsyncs and commits.
+  AddPartitionsToTxn: ADD_PARTITIONS_TO_TXN,
+  WriteTxnMarkers: ALWAYS,
+  InitializeShareGroupState: ALWAYS,
+  ReadShareGroupState: ALWAYS,
+  WriteShareGroupState: ALWAYS,
+  DeleteShareGroupState: ALWAYS,
+  ReadShareGroupStateSummary: ALWAYS,
+  // Envelope is also pipelined so that a slow admin command does not delay an ISR change.
+  Envelope: ALWAYS,
 }

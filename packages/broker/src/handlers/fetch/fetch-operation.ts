@@ -20,23 +20,21 @@ import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import { ConnectionCloseError, type Draft } from '../request/handler.ts'
 import {
+  extendFetch,
+  type FetchRequest,
   type FetchResponse,
   groupByTopic,
   hasRecords,
+  isConfirmationDue,
   isFound,
+  isIdle,
   isUrgent,
   mustInclude,
-  type PartitionResult,
-  withoutRecords,
-} from './fetch-results.ts'
-import {
-  extendFetch,
-  type FetchRequest,
-  isConfirmationDue,
-  isIdle,
   type PartitionFetch,
+  type PartitionResult,
   type Reading,
   readPartition,
+  withoutRecords,
 } from './partition-read.ts'
 import { SendingThrottle } from './sending-throttle.ts'
 

@@ -2,11 +2,13 @@
  * Handles one partition of a fetch: finds the partition, checks that the reader may read it on this broker, and reads records up to the
  * limits. The fetch operation (fetch-operation.ts) decides how much may be read, and whether the result is enough for a response.
  *
+ * The end of the file defines the result for one partition, and decides whether the response must include it.
+ *
  * These functions take the operation itself as an argument, so that a fetch allocates no additional object per partition.
  */
-
 import type { MetadataImage } from '@ottla/metadata'
-import type { ErrorName } from '@ottla/protocol'
+import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
+import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
 import { type AbortedTransaction, forClients, noRecords, type ReadLease, type WhenFull } from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
@@ -18,9 +20,8 @@ import type { FetchPartition, FetchReader, SessionPartition } from '../fetch-ses
 import { findPartition, missingTopic, readError, resolveTopic } from '../partitions/lookup.ts'
 import { isOnline } from '../partitions/topic-partitions.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
-import type { RequestContext } from '../request/handler.ts'
+import type { Draft, RequestContext } from '../request/handler.ts'
 import { mayOnCluster } from '../request/permissions.ts'
-import { failedResult, isUrgent, type PartitionResponse, type PartitionResult } from './fetch-results.ts'
 import type { SendingThrottle } from './sending-throttle.ts'
 
 /** The first version that identifies topics by id. */
@@ -484,4 +485,84 @@ function divergence(partition: Partition, requested: FetchPartition): { epoch: n
   const end = endOfEpoch(partition, requested.lastFetchedEpoch)
   if (end === null || (end.epoch === requested.lastFetchedEpoch && end.endOffset >= requested.fetchOffset)) return null
   return end
+}
+
+export type FetchResponse = ResponseInputOf<typeof Fetch>
+
+type PartitionResponse = Draft<FetchResponse['responses'][number]['partitions'][number]>
+
+export interface PartitionResult {
+  readonly target: SessionPartition
+  readonly partition: Partition | null
+  readonly response: PartitionResponse
+  readonly lease: ReadLease
+}
+
+/** The errors for partitions that exist but are not open on this broker. */
+const NOT_LOCAL_ERRORS = new Set((['NOT_LEADER_OR_FOLLOWER', 'KAFKA_STORAGE_ERROR'] as const).map(errorCode))
+
+export function isFound({ partition, response }: PartitionResult): boolean {
+  return partition !== null || NOT_LOCAL_ERRORS.has(response.errorCode)
+}
+
+/** Whether this result requires an immediate response. */
+export function isUrgent({ response }: PartitionResult): boolean {
+  const { errorCode, divergingEpoch, preferredReadReplica } = response
+  return errorCode !== 0 || divergingEpoch !== undefined || preferredReadReplica !== undefined
+}
+
+/** Whether the result has records. Also true if the records were skipped because no memory was free. */
+export function hasRecords({ lease }: PartitionResult): boolean {
+  return lease.bytes > 0 || lease.kind === 'skipped'
+}
+
+/** Whether an incremental response has to include the partition. */
+export function mustInclude(result: PartitionResult): boolean {
+  const { target, response, lease } = result
+  return (
+    lease.bytes > 0 ||
+    isUrgent(result) ||
+    response.highWatermark !== target.highWatermark ||
+    response.logStartOffset !== target.logStartOffset
+  )
+}
+
+function failedResult(
+  target: SessionPartition,
+  partition: Partition | null,
+  error: ErrorName,
+  { partition: partitionIndex }: FetchPartition,
+): PartitionResult {
+  const response: PartitionResponse = {
+    partitionIndex,
+    errorCode: errorCode(error),
+    highWatermark: -1,
+    lastStableOffset: -1,
+    logStartOffset: -1,
+    // As in Kafka, this field is null if the partition was found, even if the result is an error.
+    abortedTransactions: partition === null ? [] : null,
+    records: [],
+  }
+  return { target, partition, response, lease: noRecords('end') }
+}
+
+/** Returns the result without its records. The caller must release the lease. */
+export function withoutRecords(result: PartitionResult): PartitionResult {
+  if (result.lease.bytes === 0) return result
+  return { ...result, response: { ...result.response, records: [] }, lease: noRecords('skipped') }
+}
+
+/** Groups the responses for the given partitions, which are in the same order. */
+export function groupByTopic(
+  targets: readonly SessionPartition[],
+  responses: readonly PartitionResponse[],
+): FetchResponse['responses'] {
+  const topics = new Map<string, { topic: string; topicId: string; partitions: PartitionResponse[] }>()
+  for (let index = 0; index < targets.length; index++) {
+    const { topicName: topic, topicId } = targets[index]!.requested
+    const group = topics.get(topic || topicId)
+    if (group) group.partitions.push(responses[index]!)
+    else topics.set(topic || topicId, { topic, topicId, partitions: [responses[index]!] })
+  }
+  return [...topics.values()]
 }

@@ -62,7 +62,7 @@ export interface RequestContext {
 
 /**
  * A handler's result: the response's fields, or a promise for them, or null if Kafka would send no response (Produce with acks=0). The
- * connection's next request starts once the result is available, except for the APIs in dispatch/pipelined-requests.ts.
+ * connection's next request starts once the result is available, except for the pipelined APIs (dispatch/dispatcher.ts).
  */
 export type Handled<Response> = Response | Promise<Response | null> | null
 

@@ -24,9 +24,9 @@ import {
   inspect,
   inspectionJob,
   msPerByte,
+  NOTHING_UNPACKED,
 } from './inspection-job.ts'
 import type { SchemaIds } from './schema-ids.ts'
-import { NOTHING_UNPACKED } from './unpacked-bytes.ts'
 
 /** The limits on the estimated codec time on the event loop: for one batch, and for all batches of one event loop iteration. */
 const BATCH_MS_MAX = 2

@@ -20,7 +20,7 @@ import {
 } from '@ottla/protocol/records'
 import { batchOf, NOW_MS, type TestBatch } from '../../testing/broker-fixture.ts'
 import { type AppendRules, type ValidationResult, validateBatch } from './batch-validation.ts'
-import { NOTHING_UNPACKED, UnpackedBytes } from './unpacked-bytes.ts'
+import { NOTHING_UNPACKED, UnpackedBytes } from './inspection-job.ts'
 
 const CODECS: readonly Codec[] = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
 const HOUR_MS = 3_600_000

@@ -2,27 +2,35 @@
  * Validates a producer's batch before it is assigned offsets, with the checks in Kafka's order, and applies the topic's timestamp type and
  * compression. Performs no I/O. Sequence numbers are checked by the log, and leadership by the partition.
  *
- * `inspectBatch` does all codec work and does not modify the batch, so it can run in another thread (inspection-job.ts). `validateBatch`
+ * `checkProducedRecords` checks the framing. `inspectBatch` does all codec work and does not modify the batch, so it can run in another
+ * thread (inspection-job.ts). It creates a new batch if the topic has a different codec, or the record offsets have gaps. `validateBatch`
  * sets the timestamps when the batch is appended.
  *
  * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch is rejected with
  * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
+
+import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import {
   BATCH_OVERHEAD,
+  BatchBuilder,
   batchAttributes,
   batchBaseOffset,
   batchBaseSequence,
   batchBaseTimestamp,
   batchLastOffsetDelta,
+  batchMagic,
   batchMaxTimestamp,
+  batchProducerEpoch,
   batchProducerId,
   batchRecordCount,
   batchSize,
   type Codec,
   checkCrc,
   codecOf,
+  compress,
+  compressionNumber,
   compressionOf,
   DECOMPRESSED_BYTES_MAX,
   DecompressionError,
@@ -30,9 +38,13 @@ import {
   exactTimestamp,
   faultText,
   hasMaxTimestamp,
+  headerToRewrite,
   isControl,
   isLogAppendTime,
+  isTransactional,
   LOG_APPEND_TIME_FLAG,
+  LOG_OVERHEAD,
+  MAGIC_V2,
   MissingModuleError,
   RecordCursor,
   type RecordFault,
@@ -40,10 +52,9 @@ import {
   type Scratch,
   scanRecords,
   setMaxTimestamp,
+  writeBatchHeader,
 } from '@ottla/protocol/records'
-import { recompressed, renumbered } from './batch-rewrite.ts'
 import { findSchemaIds, type SchemaRules, type SchemaUse } from './schema-ids.ts'
-import type { UnpackingLimit } from './unpacked-bytes.ts'
 
 /** Limit for the decompressed size of a batch that fits into `max.message.bytes`. */
 const DECOMPRESSED_BATCH_BYTES_MAX = 64 * 1024 * 1024
@@ -105,7 +116,7 @@ export interface BatchRejection {
 }
 
 /**
- * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2; produced-records.ts does so for
+ * One batch, in [at, end) of the buffer. The caller has checked that it is complete and has magic 2; `checkProducedRecords` does so for
  * producers.
  */
 export interface BatchToValidate {
@@ -405,4 +416,126 @@ function checkStoredSize(bytes: number, rules: AppendRules): BatchRejection | nu
 
 export function rejectBatch(error: ErrorName, message: string | null = null): BatchRejection {
   return { kind: 'rejected', error, message, recordErrors: [] }
+}
+
+/** The number of header bytes up to and including the magic byte. Kafka does not treat anything shorter as a batch. */
+const HEADER_BYTES_TO_MAGIC = 17
+/** The size of Kafka's smallest record in any format version. A smaller length indicates corruption rather than an older format. */
+const LENGTH_MIN = 14
+const ZSTD = compressionNumber('zstd')
+
+type ProducedRecords =
+  | { readonly buffer: Buffer; readonly at: number; readonly end: number }
+  | { readonly error: ErrorName; readonly message: string }
+
+/**
+ * Checks the framing of the records that a producer sends for one partition, after the partition lookup: exactly one complete batch of
+ * magic 2, with a codec that the request's version allows. The checks run in Kafka's order.
+ */
+export function checkProducedRecords(records: Buffer, options: { zstdAllowed: boolean }): ProducedRecords {
+  const first = shapeOf(records, 0)
+  if (typeof first !== 'number') return first
+  if (first === 0)
+    return reject('INVALID_RECORD', 'Produce requires exactly one complete record batch for each partition')
+  if (batchMagic(records, 0) !== MAGIC_V2)
+    return reject('INVALID_RECORD', 'Produce accepts only record batches of version 2')
+  if (first < BATCH_OVERHEAD) return reject('CORRUPT_MESSAGE', 'The record batch is shorter than its header')
+  const zstd = compressionOf(batchAttributes(records, 0)) === ZSTD
+  if (zstd && !options.zstdAllowed)
+    return reject('UNSUPPORTED_COMPRESSION_TYPE', 'zstd requires Produce version 7 or later')
+  const second = shapeOf(records, first)
+  if (typeof second !== 'number') return second
+  if (second !== 0) return reject('INVALID_RECORD', 'Produce accepts only one record batch for each partition')
+  return { buffer: records, at: 0, end: first }
+}
+
+/** Whether the first batch belongs to a transaction. The batch is not otherwise validated. */
+export function startsTransactional(records: Buffer): boolean {
+  if (records.length < BATCH_OVERHEAD || batchMagic(records, 0) !== MAGIC_V2) return false
+  return isTransactional(batchAttributes(records, 0))
+}
+
+/** The size of the batch at `at`; 0 if it is incomplete, because an incomplete last batch is ignored. */
+function shapeOf(records: Buffer, at: number): number | Extract<ProducedRecords, { error: ErrorName }> {
+  if (records.length - at < HEADER_BYTES_TO_MAGIC) return 0
+  const size = batchSize(records, at)
+  if (size - LOG_OVERHEAD < LENGTH_MIN) return reject('CORRUPT_MESSAGE', 'The record batch has an invalid length')
+  const magic = batchMagic(records, at)
+  if (magic < 0 || magic > MAGIC_V2)
+    return reject('CORRUPT_MESSAGE', `The record batch has an unknown version: ${magic}`)
+  return size > records.length - at ? 0 : size
+}
+
+function reject(error: ErrorName, message: string): Extract<ProducedRecords, { error: ErrorName }> {
+  return { error, message }
+}
+
+const COMPRESSION_BITS = 0x07
+
+/** Returns the batch compressed with another codec. `records` holds its uncompressed records. */
+function recompressed(batch: {
+  buffer: Buffer
+  at: number
+  records: Buffer
+  codec: Codec
+  level: number | undefined
+}): Buffer {
+  const header = headerToRewrite(batch.buffer, batch.at)
+  const section = compress(batch.codec, batch.records, batch.level)
+  const rewritten = Buffer.allocUnsafe(BATCH_OVERHEAD + section.length)
+  section.copy(rewritten, BATCH_OVERHEAD)
+  writeBatchHeader(rewritten, 0, {
+    ...header,
+    sizeBytes: rewritten.length,
+    attributes: (header.attributes & ~COMPRESSION_BITS) | compressionNumber(batch.codec),
+  })
+  return rewritten
+}
+
+/** Returns the batch with record offsets 0, 1, 2 …, or the first malformed record. */
+function renumbered(
+  { buffer, at, end }: { buffer: Buffer; at: number; end: number },
+  options: { codec: Codec; decompressedBytesMax: number },
+): { buffer: Buffer } | { index: number; fault: RecordFault } {
+  const blob = buffer.subarray(at + BATCH_OVERHEAD, end)
+  const section = decompress(options.codec, blob, { maxBytes: options.decompressedBytesMax })
+  const count = batchRecordCount(buffer, at)
+  const builder = new BatchBuilder({ codec: options.codec, bytesMax: Number.MAX_SAFE_INTEGER })
+  const cursor = new RecordCursor(section, 0, section.length)
+  for (let index = 0; index < count; index++) {
+    if (!cursor.next()) return { index, fault: cursor.fault ?? 'records-missing' }
+    const appended = builder.append({
+      // The base timestamp is added below, without loss of precision.
+      timestampMs: cursor.timestampDelta,
+      key: cursor.key(),
+      value: cursor.value(),
+      headers: cursor.headers(),
+    })
+    assert(appended, 'A batch builder without a size limit must accept every record')
+  }
+  if (cursor.position !== section.length) return { index: count, fault: 'bytes-left' }
+  const attributes = batchAttributes(buffer, at)
+  const built = builder.build({
+    producerId: batchProducerId(buffer, at),
+    producerEpoch: batchProducerEpoch(buffer, at),
+    baseSequence: batchBaseSequence(buffer, at),
+    transactional: isTransactional(attributes),
+    // Preserve a forbidden LogAppendTime flag, so that the subsequent validation still detects it.
+    ...(isLogAppendTime(attributes) ? { logAppendTimeMs: batchMaxTimestamp(buffer, at) } : {}),
+  })
+  const [header, baseMs] = [headerToRewrite(built, 0), headerToRewrite(buffer, at).baseTimestampMs]
+  writeBatchHeader(built, 0, {
+    ...header,
+    baseTimestampMs: header.baseTimestampMs + baseMs,
+    maxTimestampMs: header.maxTimestampMs + (isLogAppendTime(attributes) ? 0n : baseMs),
+  })
+  return { buffer: built }
+}
+
+/** See `UnpackedBytes` in inspection-job.ts. */
+export interface UnpackingLimit {
+  /** The maximum decompressed size of the next batch, given its compressed size. At least 1. */
+  allowedFor(batchBytes: number): number
+  /** Charges decompressed bytes to the request. An oversized or corrupt batch is charged the whole allowance. */
+  unpacked(bytes: number): void
 }

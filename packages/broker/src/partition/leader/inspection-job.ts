@@ -5,8 +5,7 @@
 import { freeBuffer } from '@ottla/base'
 import type { JobStep, ThreadJob } from '@ottla/base/threads'
 import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
-import { type AppendRules, type Inspection, inspectBatch } from './batch-validation.ts'
-import { type DecompressionTotals, UnpackedBytes } from './unpacked-bytes.ts'
+import { type AppendRules, type Inspection, inspectBatch, type UnpackingLimit } from './batch-validation.ts'
 
 /** The estimated codec time after which a job ends, so that the requests of other connections can use the worker. */
 const JOB_MS_MAX = 10
@@ -67,4 +66,47 @@ export function msPerByte({ buffer, at }: { buffer: Buffer; at: number }, { comp
 
 export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
+/** The base allowance of every request. */
+const FREE_BYTES = 512 * 1024 * 1024
+/** The additional allowance for each byte of the request's batches. */
+const ALLOWANCE_PER_BYTE = 100
+
+/**
+ * The total size of the request's batches so far, before and after decompression. It is plain data, so that it can be passed to another
+ * thread.
+ */
+interface DecompressionTotals {
+  readonly packedBytes: number
+  readonly unpackedBytes: number
+}
+
+export const NOTHING_UNPACKED: DecompressionTotals = { packedBytes: 0, unpackedBytes: 0 }
+
+/**
+ * Limits the total decompressed size of one Produce request's batches in the worker thread. Otherwise a small request with many batches
+ * could occupy the thread for minutes. The limit grows with the size of the batches, and ordinary data stays far below it.
+ */
+export class UnpackedBytes implements UnpackingLimit, DecompressionTotals {
+  packedBytes: number
+  unpackedBytes: number
+  readonly #freeBytes: number
+
+  constructor(soFar: DecompressionTotals, freeBytes = FREE_BYTES) {
+    this.packedBytes = soFar.packedBytes
+    this.unpackedBytes = soFar.unpackedBytes
+    this.#freeBytes = freeBytes
+  }
+
+  /** The first batch that is decompressed is subject only to the per-batch limit. */
+  allowedFor(batchBytes: number): number {
+    this.packedBytes += batchBytes
+    if (this.unpackedBytes === 0) return Number.POSITIVE_INFINITY
+    return Math.max(1, this.#freeBytes + this.packedBytes * ALLOWANCE_PER_BYTE - this.unpackedBytes)
+  }
+
+  unpacked(bytes: number): void {
+    this.unpackedBytes += bytes
+  }
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ProtocolError } from '@ottla/protocol'
-import { OffsetWaiters } from './offset-waiters.ts'
+import { OffsetWaiters } from './acknowledgements.ts'
 
 function fixture() {
   const time = new FakeTime()

@@ -3,7 +3,6 @@
 import type { WhenFull } from '@ottla/storage'
 import type { BatchRejection, Inspection } from './batch-validation.ts'
 import type { ImpliedProgress } from './leader-epoch-state.ts'
-import type { BatchWaiter } from './offset-waiters.ts'
 import type { TransactionGuard } from './transaction-guards.ts'
 
 /**
@@ -18,6 +17,17 @@ export interface AckRequest {
   readonly timeoutMs: number
   /** Notified when the batch satisfies `acks` of 1 or −1. It is not used if the batch is rejected. */
   readonly waiter?: BatchWaiter | undefined
+}
+
+/**
+ * Waits until one batch satisfies its `acks`. The leader calls these methods while it is updating its state, so they must not access any
+ * partition's log.
+ */
+export interface BatchWaiter {
+  /** Called when the batch is appended, unless it already satisfies its `acks`. Exactly one call of `settle` follows. */
+  expect(): void
+  /** `error` is null if the batch satisfies its `acks`. */
+  settle(error: Error | null): void
 }
 
 export interface AppendRequest extends AckRequest {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sealCrc } from '@ottla/protocol/records'
 import { batchOf } from '../../testing/broker-fixture.ts'
-import { checkProducedRecords, startsTransactional } from './produced-records.ts'
+import { checkProducedRecords, startsTransactional } from './batch-validation.ts'
 
 function outcome(records: Buffer, zstdAllowed = true): string {
   const checked = checkProducedRecords(records, { zstdAllowed })
