@@ -41,13 +41,13 @@ const STEPS: readonly Step[] = [
   { page: 'troubleshooting', block: 'group describe', prints: /billing/ },
   { page: 'troubleshooting', block: 'export-offsets' },
   { page: 'troubleshooting', block: 'find-hanging', omit: /transaction abort/ },
-  { page: 'clusters', block: 'cluster balance', omit: /drain|unregister/ },
+  { page: 'clusters', block: 'cluster balance' },
   { page: 'schema-registry', block: 'versions/latest', prints: /"version":1/ },
   { page: 'schema-registry', block: 'schema compatibility', prints: /FULL_TRANSITIVE/ },
   { page: 'schema-registry', block: 'schema.validation', before: WITHOUT_ORDERS },
   { page: 'tiered-storage', block: 'local.retention.ms', before: WITHOUT_ORDERS },
-  { page: 'tiered-storage', block: 'diskless.enable' },
-  { page: 'security', block: 'quota set', prints: /alice/ },
+  { page: 'diskless-topics', block: 'diskless.enable' },
+  { page: 'quotas', block: 'quota set', prints: /alice/ },
 ]
 
 const shape = await ProductionShape.start()
