@@ -2,7 +2,7 @@
 
 import type { MetricDefinition } from '@ottla/base/metrics'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
+import { DEPRECATED_METRIC_NAMES, METRIC_SECTIONS } from '@ottla/broker/testing/reference.ts'
 import { HOST_METRICS, SERVICES, type ServiceEntry } from '@ottla/server/testing/reference.ts'
 import { ServiceRuntime } from '@ottla/service/runtime'
 import { code, page, plain, table } from './reference-markdown.ts'
@@ -15,9 +15,7 @@ export async function metricsPage(): Promise<string> {
     metrics: Object.entries<MetricDefinition>(section.metrics),
   }))
   const ofServices = (await Promise.all(SERVICES.map(serviceMetrics))).flat()
-  const deprecated = ofBroker
-    .flatMap(({ metrics }) => metrics)
-    .flatMap(([name, { deprecatedName }]) => (deprecatedName === undefined ? [] : [[code(deprecatedName), code(name)]]))
+  const deprecated = Array.from(DEPRECATED_METRIC_NAMES, ([name, former]) => [code(former), code(name)])
   return page('Metrics', [
     `Every metric that a broker exposes at \`/metrics\` when it is started with \`--http HOST:PORT\`. Names in parentheses are those of the
 corresponding metrics of Kafka. See [monitoring](../operate/monitoring.md) for dashboards and alerts.`,

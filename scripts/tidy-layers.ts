@@ -89,6 +89,9 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'packages/broker/src/handlers/': ['fetch-session', 'request', 'partitions', 'config', 'fetch', 'produce', 'share'],
 }
 
+/** This folder has no layer, because each of its files belongs to the layer that calls it. */
+const LEGACY = 'legacy'
+
 const BROKER = 'packages/broker/src/'
 /** The folders of the broker that open connections to other brokers, and so may import the client. */
 const CONNECTING = ['cluster', 'partition', 'coordinator', 'link', 'lifecycle']
@@ -131,7 +134,7 @@ function layerViolation(from: string, target: string): string | null {
 /** Checks imports within the broker. Only `lifecycle/` may import the files directly in `src`, which wire the components together. */
 function brokerViolation(from: string, target: string): string | null {
   const folder = folderIn(BROKER, from)
-  if (folder === null) return null
+  if (folder === null || folder === LEGACY) return null
   if (layerOf(LAYERS[BROKER]!, folder) < 0) return `folder "${folder}" is missing in scripts/tidy-layers.ts`
   if (packageOf(target) === 'client' && !CONNECTING.includes(folder)) return `${folder}/ may not open connections`
   const isAssembly = target.startsWith(BROKER) && folderIn(BROKER, target) === null

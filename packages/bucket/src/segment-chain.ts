@@ -1,8 +1,9 @@
 /** Describes a partition's segment objects and the gaps between them when there is no manifest or log to compare them with. */
 import { epochsBetween, parseObjectName, type RemoteSegment, segmentInName } from '@ottla/storage/remote'
 import type { BucketAccess } from './access.ts'
+import { inferSegment } from './legacy/inferred-segments.ts'
 import { isPresent, type PartitionFolder } from './partition-folder.ts'
-import { inferSegment, scanSegment } from './segment-scan.ts'
+import { scanSegment } from './segment-scan.ts'
 
 export interface OffsetRange {
   readonly startOffset: number

@@ -3,10 +3,11 @@ import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
-import type { AsyncFormat, LateFormat } from './formats.ts'
+import type { AsyncFormat } from './formats.ts'
+import type { LateFormat, Sends } from './legacy/deprecated-types.ts'
 import { settled } from './testing/fake-broker.ts'
 import { transactionFixture } from './testing/transaction-fixture.ts'
-import { type Sends, TypedTopic } from './typed-topic.ts'
+import { TypedTopic } from './typed-topic.ts'
 
 /** A format that blocks on each value that begins with `?`, as if its schema were not cached yet. */
 class Slow implements AsyncFormat<string> {

@@ -98,9 +98,6 @@ export type ClientEventData =
   /** The consumer has left its group because of an error. */
   | { readonly type: 'consumer-failed'; readonly group: string; readonly error: Error }
 
-/** @deprecated Use ClientEventData. */
-export type ClientFacts = ClientEventData
-
 /** `level` and `message` are meant for logging, for example with `console[level](message)`. */
 export type ClientEvent = ClientEventData & { readonly level: 'info' | 'warn' | 'error'; readonly message: string }
 

@@ -37,11 +37,6 @@ export interface AsyncFormat<In, Out = In> {
   decode(bytes: Buffer, part: RecordPart): Promise<Out>
 }
 
-/** @deprecated Use AsyncFormat. */
-export interface LateFormat<In, Out = In> extends Omit<AsyncFormat<In, Out>, 'isAsync'> {
-  readonly isLate: true
-}
-
 /** A schema of Zod, Valibot, ArkType or another library with this interface (standardschema.dev). */
 export interface StandardSchema<In = unknown, Out = In> {
   readonly '~standard': {

@@ -3,18 +3,18 @@ export type { WaitOptions } from './abort.ts'
 export { blameOf } from './blame.ts'
 export { AddressError, parseBootstrap } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
-export type { ClientEvent, ClientEventData, ClientFacts, ClientMetrics, EventName } from './client-events.ts'
+export type { ClientEvent, ClientEventData, ClientMetrics, EventName } from './client-events.ts'
 export type { Lane } from './connections.ts'
 export { Coordinator } from './coordinator.ts'
 export {
   type AsyncFormat,
   type Format,
   formats,
-  type LateFormat,
   type NewRecordPart,
   type RecordPart,
   type StandardSchema,
 } from './formats.ts'
+export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
 export { type Backoff, isLostConnection, isRetriable, retryRequest } from './retry.ts'
@@ -27,7 +27,6 @@ export {
   DecodingError,
   type NewTypedRecord,
   type Sender,
-  type Sends,
   type TopicFormats,
   type TypedRecord,
   TypedTopic,

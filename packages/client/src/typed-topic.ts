@@ -17,9 +17,6 @@ export interface Sender {
   sendSoon?(topic: string, coming: Promise<ProducerRecord>, options?: WaitOptions): Promise<RecordMetadata>
 }
 
-/** @deprecated Use Sender. */
-export type Sends = Sender
-
 export interface TypedRecord<K, V> extends Omit<ProducerRecord, 'key' | 'value'> {
   readonly key?: K | null
   /** The record value. A null value is a tombstone, which deletes the key from a compacted topic. */

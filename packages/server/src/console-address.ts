@@ -1,14 +1,9 @@
-/** Logs the console's address for `ottla start`. Without `--http`, also opens a loopback-only port for the console. */
-import { type Connection, NetworkError, NodeNetwork } from '@ottla/base/network'
-import { BrowserConnections, bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
+/** Logs the console's address for `ottla start`. */
+import { bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
 import { type BrokerConfig, isEveryAddress, isLoopback, type Listener } from '@ottla/config'
 import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
-
-const LOOPBACK = '127.0.0.1'
-/** The offset of the legacy console port from the client port (8092 for 9092), kept for backward compatibility. */
-const BELOW_CLIENT_PORT = 1_000
-const LOWEST_PORT = 1_024
+import { openConsolePort } from './legacy/console-port.ts'
 
 const CLOSED =
   'The web console cannot authenticate users with OAUTHBEARER: add SCRAM-SHA-512 to sasl.enabled.mechanisms'
@@ -21,40 +16,20 @@ export async function announceConsole(
   { host, port, bootstrap }: ServingAddresses & { readonly host: HttpServices },
 ): Promise<Disposable> {
   const clientPort = port ?? Number(/:(\d+)(?:,|$)/.exec(bootstrap)![1])
-  const localPort = clientPort - BELOW_CLIENT_PORT
-  const isWanted = options.http === undefined && options.port !== 0 && localPort >= LOWEST_PORT
-  const local = isWanted ? await listenLocally(host, localPort) : null
+  const local = await openConsolePort(options, { host, clientPort })
   const { config } = configFor(options)
   const url = consoleUrl(options, clientPort)
-  const place = url === null ? localOnlyMessage(local === null ? null : localPort) : `The web console is at ${url}`
+  const message = url === null ? localOnlyMessage(local?.url) : `The web console is at ${url}`
   const logger = options.ports?.logger
   if (lacksPasswords(config, listenerForUsers(config)))
     logger?.info(CLOSED, { event: 'console.authentication-unsupported' })
-  else logger?.info(place, { event: 'console.available' })
+  else logger?.info(message, { event: 'console.available' })
   return local ?? { [Symbol.dispose]() {} }
 }
 
-/** Opens the loopback port for the console. Returns null if the port is in use, in which case only the client port serves the console. */
-async function listenLocally(host: HttpServices, port: number): Promise<Disposable | null> {
-  const browsers = new BrowserConnections((request) => host.respond(request))
-  const accept = (socket: Connection): void => browsers.take({ socket, begin: null, principal: null })
-  try {
-    const listening = await new NodeNetwork().listen({ host: LOOPBACK, port, accept })
-    return {
-      [Symbol.dispose]() {
-        listening.stop()
-        browsers[Symbol.dispose]()
-      },
-    }
-  } catch (error) {
-    if (!(error instanceof NetworkError)) throw error
-    return null
-  }
-}
-
-function localOnlyMessage(port: number | null): string {
-  const place = port === null ? 'serves' : `is at http://${LOOPBACK}:${port}, for`
-  return `The web console ${place} local clients only: set console.token to allow remote access`
+function localOnlyMessage(url: string | undefined): string {
+  const where = url === undefined ? 'serves' : `is at ${url}, for`
+  return `The web console ${where} local clients only: set console.token to allow remote access`
 }
 
 /**

@@ -12,15 +12,11 @@ export interface MetricDefinition {
   readonly help: string
   /** Documents each label for the metrics reference: its values or meaning, or an empty string if its name is self-explanatory. */
   readonly labels?: Labels
-  /** A deprecated name of the metric. `family` writes the metric under both names. */
-  readonly deprecatedName?: string
 }
 
-export function family(name: string, { deprecatedName, ...definition }: MetricDefinition, values: Values): string {
+export function family(name: string, definition: MetricDefinition, values: Values): string {
   const samples: readonly Sample[] = typeof values === 'number' ? [[{}, values]] : values
-  const text = head(name, definition) + samples.map(([labels, value]) => line(name, labels, value)).join('')
-  if (deprecatedName === undefined) return text
-  return text + family(deprecatedName, { ...definition, help: `Deprecated: use ${name}.` }, values)
+  return head(name, definition) + samples.map(([labels, value]) => line(name, labels, value)).join('')
 }
 
 export function head(name: string, { type, help }: MetricDefinition): string {

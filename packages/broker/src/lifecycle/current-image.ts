@@ -5,18 +5,11 @@
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { type BrokerConfig, dynamicOverrides, NO_OVERRIDES } from '@ottla/config'
-import {
-  aliveBrokers,
-  checkFinalized,
-  controlsAccess,
-  emptyImage,
-  type MetadataImage,
-  type SupportedFeature,
-} from '@ottla/metadata'
+import { aliveBrokers, checkFinalized, emptyImage, type MetadataImage, type SupportedFeature } from '@ottla/metadata'
+import { authorizerDifference } from '../legacy/unpublished-security.ts'
 
 /** The maximum length of a logged setting value. A value can be long, for example a list of hundreds of super users. */
 const DIFFERENCES_SHOWN_MAX = 100
-const AUTHORIZER = 'authorizer.class.name'
 
 /** A component that applies each new image synchronously. */
 export interface ImageReceiver {
@@ -158,11 +151,7 @@ export class SecurityMismatchLog {
 
 function difference(image: MetadataImage, here: number, there: number): string {
   const [own, other] = [here, there].map((id) => image.supports.get(id)?.protection)
-  if (own === undefined || other === undefined) {
-    // Earlier versions publish only whether they have an authorizer.
-    const [isHere, isThere] = [controlsAccess(image, here), controlsAccess(image, there)]
-    return isHere === isThere ? '' : `${AUTHORIZER} is set only ${isHere ? 'on this broker' : 'on the other broker'}`
-  }
+  if (own === undefined || other === undefined) return authorizerDifference(image, here, there)
   const names = [...new Set([...own.keys(), ...other.keys()])].filter((name) => own.get(name) !== other.get(name))
   return names
     .map((name) => `${name}: ${shown(own.get(name))} on this broker, ${shown(other.get(name))} on the other broker`)

@@ -3,6 +3,7 @@
  * other name. The names follow the Prometheus conventions. The help text names the corresponding Kafka metric if there is one.
  */
 import { family, head, type MetricDefinition, type Values } from '@ottla/base/metrics'
+import { deprecatedFamily } from '../legacy/metric-names.ts'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -31,12 +32,12 @@ const REQUESTS = {
   ottla_throttled_requests_total: counter('Requests that were throttled by a quota (throttle-time).', API),
   ottla_connections: gauge('Open client connections.'),
   ottla_refused_connections_total: counter('Connections that were refused because of a connection limit.'),
-  ottla_authentications_total: {
-    ...counter('Authentication attempts (successful-authentication-total, failed-authentication-total).', {
+  ottla_authentications_total: counter(
+    'Authentication attempts (successful-authentication-total, failed-authentication-total).',
+    {
       outcome: 'accepted, refused',
-    }),
-    deprecatedName: 'ottla_logins_total',
-  },
+    },
+  ),
   ottla_fetch_sessions: gauge('Incremental fetch sessions.'),
 } as const
 
@@ -118,10 +119,9 @@ const COMPACTION = {
   ottla_cleaner_records_kept_total: counter('Records retained by compaction.'),
   ottla_cleaner_dirty_ratio_max: gauge('Dirty ratio of the dirtiest log (max-dirty-percent).'),
   ottla_cleaner_uncleanable_partitions: gauge('Partitions that cannot be compacted (uncleanable-partitions-count).'),
-  ottla_cleaner_partitions_retaining_tombstones: {
-    ...gauge('Partitions that retain expired tombstones for out-of-sync replicas.'),
-    deprecatedName: 'ottla_cleaner_partitions_keeping_deletions',
-  },
+  ottla_cleaner_partitions_retaining_tombstones: gauge(
+    'Partitions that retain expired tombstones for out-of-sync replicas.',
+  ),
 }
 
 const GROUP = { consumergroup: '' }
@@ -265,10 +265,7 @@ const LINKS = {
 const TELEMETRY = {
   ottla_client_metrics_instances: gauge('Client instances that have requested their subscriptions (instance-count).'),
   ottla_client_metrics_series: gauge('Client metric series that the broker retains.'),
-  ottla_client_metrics_dropped_total: {
-    ...counter('Pushed values that were dropped because a limit on series was reached.'),
-    deprecatedName: 'ottla_client_metrics_left_out_total',
-  },
+  ottla_client_metrics_dropped_total: counter('Pushed values that were dropped because a limit on series was reached.'),
   ottla_client_metrics_pushes_total: counter('Pushes of client metrics (plugin-export-count, throttle-count).', {
     outcome: 'stored, throttled, refused',
   }),
@@ -333,7 +330,8 @@ const DEFINITIONS: ReadonlyMap<string, MetricDefinition> = new Map(
 
 /** Formats a metric and its samples in the Prometheus text format. */
 export function metric(name: MetricName, values: Values): string {
-  return family(name, DEFINITIONS.get(name)!, values)
+  const definition = DEFINITIONS.get(name)!
+  return family(name, definition, values) + deprecatedFamily(name, definition, values)
 }
 
 /** Returns the HELP and TYPE lines of a metric whose samples the caller writes. */

@@ -80,7 +80,7 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     name: 'lost-manifest-hides-segments',
     focus: 'packages/simulator/src/tiered/takeover-model.test.ts',
     what: 'A lost manifest is taken for an empty one',
-    edits: [{ file: TAKEOVER, from: 'return isHarmless ?', to: 'return true ?' }],
+    edits: [{ file: TAKEOVER, from: 'if (first === undefined ||', to: 'if (true ||' }],
   },
   {
     name: 'compacted-epoch-restarts-log',

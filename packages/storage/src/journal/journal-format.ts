@@ -27,8 +27,7 @@
  * | …     | the log key: `<topic>-<partition>/<id>`, see ../files/incarnation-file.ts |
  * | …     | the batches                                                                |
  *
- * Earlier releases wrote two other types, whose log key has no id. Type 1 has batches. Type 2 has no batches, and cancels the earlier
- * entries of its log for the segments below its base offset.
+ * For the types 1 and 2, see ../legacy/first-journal.ts.
  *
  * Validity: checksum and key match. The key is random, so that no client record can be mistaken for a group.
  *
@@ -38,6 +37,7 @@
 import { assert, freeBuffer } from '@ottla/base'
 import { crc32c, readInt64, writeInt64 } from '@ottla/protocol/records'
 import { JOURNAL_PREFIX } from '../files/file-names.ts'
+import { FIRST_JOURNAL_TYPES } from '../legacy/first-journal.ts'
 
 export const BLOCK_BYTES = 4096
 export const KEY_BYTES = 8
@@ -48,8 +48,6 @@ const NUMBER_AT = KEY_AT + KEY_BYTES
 const SIZE_AT = NUMBER_AT + 8
 export const GROUP_HEADER_BYTES = SIZE_AT + 4
 const ENTRY_HEADER_BYTES = 28
-const LEGACY_BATCHES = 1
-const LEGACY_CANCEL = 2
 const BATCHES = 3
 
 const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
@@ -69,7 +67,6 @@ export interface SegmentRange {
 
 export interface Entry extends SegmentRange {
   readonly logKey: string
-  /** The record batches. Empty in a legacy cancellation entry (type 2). */
   readonly batches: Buffer
 }
 
@@ -176,7 +173,7 @@ export function parseGroup(group: Buffer): { readonly number: number; readonly e
   for (let at = GROUP_HEADER_BYTES; at < group.length; ) {
     const type = group.readUInt16BE(at)
     assert(
-      type === BATCHES || type === LEGACY_BATCHES || type === LEGACY_CANCEL,
+      type === BATCHES || FIRST_JOURNAL_TYPES.includes(type),
       'A group with a valid checksum must contain only known entry types',
     )
     const batchesAt = at + ENTRY_HEADER_BYTES + group.readUInt16BE(at + 2)

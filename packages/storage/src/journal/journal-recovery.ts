@@ -8,6 +8,7 @@ import { DiskError } from '@ottla/base/disk'
 import type { Clock } from '@ottla/base/time'
 import { fileNamesIn } from '../files/file-names.ts'
 import { incarnationsIn, isIncarnationOf } from '../files/incarnation-file.ts'
+import { afterCancellation, checkFirstJournalReplay, isOfFirstJournal } from '../legacy/first-journal.ts'
 import {
   directoriesOfLog,
   forEachLog,
@@ -155,9 +156,7 @@ interface ReplayOptions extends JournalFilesOptions {
  * Replays journal files into the segments of their logs. Afterwards the segments contain everything that the journal had made durable,
  * so log recovery does not need the journal. A replay is idempotent.
  *
- * After the replay, only the logs that could not be written still pin the files. Rejects with DiskError if a file cannot be read, or if
- * a journal written by an earlier release cannot be replayed completely: its entries have no incarnation, so no log may change while that
- * journal exists.
+ * After the replay, only the logs that could not be written still pin the files. Rejects with DiskError if a file cannot be read.
  */
 async function replay(files: readonly JournalFile[], options: ReplayOptions): Promise<Replayed> {
   const { disk, logKeys } = options
@@ -175,8 +174,7 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
       if (logKeys === null) file.logs.set(logKey, null)
       if (logs.has(logKey)) collect(window, entry)
     }
-    // A journal written by an earlier release is at most 96 MB, and is buffered completely, because later entries cancel earlier ones.
-    if (!isLegacy(entries[0]!.logKey)) windowBytes += bytes
+    if (!isOfFirstJournal(entries[0]!)) windowBytes += bytes
     if (windowBytes < REPLAY_WINDOW_BYTES) continue
     await write(window, logs)
     windowBytes = 0
@@ -184,20 +182,17 @@ async function replay(files: readonly JournalFile[], options: ReplayOptions): Pr
   await write(window, logs)
   await forEachLog(logs.values(), (log) => log.finish())
   for (const { logKey, error, hasGap } of logs.values()) {
-    if (error !== null && isLegacy(logKey)) throw error
+    checkFirstJournalReplay({ logKey, error })
     if (error === null) for (const file of files) if (file.logs.delete(logKey) && hasGap) file.isDamaged = true
   }
   return { logs: [...logs.values()], nextGroup }
 }
 
-function isLegacy(logKey: string): boolean {
-  return parseLogKey(logKey).incarnation === null
-}
-
 function collect(window: Map<string, Entry[]>, entry: Entry): void {
   const entries = window.get(entry.logKey) ?? []
-  if (entry.bytes > 0) entries.push(entry)
-  window.set(entry.logKey, entry.bytes > 0 ? entries : entries.filter(({ segment }) => segment >= entry.segment))
+  const remaining = afterCancellation(entries, entry)
+  if (remaining === null) entries.push(entry)
+  window.set(entry.logKey, remaining ?? entries)
 }
 
 async function write(window: Map<string, Entry[]>, logs: ReadonlyMap<string, LogReplay>): Promise<void> {

@@ -20,6 +20,7 @@ import {
   TIME_INDEX_SUFFIX,
   TRANSACTION_INDEX_SUFFIX,
 } from '../files/file-names.ts'
+import { storedTimestamp } from '../legacy/clamped-timestamps.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type BatchVisitor, type ScanRange, scanBatches } from './batch-scan.ts'
 import type { Span } from './batch-search.ts'
@@ -44,7 +45,7 @@ import {
   type SegmentTimestamps,
 } from './segment-indexes.ts'
 import type { ReadEnds } from './segment-read.ts'
-import { readLastTimestamp, storedTimestamp, type TimeIndex } from './time-index.ts'
+import { readLastTimestamp, type TimeIndex } from './time-index.ts'
 import { truncateTransactionIndex } from './transaction-index.ts'
 
 /** Once the unwritten entries of an index exceed this size, the next batch write also writes the index. */

@@ -14,6 +14,7 @@
 
 import { assert, firstIndex } from '@ottla/base'
 import { readTimestamp, writeTimestamp } from '@ottla/protocol/records'
+import { storedTimestamp } from '../legacy/clamped-timestamps.ts'
 import { IndexEntries, isZeroFrom, type StoredEntries } from './index-entries.ts'
 import type { LogFiles } from './log-files.ts'
 
@@ -139,14 +140,6 @@ export class TimeIndex {
   #offset(index: number): number {
     return this.#entries.buffer.readInt32BE(this.#entries.at(index) + 8) + this.#baseOffset
   }
-}
-
-/**
- * Earlier versions stored 2^53 − 1 in place of any larger timestamp. A segment with this value may therefore contain any larger timestamp,
- * so every lookup of such a timestamp searches the segment.
- */
-export function storedTimestamp(timestamp: number): number {
-  return timestamp === Number.MAX_SAFE_INTEGER ? Number.MAX_VALUE : timestamp
 }
 
 /** The number of entries, or null if the bytes are invalid. */

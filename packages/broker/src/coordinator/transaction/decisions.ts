@@ -352,31 +352,6 @@ export function complete(present: Transaction, nowMs: number): Transaction {
   }
 }
 
-/**
- * Handles a transaction that an earlier release began without a coordinator record. Earlier releases skipped that record if the transaction
- * wrote to the partitions of the previous transaction. Returns the state to store for that transaction once the markers of `ended` are
- * committed, or null if there is no such transaction. `openAt` contains the partitions whose marker response reported the open transaction.
- */
-export function unrecordedNext(
-  ended: Transaction,
-  openAt: TransactionPartitions,
-  context: Pick<DecisionContext, 'nowMs' | 'finalized'>,
-): Transaction | null {
-  if (ended.epoch > EPOCH_MAX) return null
-  const { nowMs } = context
-  const next: Transaction = {
-    ...ended,
-    state: 'Ongoing',
-    nextProducerId: NO_PRODUCER_ID,
-    startMs: nowMs,
-    updatedMs: nowMs,
-  }
-  // If a next producer id was assigned although the epochs are not exhausted, the earlier release decided to abort the transaction. Any
-  // partition may still lack the abort marker.
-  if (ended.nextProducerId !== NO_PRODUCER_ID) return timedOut(next, context)
-  return openAt.size === 0 ? null : { ...next, partitions: openAt }
-}
-
 /** Whether this is the latest producer id and epoch issued to a client. The epoch above EPOCH_MAX is never issued. */
 function isOwned(present: Transaction, { producerId, epoch }: ProducerIdAndEpoch): boolean {
   return producerId === present.producerId && epoch === present.epoch && epoch <= EPOCH_MAX

@@ -14,6 +14,7 @@
 import { assert } from '@ottla/base'
 import type { WithProbes } from '@ottla/base/probes'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { unrecordedNext } from '../../legacy/unrecorded-transactions.ts'
 import {
   type CoordinatorRecord,
   type Machine,
@@ -38,7 +39,6 @@ import {
   type InitProducerIdRequest,
   type ProducerIdAndEpoch,
   timedOut,
-  unrecordedNext,
   verifyPartitions,
 } from './decisions.ts'
 import {

@@ -6,8 +6,6 @@
  * history contains. Any process with such a history may add itself. The controller advances the history before each renewal, so every
  * backup falls behind the object within one interval, even in an idle cluster. Only `ottla bucket claim` moves the object to another
  * history.
- *
- * Below level 5 of `ottla.metadata` there are no positions. A process must then be listed by a member, or wait until the object expires.
  */
 import { createHash } from 'node:crypto'
 import { type Logger, taskFields } from '@ottla/base/logging'
@@ -16,11 +14,10 @@ import type { WithProbes } from '@ottla/base/probes'
 import type { Clock } from '@ottla/base/time'
 import { containsPosition, type MetadataImage, positionOf, type Uuid } from '@ottla/metadata'
 import { formatPosition, readOwner, type StoredOwner, type TimedStore, writeOwner } from '@ottla/storage/remote'
+import { ExpiringLease, RENEWALS_MAX } from '../../legacy/expiring-lease.ts'
 
 const RENEWAL_MS_MIN = 1000
 const RENEWAL_MS_MAX = 30_000
-/** An object without a position expires after this many missed renewals, and is another cluster's if as many omit this process. */
-const RENEWALS_MAX = 3
 
 /** Thrown instead of sending a request to the store, because this process does not own the bucket. */
 export class NotOwnerError extends ObjectStoreError {}
@@ -53,10 +50,10 @@ export function processIdOf(incarnation: Uuid): Uuid {
 export class BucketOwnership {
   readonly #options: BucketOwnershipOptions
   readonly #processId: Uuid
+  readonly #expiring = new ExpiringLease()
   #standing: Standing | null = null
   /** The object as it was last read or written, and when that version was first seen. */
   #seen: (StoredOwner & { readonly sinceMs: number }) | null = null
-  #renewalsByOthers = 0
   #writes = 0
   #refreshedMs = Number.NEGATIVE_INFINITY
   #refreshing: Promise<void> | null = null
@@ -160,17 +157,17 @@ export class BucketOwnership {
     const isRenewed = this.#seen !== null && found?.version !== this.#seen.version
     if (this.#seen === null || isRenewed) this.#seen = found && { ...found, sinceMs: clock.monotonicMs() }
     if (found === null) return 'owner'
-    if (found.position !== null) {
-      if (containsPosition(image().history, found.position)) return 'owner'
-      // The image may only lag behind the writer's.
-      if (!(await session.confirm())) return this.isForeign ? 'foreign' : 'waiting'
-      return containsPosition(image().history, found.position) ? 'owner' : 'foreign'
+    if (found.position === null) {
+      return this.#expiring.standingFor(found, {
+        isListed: this.#lists(this.#processId),
+        isRenewed: isRenewed && session.isLive(),
+        ageMs: this.#refreshedMs - this.#seen!.sinceMs,
+      })
     }
-    if (this.#lists(this.#processId)) return 'owner'
-    if (isRenewed && session.isLive()) this.#renewalsByOthers++
-    // `ottla bucket claim` writes an object without members.
-    if (this.#renewalsByOthers >= RENEWALS_MAX && found.members.length > 0) return 'foreign'
-    return this.#refreshedMs - this.#seen!.sinceMs >= found.durationMs ? 'owner' : 'waiting'
+    if (containsPosition(image().history, found.position)) return 'owner'
+    // The image may only lag behind the writer's.
+    if (!(await session.confirm())) return this.isForeign ? 'foreign' : 'waiting'
+    return containsPosition(image().history, found.position) ? 'owner' : 'foreign'
   }
 
   #enter(standing: Standing): void {
@@ -180,7 +177,7 @@ export class BucketOwnership {
     this.#standing = standing
     const task = taskFields('object-store-lease')
     if (standing === 'owner') {
-      this.#renewalsByOthers = 0
+      this.#expiring.acquired()
       if (before !== null)
         logger.info('This cluster owns the bucket', { event: 'object-store-lease.acquired', ...task })
     } else if (standing === 'waiting') {

@@ -2,17 +2,11 @@
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
 import { type BatchHeader, readBatchHeader } from '@ottla/protocol/records'
 import { CorruptLogError, type ReadLease, readSegment } from '@ottla/storage'
-import {
-  type Manifest,
-  parseObjectName,
-  type RemoteSegment,
-  segmentFrom,
-  segmentsBelow,
-  segmentsFrom,
-} from '@ottla/storage/remote'
+import { type Manifest, parseObjectName, type RemoteSegment, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
+import { reusesEpoch } from '../../legacy/reused-epochs.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
-import { disputedRange, isFiller, sharedEndOf, type TakeoverFacts } from './takeover.ts'
+import { disputedRange, isFiller, type TakeoverFacts } from './takeover.ts'
 
 /** The listing starts this many segments before the end of the manifest, so that its cost does not grow with the partition. */
 const LISTED_SEGMENTS_MAX = 500
@@ -39,11 +33,16 @@ export async function gatherFacts(
   const { rules, log } = host.partition
   const unlisted = rules.remote === null ? [] : await unlistedNames(host, manifest?.segments ?? [])
   const isRead = rules.remote !== null && manifest !== null && log.isUsable
+  const batches = {
+    local: (offset: number) => localBatch(host, offset),
+    uploaded: (segment: RemoteSegment, offset: number) => uploadedBatch(host, { segment, offset }),
+  }
   return {
     manifest,
     unlisted,
     isDisputeEmpty: isRead && (await isDisputeEmpty(host, manifest)),
-    isEpochReused: isRead && (await reusesEpoch(host, manifest)),
+    isEpochReused:
+      isRead && (await reusesEpoch(host.partition, { manifest, summary: summaryOf(host.partition).log, batches })),
   }
 }
 
@@ -69,28 +68,6 @@ async function isDisputeEmpty(host: FactsHost, manifest: Manifest): Promise<bool
     if (batch === 'unreadable' || (batch?.baseOffset ?? Infinity) < segment.endOffset) return false
   }
   return true
-}
-
-/**
- * Without a `tierId`, a log that was restored from before tiering was enabled may have appended in an epoch that the manifest also has. Its
- * records are then newer than the uploaded ones, so a takeover normally downloads nothing. Needed only below level 5 of `ottla.metadata`.
- */
-async function reusesEpoch(host: FactsHost, manifest: Manifest): Promise<boolean> {
-  const { rules, log } = host.partition
-  const offset = Math.min(sharedEndOf(summaryOf(host.partition).log, manifest), log.logEndOffset) - 1
-  const segment = segmentFrom(manifest.segments, offset)
-  if (rules.tierId !== undefined || rules.isDiskless || segment === undefined) return false
-  if (offset < Math.max(log.logStartOffset, segment.startOffset)) return false
-  const isWhole = (batch: BatchHeader): boolean =>
-    batch.baseOffset <= offset && batch.recordCount > batch.lastOffsetDelta
-  // A corrupt local batch must not keep the partition from serving the uploaded copy.
-  const local = await localBatch(host, offset).catch((error) =>
-    error instanceof CorruptLogError ? null : Promise.reject(error),
-  )
-  if (local === null || !isWhole(local) || local.maxTimestampMs <= segment.maxTimestamp || isFiller(segment))
-    return false
-  const uploaded = await uploadedBatch(host, { segment, offset })
-  return uploaded !== null && uploaded !== 'unreadable' && isWhole(uploaded)
 }
 
 /** The header of the log's first batch that ends at or after the offset. */

@@ -10,11 +10,11 @@ import {
   outdatedFrom,
   parseObjectName,
   type RemoteSegment,
-  segmentInName,
   segmentsFrom,
   sharedEndOffset,
   unfinishedUploads,
 } from '@ottla/storage/remote'
+import { isInterruptedFirstUpload } from '../../legacy/first-upload.ts'
 
 export interface LogSummary {
   readonly startOffset: number
@@ -84,19 +84,12 @@ export function sharedEndOf({ epochs, endOffset }: LogSummary, { segments }: Man
   return segments.length === 0 ? endOffset : sharedEndOffset(segments, { epochs, logEndOffset: endOffset })
 }
 
-/**
- * A leader writes the manifest before its first upload, so a segment proves that the manifest is lost. Earlier releases wrote it after the
- * first upload, which a crash may have interrupted. The log then still has the records.
- */
+/** A leader writes the manifest before its first upload, so a segment proves that the manifest is lost. */
 function planWithoutManifest({ unlisted, log }: TakeoverFacts): TakeoverPlan {
-  const offsets = new Set(unlisted.map((name) => parseObjectName(name)!.firstOffset))
-  const [offset] = offsets
-  const isInLog = (name: string): boolean => {
-    const upload = segmentInName(name)
-    return log.startOffset <= offset! && offset! < log.endOffset && (upload === null || !lacks(log, upload))
-  }
-  const isHarmless = offset === undefined || (offsets.size === 1 && unlisted.every(isInLog))
-  return isHarmless ? { kind: 'keep' } : { kind: 'stop', problem: 'missing', offset }
+  const [first] = unlisted
+  if (first === undefined || isInterruptedFirstUpload(unlisted, { ...log, lacks: (upload) => lacks(log, upload) }))
+    return { kind: 'keep' }
+  return { kind: 'stop', problem: 'missing', offset: parseObjectName(first)!.firstOffset }
 }
 
 /**

@@ -9,10 +9,9 @@
 import { decodeText, parseProperties } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { META_PROPERTIES_NAME } from '@ottla/storage'
+import { FIRST_JOURNAL_RESERVATION } from '../../legacy/first-journal.ts'
 
 export const RESERVATION = ' (has a journal: first start the newer version of Ottla again, and stop it with SIGTERM)'
-/** The node id suffix of earlier releases, which wrote journal entries without an incarnation id. */
-const LEGACY_RESERVATION = ' (first start the newer version of Ottla again, and stop it with SIGTERM)'
 const NODE_ID_KEYS = ['node.id', 'broker.id']
 
 export interface MetaProperties {
@@ -30,7 +29,7 @@ export function readMetaProperties(disk: Disk, directory: string): MetaPropertie
   const text = disk.exists(path) ? decodeText(disk.readFile(path)).text : ''
   const entries = new Map(parseProperties(text).map(({ key, value }) => [key, value]))
   const written = NODE_ID_KEYS.map((key) => entries.get(key)).find((value) => value !== undefined)
-  const reservation = [RESERVATION, LEGACY_RESERVATION].find((one) => written?.endsWith(one)) ?? ''
+  const reservation = [RESERVATION, FIRST_JOURNAL_RESERVATION].find((one) => written?.endsWith(one)) ?? ''
   return { entries, nodeId: written?.slice(0, written.length - reservation.length), reservation }
 }
 
