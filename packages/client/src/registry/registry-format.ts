@@ -3,6 +3,7 @@
  * each record that is read.
  */
 
+import { BoundedMap } from '@ottla/base'
 import { type Clock, dateOf, msOfDate } from '@ottla/base/time'
 import {
   type Decode,
@@ -410,7 +411,7 @@ interface LoadingCacheOptions<T> {
  */
 class LoadingCache<T> {
   readonly #options: LoadingCacheOptions<T>
-  readonly #entries = new Map<string, { entry: Entry<T>; untilMs: number }>()
+  readonly #entries = new BoundedMap<string, { entry: Entry<T>; untilMs: number }>(CACHE_ENTRIES_MAX)
   readonly #loading = new Map<string, Promise<T>>()
 
   constructor(options: LoadingCacheOptions<T>) {
@@ -460,9 +461,6 @@ class LoadingCache<T> {
 
   #keep(key: string, entry: Entry<T>, forMs: number): void {
     this.#loading.delete(key)
-    this.#entries.delete(key)
-    const [oldest] = this.#entries.keys()
-    if (this.#entries.size >= CACHE_ENTRIES_MAX) this.#entries.delete(oldest!)
     this.#entries.set(key, { entry, untilMs: this.#options.clock.monotonicMs() + forMs })
   }
 }

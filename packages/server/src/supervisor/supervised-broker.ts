@@ -6,7 +6,7 @@
 import { type Deferred, deferred } from '@ottla/base'
 import type { ChildProcess, ChildProcesses } from '@ottla/base/child-processes'
 import type { Logger } from '@ottla/base/logging'
-import { type Clock, pause, type Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, pause, type Timers } from '@ottla/base/time'
 import type { StartOptions } from '@ottla/broker/options'
 import type { MetadataStore } from '@ottla/metadata'
 import { type StoreReply, StoreServer } from '@ottla/metadata/shared'
@@ -110,7 +110,7 @@ export class SupervisedBroker implements AsyncDisposable {
   async #supervise(): Promise<void> {
     const { name, clock, timers, logger, onFailedStart } = this.#options
     const { signal } = this.#stopping
-    for (let pauseMs = 0; ; ) {
+    for (let failures = 0; ; ) {
       const startedMs = clock.monotonicMs()
       this.#hasServed = false
       const why = await this.#run()
@@ -119,7 +119,8 @@ export class SupervisedBroker implements AsyncDisposable {
       if (this.#place === null || signal.aborted) return
       if (!this.#hasServed) onFailedStart(why)
       const isSteady = clock.monotonicMs() - startedMs >= STEADY_MS
-      pauseMs = isSteady ? 0 : Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, pauseMs * 2))
+      failures = isSteady ? 0 : failures + 1
+      const pauseMs = isSteady ? 0 : exponentialBackoffMs(failures, { firstMs: PAUSE_MS_MIN, maxMs: PAUSE_MS_MAX })
       logger.error('Broker process exited; restarting it', {
         event: 'supervisor.broker-exited',
         process: name,

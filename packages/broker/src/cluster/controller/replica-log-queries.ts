@@ -11,7 +11,7 @@
  */
 import { type Deferred, deferred } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
-import { type Clock, pause, type Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, pause, type Timers } from '@ottla/base/time'
 import { BrokerConnection } from '@ottla/client/connection'
 import { endpointOf, isEligible, type MetadataImage, type Uuid } from '@ottla/metadata'
 import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
@@ -108,7 +108,7 @@ export class ReplicaLogQueries {
     const { timers, image } = this.#options
     let connection: BrokerConnection | null = null
     let left = queries
-    for (let pauseMs = RETRY_BACKOFF_MS; !signal.aborted && isEligible(image(), brokerId); ) {
+    for (let attempts = 1; !signal.aborted && isEligible(image(), brokerId); attempts++) {
       try {
         if (brokerId !== this.#options.brokerId) connection ??= await this.#connect(brokerId, signal)
         left = await this.#queryOnce(brokerId, left, { connection, collector, signal })
@@ -118,8 +118,10 @@ export class ReplicaLogQueries {
         connection = null
       }
       if (left.length === 0) break
-      await pause(pauseMs, { timers, signal })
-      pauseMs = Math.min(pauseMs * 2, RETRY_BACKOFF_MS_MAX)
+      await pause(exponentialBackoffMs(attempts, { firstMs: RETRY_BACKOFF_MS, maxMs: RETRY_BACKOFF_MS_MAX }), {
+        timers,
+        signal,
+      })
     }
     await connection?.[Symbol.asyncDispose]()
   }

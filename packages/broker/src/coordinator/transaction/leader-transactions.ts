@@ -3,7 +3,7 @@
  * acquires a verification guard on the partition, queries the transaction coordinator, and maps the result to an error that the producer
  * supports.
  */
-import type { Timers } from '@ottla/base/time'
+import { exponentialBackoffMs, type Timers } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { TransactionGuard } from '../../partition/leader/transaction-guards.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -77,11 +77,11 @@ export class LeaderTransactions {
     const check = partitionCheckOf(partition, write)
     let error = await this.#options.addPartitionsManager.send(check)
     // The markers of the previous transaction are still being written. This usually takes a few milliseconds.
-    let waitMs = Math.min(FIRST_RETRY_MS, retryMs)
-    for (let waitedMs = 0; error === 'CONCURRENT_TRANSACTIONS' && isByLeader && waitedMs < retryMsMax; ) {
+    let waitedMs = 0
+    for (let failures = 1; error === 'CONCURRENT_TRANSACTIONS' && isByLeader && waitedMs < retryMsMax; failures++) {
+      const waitMs = exponentialBackoffMs(failures, { firstMs: FIRST_RETRY_MS, maxMs: retryMs })
       await this.#options.timers.sleep(waitMs)
       waitedMs += waitMs
-      waitMs = Math.min(waitMs * 2, retryMs)
       error = await this.#options.addPartitionsManager.send(check)
     }
     if (error !== 'NONE') throw new ProtocolError(forProducer(error, write.protocol))

@@ -7,7 +7,7 @@ import { BoundedMap, getOrInsert } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { NetworkError } from '@ottla/base/network'
-import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, pause, type Timer, type Timers } from '@ottla/base/time'
 import { KeySetError, readKeySet, type VerifyingKey } from './json-web-token.ts'
 
 export interface ProviderKeys extends Disposable {
@@ -166,15 +166,15 @@ export class KeyEndpoint implements ProviderKeys {
   async #load(): Promise<Error | null> {
     const { load, clock, timers, retryBackoffMs, retryMsMax } = this.#options
     const { signal } = this.#disposing
-    for (let backoffMs = retryBackoffMs; ; backoffMs *= 2) {
+    for (let failures = 1; ; failures++) {
       try {
         this.#keys = readKeySet(await load())
         return null
       } catch (error) {
         if (!(error instanceof NetworkError || error instanceof KeySetError)) throw error
         const leftMs = this.#beganMs + retryMsMax - clock.monotonicMs()
-        if (leftMs <= 0 || backoffMs <= 0 || signal.aborted) return error
-        await pause(Math.min(backoffMs, leftMs), { timers, signal })
+        if (leftMs <= 0 || retryBackoffMs <= 0 || signal.aborted) return error
+        await pause(exponentialBackoffMs(failures, { firstMs: retryBackoffMs, maxMs: leftMs }), { timers, signal })
         if (signal.aborted) return error
       }
     }
