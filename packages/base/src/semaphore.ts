@@ -14,10 +14,10 @@ export class Semaphore {
 
   /** Resolves once a permit is acquired. The caller must release the permit. */
   acquire(): Promise<void> {
-    const place = deferred<void>()
-    this.#waiting.push(place)
+    const permit = deferred<void>()
+    this.#waiting.push(permit)
     this.#assign()
-    return place.promise
+    return permit.promise
   }
 
   release(): void {

@@ -155,12 +155,12 @@ function namedListeners(options: StartOptions, id: number): StartOptions['settin
   const { listeners } = configFor(options).config
   const isOfFile = options.settings?.['listeners'] === undefined
   if (isOfFile && listeners.every(({ securityProtocol }) => securityProtocol === 'PLAINTEXT')) return null
-  const place = (id - 1) * stepBetween(listeners) + 1
+  const portOffset = (id - 1) * stepBetween(listeners) + 1
   const textOf = (addressOf: (listener: Listener) => [host: string, port: number]): string =>
     listeners
       .map((listener) => {
         const [host, port] = addressOf(listener)
-        return `${listener.name}://${bracketed(host)}:${portAfter(port, place)}`
+        return `${listener.name}://${bracketed(host)}:${portAfter(port, portOffset)}`
       })
       .join(',')
   return {

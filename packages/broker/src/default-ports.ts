@@ -28,8 +28,8 @@ export function portsFor(options: StartOptions): BrokerPorts {
     certificateFiles: new NodeDisk(),
     openThreads,
     openStore: (directory, config) => {
-      const place = parseMetadataStore(config.text('metadata.store')!)
-      if (place.type === 'etcd') return openEtcd(place, ports)
+      const location = parseMetadataStore(config.text('metadata.store')!)
+      if (location.type === 'etcd') return openEtcd(location, ports)
       return inMemory ? openMemoryStore() : openDiskStore(directory, ports)
     },
     openEmbeddedStore: async (directory) =>
@@ -56,9 +56,9 @@ function openThreads({ disk, clock, timers }: ThreadPorts): Threads {
 }
 
 /** Opens the object store. Its module is loaded lazily, because most brokers have no object store. */
-async function openObjects(place: string) {
+async function openObjects(location: string) {
   const { openConfiguredObjects } = await import('@ottla/config/object-store')
-  return openConfiguredObjects(place)
+  return openConfiguredObjects(location)
 }
 
 async function openMemoryStore() {
@@ -74,9 +74,9 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
  * Opens the etcd store. It is imported lazily so that brokers without etcd do not load gRPC. Certificates are always read from the real
  * disk.
  */
-async function openEtcd(place: EtcdLocation, { clock, timers, logger }: BrokerPorts) {
+async function openEtcd(location: EtcdLocation, { clock, timers, logger }: BrokerPorts) {
   const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
-  return openConfiguredEtcd(place, {
+  return openConfiguredEtcd(location, {
     disk: new NodeDisk(),
     clock,
     timers,

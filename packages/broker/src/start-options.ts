@@ -115,7 +115,7 @@ export interface BrokerPorts {
   /** Opens the store that a standalone broker has left in the directory, or returns null if there is none. The broker disposes it. */
   readonly openEmbeddedStore: (directory: string) => Promise<MetadataStore | null>
   /** Opens the object store. Called at each start and restart, if `remote.log.storage.system.enable` is set. The broker disposes the store. */
-  readonly openObjects: (place: string) => Promise<ObjectStore>
+  readonly openObjects: (location: string) => Promise<ObjectStore>
   /** The feature levels that the broker supports. Tests of mixed versions change them. */
   readonly features: readonly SupportedFeature[]
   /** How many files the process may have open. */

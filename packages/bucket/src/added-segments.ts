@@ -62,8 +62,8 @@ function markersFor(
   return transactions.map(([producerId, { abortOffset, ...producer }], at) => {
     const baseOffset = startOffset + at
     const leaderEpoch = epochs.findLast((one) => one.startOffset <= baseOffset)?.epoch ?? -1
-    const place = { baseOffset, leaderEpoch, timestampMs: -1 }
-    return Buffer.from(buildEndTransactionBatch({ producerId, commit: abortOffset === null, ...producer, ...place }))
+    const position = { baseOffset, leaderEpoch, timestampMs: -1 }
+    return Buffer.from(buildEndTransactionBatch({ producerId, commit: abortOffset === null, ...producer, ...position }))
   })
 }
 

@@ -72,21 +72,21 @@ async function filled({
     signal: new AbortController().signal,
   }
   const [topic] = await listTopics(access, (await listClusters(access))[0]!)
-  const place = { ...topic!, partition: 0 }
-  const folder = await readPartition(access, place)
+  const topicPartition = { ...topic!, partition: 0 }
+  const folder = await readPartition(access, topicPartition)
   const listed = folder.manifest!.segments
-  const recover = async () => recoverPartition(access, await readPartition(access, place))
+  const recover = async () => recoverPartition(access, await readPartition(access, topicPartition))
   return {
-    ...{ ...opened, store, access, place, folder, listed, recover },
+    ...{ ...opened, store, access, topicPartition, folder, listed, recover },
     manifestKey: `${folder.prefix}manifest.ndjson`,
     keyOf: (index: number) => folder.prefix + listed[index]!.name,
     content: (key: string) => objectPart(access, { key, position: 0, bytes: 1_000_000 }),
     async verify(deep = false): Promise<string[]> {
-      const { findings } = await verifyPartition(access, { ...place, deep })
+      const { findings } = await verifyPartition(access, { ...topicPartition, deep })
       return findings.map(({ kind, startOffset, endOffset }) => `${kind} ${startOffset}-${endOffset}`)
     },
     async writeManifest(segments: typeof listed, leaderEpoch = 0): Promise<void> {
-      const { version } = await readPartition(access, place)
+      const { version } = await readPartition(access, topicPartition)
       await manifestsIn(access, folder.prefix).write(
         { ...folder.manifest!, segments, leaderEpoch },
         { ifMatch: version! },
@@ -109,11 +109,11 @@ async function readAll(client: RawClient, { topic = 't', offset = 0 } = {}): Pro
 
 /** Attaches the partition as the topic `copy` on the same broker. */
 async function attach(
-  { fixture, client, access, place }: Awaited<ReturnType<typeof filled>>,
+  { fixture, client, access, topicPartition }: Awaited<ReturnType<typeof filled>>,
   recovered: RecoveredPartition,
 ) {
-  const [earlier] = await stagedTopics(access, place.clusterId)
-  const topic = earlier ?? (await stageTopic(access, { clusterId: place.clusterId, origin: 'test' }))
+  const [earlier] = await stagedTopics(access, topicPartition.clusterId)
+  const topic = earlier ?? (await stageTopic(access, { clusterId: topicPartition.clusterId, origin: 'test' }))
   const leaderEpoch = 1 + (await stagePartition(access, { source: access, recovered, topic, partition: 0 }))
   const configs = {
     'remote.storage.enable': 'true',
@@ -163,7 +163,7 @@ for (const loss of ['deleted', 'corrupt', 'older'] as const) {
     const recovered = await bucket.recover()
     assert.ok(needsRebuild(recovered))
     await rebuildManifest(access, recovered)
-    assert.deepEqual((await readPartition(access, bucket.place)).manifest!.segments, listed)
+    assert.deepEqual((await readPartition(access, bucket.topicPartition)).manifest!.segments, listed)
     await assert.rejects(rebuildManifest(access, recovered), { failure: 'precondition-failed' })
   })
 }
@@ -248,11 +248,11 @@ test('the leader reports the offsets of a lost object, and consumers skip them a
 
 test('a rebuilt manifest excludes quarantined records, which can still be restored into another topic', async () => {
   await using bucket = await filled()
-  const { access, folder, listed, place } = bucket
+  const { access, folder, listed, topicPartition } = bucket
   const name = await manifestsIn(access, folder.prefix).quarantine(segmentsFrom(listed, 3), 1)
   await bucket.writeManifest(segmentsBelow(listed, 3), 1)
   assert.deepEqual(await bucket.verify(), ['quarantined 3-6'])
-  const now = await readPartition(access, place)
+  const now = await readPartition(access, topicPartition)
   assert.deepEqual(
     (await quarantinedIn(access, now)).map(({ key }) => key),
     [folder.prefix + name],
@@ -296,11 +296,14 @@ test('the missing first page of a stale manifest is treated as expired', async (
 
 test('a restore reports missing segments at both ends of a conflict', async () => {
   await using bucket = await filled()
-  const { access, folder, listed, place } = bucket
+  const { access, folder, listed, topicPartition } = bucket
   const name = await manifestsIn(access, folder.prefix).quarantine(segmentsFrom(listed, 3), 1)
   await bucket.writeManifest(segmentsBelow(listed, 3), 1)
   await bucket.store.delete([bucket.keyOf(3), bucket.keyOf(5)])
-  const restored = await quarantinedRecords(access, { folder: await readPartition(access, place), names: [name] })
+  const restored = await quarantinedRecords(access, {
+    folder: await readPartition(access, topicPartition),
+    names: [name],
+  })
   assert.deepEqual(restored.lost, [
     { startOffset: 3, endOffset: 4 },
     { startOffset: 5, endOffset: 6 },
@@ -311,19 +314,19 @@ test('a restore reports missing segments at both ends of a conflict', async () =
 
 test('the segments of a corrupt quarantine object are listed and restored individually', async () => {
   await using bucket = await filled()
-  const { access, listed, place } = bucket
+  const { access, listed, topicPartition } = bucket
   const name = await manifestsIn(access, bucket.folder.prefix).quarantine(segmentsFrom(listed, 4), 1)
   await bucket.writeManifest(segmentsBelow(listed, 4), 1)
   await bucket.store.put(bucket.folder.prefix + name, bytesSource(Buffer.from('x')))
   assert.deepEqual(await bucket.verify(), ['quarantined 4-5', 'quarantined 5-6'])
-  const [folder, names] = [await readPartition(access, place), [listed[4]!.name, listed[5]!.name]]
+  const [folder, names] = [await readPartition(access, topicPartition), [listed[4]!.name, listed[5]!.name]]
   assert.deepEqual((await quarantinedRecords(access, { folder, names })).segments, listed.slice(4))
 })
 
 for (const epoch of [0, 2]) {
   test(`overlapping objects are ${epoch === 0 ? 'restored together if their leader epochs match' : 'rejected if their leader epochs differ'}`, async () => {
     await using bucket = await filled()
-    const { access, store, listed, place } = bucket
+    const { access, store, listed, topicPartition } = bucket
     const entry = { ...listed[2]!, epochs: [{ epoch, startOffset: 2 }] }
     const name = segmentName(entry, { leaderEpoch: 2, random: 'r'.repeat(22) })
     const content = await bucket.content(bucket.keyOf(2))
@@ -331,7 +334,7 @@ for (const epoch of [0, 2]) {
     content.writeInt32BE(epoch, 12)
     await store.put(bucket.folder.prefix + name, bytesSource(content))
     const names = [listed[2]!.name, listed[3]!.name, name]
-    const restored = quarantinedRecords(access, { folder: await readPartition(access, place), names })
+    const restored = quarantinedRecords(access, { folder: await readPartition(access, topicPartition), names })
     if (epoch === 0) assert.equal((await restored).endOffset, 4)
     else await assert.rejects(restored, /Restore each key into its own topic/)
   })
@@ -339,19 +342,19 @@ for (const epoch of [0, 2]) {
 
 test('overlapping objects with the same leader epoch are rejected if their records differ', async () => {
   await using bucket = await filled()
-  const { access, store, listed, place } = bucket
+  const { access, store, listed, topicPartition } = bucket
   const name = segmentName({ ...listed[2]!, sizes: listed[3]!.sizes }, { leaderEpoch: 2, random: 'r'.repeat(22) })
   const content = await bucket.content(bucket.keyOf(3))
   // Set the batch's base offset.
   content.writeBigInt64BE(2n)
   await store.put(bucket.folder.prefix + name, bytesSource(content))
-  const [folder, names] = [await readPartition(access, place), [listed[2]!.name, name]]
+  const [folder, names] = [await readPartition(access, topicPartition), [listed[2]!.name, name]]
   await assert.rejects(quarantinedRecords(access, { folder, names }), /Restore each key into its own topic/)
 })
 
 test('an interrupted copy resumes without modifying the source, and does not carry over producer state', async (t) => {
   await using bucket = await filled()
-  const { store, access, place, client } = bucket
+  const { store, access, topicPartition, client } = bucket
   const put = store.put.bind(store)
   const uploaded: string[] = []
   let uploadsMax = 3
@@ -365,7 +368,7 @@ test('an interrupted copy resumes without modifying the source, and does not car
   uploadsMax = Number.POSITIVE_INFINITY
   await attach(bucket, await bucket.recover())
   assert.equal(uploaded.length, 6)
-  assert.deepEqual(await readPartition(access, place), bucket.folder)
+  assert.deepEqual(await readPartition(access, topicPartition), bucket.folder)
   assert.deepEqual(await readAll(client, { topic: 'copy' }), [0, 1, 2, 3, 4, 5])
   const reused = batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 5 })
   assert.equal((await produceOne(client, reused, { topic: 'copy' })).baseOffset, 6)
@@ -375,7 +378,7 @@ test('an interrupted copy resumes without modifying the source, and does not car
 test('finds a partition by its manifest if the object listing omits it', async (t) => {
   await using bucket = await filled()
   t.mock.method(bucket.store, 'list', async () => [])
-  assert.deepEqual(await readPartitions(bucket.access, bucket.place), [0])
+  assert.deepEqual(await readPartitions(bucket.access, bucket.topicPartition), [0])
 })
 
 test('an object with a corrupt batch is not copied, even on a retry', async () => {
@@ -390,7 +393,7 @@ test('an object with a corrupt batch is not copied, even on a retry', async () =
 test('a topic id can be claimed only once, and not after the unknown-topic sweep has deleted any of its objects', async () => {
   await using bucket = await filled()
   const { access, store } = bucket
-  const { clusterId } = bucket.place
+  const { clusterId } = bucket.topicPartition
   const topic = await stageTopic(access, { clusterId, origin: 'test' })
   await stagePartition(access, { source: access, recovered: await bucket.recover(), topic, partition: 0 })
   await claimTopic(access, topic)
@@ -421,7 +424,7 @@ test('a topic id can be claimed only once, and not after the unknown-topic sweep
 test('the unknown-topic sweep retains the objects of a topic that is created while its id claim is being deleted', async () => {
   await using bucket = await filled()
   const { access, store } = bucket
-  const { clusterId } = bucket.place
+  const { clusterId } = bucket.topicPartition
   const topic = await stageTopic(access, { clusterId, origin: 'test' })
   await stagePartition(access, { source: access, recovered: await bucket.recover(), topic, partition: 0 })
   let [nowMs, isCreated] = [0, false]

@@ -28,11 +28,11 @@ export function needsRebuild({ folder, segments, lost }: RecoveredPartition): bo
   const listed = manifest?.segments ?? []
   const isSame = listed.length === segments.length && listed.every(({ name }, at) => name === segments[at]!.name)
   const unlisted = unlistedSegments(folder)
-  const isRefused =
+  const isRejected =
     manifest === null
       ? unlisted.length > 0
       : outdatedFrom(manifest, { unlisted }) !== null || unfinishedUploads(manifest, unlisted).length > 0
-  return corruption !== null || !isSame || lost.length > 0 || (isRefused && !folder.hasChanged)
+  return corruption !== null || !isSame || lost.length > 0 || (isRejected && !folder.hasChanged)
 }
 
 /**

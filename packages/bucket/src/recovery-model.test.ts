@@ -25,7 +25,7 @@ import {
   verifyPartition,
 } from './index.ts'
 import { conflictsIn } from './quarantined-objects.ts'
-import { type Fault, PartitionModel, PLACE, STEPS, type Step } from './testing/partition-model.ts'
+import { type Fault, PartitionModel, STEPS, type Step, TOPIC_PARTITION } from './testing/partition-model.ts'
 
 /** Each history is two uploads, followed by up to this many steps. Each further step takes about ten times as long. */
 const STEPS_MAX = 2
@@ -91,7 +91,7 @@ async function checkRecords(outcome: Outcome): Promise<void> {
       needsRepair ||= !isReturned || epochAt(listed, offset) !== model.log[offset]
     }
   }
-  const { findings } = await verifyPartition(model.access, { ...PLACE, deep: false })
+  const { findings } = await verifyPartition(model.access, { ...TOPIC_PARTITION, deep: false })
   const fails = findings.some(({ kind }) => kind !== 'quarantined')
   assert.ok(fails || !needsRepair, 'Verification succeeds')
 }
@@ -127,7 +127,7 @@ async function checkRestore({ model: { access }, faults, recovered: { folder } }
 }
 
 async function recover({ access }: PartitionModel): Promise<RecoveredPartition> {
-  return await recoverPartition(access, await readPartition(access, PLACE))
+  return await recoverPartition(access, await readPartition(access, TOPIC_PARTITION))
 }
 
 async function checkRebuild({ model, recovered }: Outcome): Promise<void> {

@@ -80,8 +80,8 @@ function manifestFinding(folder: PartitionFolder, nowMs: number): BucketFinding 
   const names = continuingNames(folder).filter((name) => writerEpochOf({ name }) >= (manifest?.leaderEpoch ?? 0))
   const isOverdue = names.some((name) => nowMs - objects.get(name)!.modifiedMs > UNLISTED_MS_MAX)
   // A single recent unlisted object is normal, because a leader adds each upload to the manifest before it starts the next.
-  const isRefused = manifest !== null && outdatedFrom(manifest, { unlisted: names }) !== null
-  if (folder.hasChanged || (!isOverdue && !isRefused && firstOffsetsOf(names).size < 2)) return null
+  const isRejected = manifest !== null && outdatedFrom(manifest, { unlisted: names }) !== null
+  if (folder.hasChanged || (!isOverdue && !isRejected && firstOffsetsOf(names).size < 2)) return null
   const problem = manifest === null ? 'the manifest is missing' : 'the manifest is older than the objects'
   return { kind: 'manifest', key, ...rangeOf(names), problem }
 }
@@ -101,15 +101,19 @@ function gapFindings({ prefix: key, manifest }: PartitionFolder): BucketFinding[
 function sizeFinding(folder: PartitionFolder, segment: RemoteSegment): BucketFinding | null {
   if (isPresent(folder, segment)) return null
   const { name, startOffset, endOffset, sizes } = segment
-  const place = { key: folder.prefix + name, startOffset, endOffset }
+  const object = { key: folder.prefix + name, startOffset, endOffset }
   const size = folder.objects.get(name)?.size
-  if (size === undefined) return { kind: 'missing', ...place, problem: 'the object does not exist' }
-  return { kind: 'corrupt', ...place, problem: `the object has ${size} bytes instead of ${objectBytes(sizes)}` }
+  if (size === undefined) return { kind: 'missing', ...object, problem: 'the object does not exist' }
+  return { kind: 'corrupt', ...object, problem: `the object has ${size} bytes instead of ${objectBytes(sizes)}` }
 }
 
 async function contentFinding(
   access: BucketAccess,
-  { folder, segment, ...place }: VerifyOptions & { readonly folder: PartitionFolder; readonly segment: RemoteSegment },
+  {
+    folder,
+    segment,
+    ...topicPartition
+  }: VerifyOptions & { readonly folder: PartitionFolder; readonly segment: RemoteSegment },
 ): Promise<BucketFinding | null> {
   const { name, startOffset, endOffset } = segment
   const key = folder.prefix + name
@@ -120,7 +124,7 @@ async function contentFinding(
     if (!(error instanceof ObjectStoreError)) throw error
     if (!hasFailed(error, 'absent')) return { kind: 'unreadable', key, startOffset, endOffset, problem: error.message }
     // Read the partition again, because retention may have deleted the object since the listing.
-    const now = await readPartition(access, place)
+    const now = await readPartition(access, topicPartition)
     return now.manifest?.segments.some((one) => one.name === name) ? sizeFinding(now, segment) : null
   }
 }

@@ -160,8 +160,8 @@ test('skips a record whose transaction is not committed, and reports its positio
   assert.equal(parse(line('aborted'), 1), null)
   assert.equal(parse(line('open'), 2), null)
   assert.deepEqual(leftOut, [
-    { transaction: 'aborted', place: ['t', 1, 7] },
-    { transaction: 'open', place: ['t', 1, 7] },
+    { transaction: 'aborted', position: ['t', 1, 7] },
+    { transaction: 'open', position: ['t', 1, 7] },
   ])
   assert.notEqual(parse(line(null), 3), null)
   assert.throws(() => parse(line('committed'), 4), /Line 4: transaction is not one of aborted, open/)

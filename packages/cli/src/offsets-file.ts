@@ -90,10 +90,10 @@ function rejectDuplicates(
 ): void {
   const lines = new Map<string, number>()
   for (const { topic, partition, line } of offsets) {
-    const place = `${topic}-${partition}`
-    const before = lines.get(place)
-    if (before !== undefined) throw new UsageError(`Line ${line}: "${place}" already has an offset on line ${before}`)
-    lines.set(place, line)
+    const key = `${topic}-${partition}`
+    const before = lines.get(key)
+    if (before !== undefined) throw new UsageError(`Line ${line}: "${key}" already has an offset on line ${before}`)
+    lines.set(key, line)
   }
 }
 

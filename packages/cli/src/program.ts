@@ -452,7 +452,7 @@ function addTransaction(program: Command, run: Runner): void {
     )
     .option('--execute', 'abort the transaction; without this option it is only shown')
     .option('--json', 'print JSON')
-    .action((place, options) => run(async (context) => (await loadHanging()).abort(context, place, options)))
+    .action((partition, options) => run(async (context) => (await loadHanging()).abort(context, partition, options)))
 }
 
 function addLog(program: Command, run: Runner): void {

@@ -23,13 +23,13 @@ export function parseReassignment(bytes: Buffer, path: string): PlannedReplicas[
     const form = '{"topic": "orders", "partition": 0, "replicas": [1, 2]}'
     throw new UsageError(`Cannot read ${path}: row ${index + 1} of "partitions" does not have the form ${form}`)
   })
-  const places = new Set<string>()
+  const seen = new Set<string>()
   for (const { topic, partition, replicas } of rows) {
-    const place = `partition ${partition} of "${topic}"`
-    if (places.has(place)) throw new UsageError(`Cannot use ${path}: it lists ${place} twice`)
-    places.add(place)
+    const subject = `partition ${partition} of "${topic}"`
+    if (seen.has(subject)) throw new UsageError(`Cannot use ${path}: it lists ${subject} twice`)
+    seen.add(subject)
     const twice = replicas.find((id, at) => replicas.indexOf(id) !== at)
-    if (twice !== undefined) throw new UsageError(`Cannot use ${path}: ${place} lists broker ${twice} twice`)
+    if (twice !== undefined) throw new UsageError(`Cannot use ${path}: ${subject} lists broker ${twice} twice`)
   }
   return rows
 }

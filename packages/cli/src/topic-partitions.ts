@@ -28,7 +28,7 @@ export async function resolvePartitions(
   selected: readonly TopicPartitions[],
   signal: AbortSignal,
 ): Promise<{ readonly topic: string; readonly partition: number }[]> {
-  const places = new Map<string, { topic: string; partition: number }>()
+  const byKey = new Map<string, { topic: string; partition: number }>()
   for (const { topic, partitions } of selected) {
     const { length } = (await client.metadata.find(topic, { timeoutMs: 0, autoCreate: false, signal })).partitions
     const missing = partitions?.find((partition) => partition >= length)
@@ -36,7 +36,7 @@ export async function resolvePartitions(
       throw new NotFoundError(`Topic "${topic}" has no partition ${missing}: it has ${length}, numbered from 0`)
     // A partition that is listed twice is returned only once.
     for (const partition of partitions ?? Array.from({ length }, (_, index) => index))
-      places.set(`${topic} ${partition}`, { topic, partition })
+      byKey.set(`${topic} ${partition}`, { topic, partition })
   }
-  return [...places.values()]
+  return [...byKey.values()]
 }

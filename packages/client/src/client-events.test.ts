@@ -8,7 +8,7 @@ import { ProcessingTimeoutError } from './errors.ts'
 import { Kafka } from './kafka.ts'
 import type { ClientFacts } from './legacy/deprecated-types.ts'
 import { FakeLog, fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { classicFixture, places } from './testing/group-fixture.ts'
+import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 
 async function fixture() {
   const cluster = await fakeCluster()
@@ -78,7 +78,7 @@ test('emits events for rebalances, and for a consumer that leaves after an error
   const listen = (message: unknown): void => void received.push(message as ClientEvent)
   subscribe('ottla:client', listen)
   const it = await classicFixture()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   const reading = assert.rejects(
     consumer.forEach(async () => await it.time.sleep(20_000)),

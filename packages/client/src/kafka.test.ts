@@ -9,7 +9,7 @@ import { openClient } from './client.ts'
 import { BrokersUnreachableError, DisposedError } from './errors.ts'
 import { Kafka, type KafkaOptions } from './kafka.ts'
 import { FakeBroker, fakeCluster, metadataResponse, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { classicFixture, places } from './testing/group-fixture.ts'
+import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 
 async function fixture(options: Partial<KafkaOptions> = {}) {
   const cluster = await fakeCluster()
@@ -79,7 +79,7 @@ function textOf(batch: Buffer): string {
 
 test('close stops consumers before producers, so that running handlers can still send', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const values: string[] = []
   it.broker.on(Produce, ({ topicData }) => {
     values.push(...topicData.flatMap(({ partitionData }) => partitionData.map(({ records }) => textOf(records!))))

@@ -156,19 +156,19 @@ export class Metadata {
    * Applies the leader hint of an error response (KIP-951). Returns true if the leader is now known to differ from the broker that rejected
    * the request, so that the request can be retried immediately.
    */
-  learnLeader(place: PartitionRef, hint: LeaderHint): boolean {
+  learnLeader(topicPartition: PartitionRef, hint: LeaderHint): boolean {
     const { leaderId, leaderEpoch } = hint.leader
-    const topic = this.#topics.get(place.topic)
-    const known = topic?.partitions[place.partition]
+    const topic = this.#topics.get(topicPartition.topic)
+    const known = topic?.partitions[topicPartition.partition]
     if (topic === undefined || known === undefined || leaderId < 0) return false
-    if (place.topicId !== ZERO_UUID && place.topicId !== topic.topicId) return false
+    if (topicPartition.topicId !== ZERO_UUID && topicPartition.topicId !== topic.topicId) return false
     if (leaderEpoch <= known.leaderEpoch) return leaderEpoch === known.leaderEpoch && known.leaderId !== hint.by
     const named = hint.endpoints.find(({ nodeId }) => nodeId === leaderId)
     const { brokers } = this.#connections
     if (named !== undefined) this.#connections.setBrokers(new Map([...brokers, [leaderId, named]]))
     else if (!brokers.has(leaderId)) return false
-    const partitions = topic.partitions.with(place.partition, { ...known, leaderId, leaderEpoch })
-    this.#topics.set(place.topic, { ...topic, partitions })
+    const partitions = topic.partitions.with(topicPartition.partition, { ...known, leaderId, leaderEpoch })
+    this.#topics.set(topicPartition.topic, { ...topic, partitions })
     return leaderId !== hint.by
   }
 

@@ -126,11 +126,11 @@ async function queryUntil(
 /** Returns the start position of each partition. If all records of a partition are older than the timestamp, its end offset is returned. */
 export async function startOffsets(
   client: Client,
-  places: readonly { readonly topic: string; readonly partition: number }[],
+  topicPartitions: readonly { readonly topic: string; readonly partition: number }[],
   { at, ...options }: OffsetOptions & { readonly at: OffsetSpec },
 ): Promise<number[]> {
   const queryOffsets = async (spec: OffsetSpec): Promise<number[]> => {
-    const queries = places.map(({ topic, partition }) => ({ topic, partition, at: spec }))
+    const queries = topicPartitions.map(({ topic, partition }) => ({ topic, partition, at: spec }))
     return (await listOffsets(client, queries, options)).map(({ offset }) => offset)
   }
   if (typeof at === 'string') return await queryOffsets(at)

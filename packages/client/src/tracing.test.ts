@@ -5,7 +5,7 @@ import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { Kafka } from './kafka.ts'
 import type { ProducerRecord } from './producer/producer-record.ts'
 import { fakeCluster, settled, TOPIC_ID } from './testing/fake-broker.ts'
-import { classicFixture, places } from './testing/group-fixture.ts'
+import { classicFixture, partitionsOf } from './testing/group-fixture.ts'
 import { type OpenTelemetryApi, Tracing } from './tracing.ts'
 
 /** A fake OpenTelemetry API in which each context is a span id. The innermost enclosing call determines the active context. */
@@ -53,7 +53,7 @@ function producer(sent: ProducerRecord[]) {
 }
 
 const MESSAGING = { 'messaging.system': 'kafka', 'messaging.destination.name': 'orders' }
-const PLACE = { 'messaging.destination.partition.id': '2', 'messaging.kafka.offset': 7 }
+const POSITION_ATTRIBUTES = { 'messaging.destination.partition.id': '2', 'messaging.kafka.offset': 7 }
 
 test('the trace context propagates from the send span to the process span', async () => {
   const { api, spans } = fakeApi()
@@ -69,12 +69,12 @@ test('the trace context propagates from the send span to the process span', asyn
     headers.map(({ key, value }) => `${key}=${value}`),
     ['kind=new', 'traceparent=span 1'],
   )
-  const place = { topic: 'orders', partition: 2, offset: 7, timestampMs: 0 }
-  const record: ConsumerRecord = { ...place, key: Buffer.from('Anna'), value: Buffer.from('x'), headers }
+  const position = { topic: 'orders', partition: 2, offset: 7, timestampMs: 0 }
+  const record: ConsumerRecord = { ...position, key: Buffer.from('Anna'), value: Buffer.from('x'), headers }
   const handled: unknown[] = []
   await tracing.process('billing', (one) => handled.push(one))(record)
   assert.deepEqual(handled, [record])
-  const common = { ...MESSAGING, ...PLACE, 'messaging.kafka.message.key': 'Anna', ended: true }
+  const common = { ...MESSAGING, ...POSITION_ATTRIBUTES, 'messaging.kafka.message.key': 'Anna', ended: true }
   const of = (name: string) => ({ 'messaging.operation.name': name, 'messaging.operation.type': name })
   assert.deepEqual(spans, [
     { ...common, ...of('send'), name: 'send orders', kind: 3, parent: 'none' },
@@ -121,7 +121,7 @@ test('a client with tracing traces every kind of send once, and a relay only con
 test('each iteration of a loop, and each call of a batch handler, gets one span that lasts as long as it does', async () => {
   const { api, spans } = fakeApi()
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const tracing = new Tracing(api)
   const kafka = new Kafka({ brokers: 'broker:9092', ports: it.ports, tracing })
   const taken = () => spans.splice(0).map((span) => [span['messaging.batch.message_count'] ?? 1, span['ended']].join())

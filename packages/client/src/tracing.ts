@@ -305,6 +305,6 @@ function keyAttribute(key: ProducerRecord['key']): Attributes {
 }
 
 function partitionAttributes({ partition, offset }: Pick<RecordMetadata, 'partition' | 'offset'>): Attributes {
-  const place = { 'messaging.destination.partition.id': String(partition) }
-  return offset < 0 ? place : { ...place, 'messaging.kafka.offset': offset }
+  const ofPartition = { 'messaging.destination.partition.id': String(partition) }
+  return offset < 0 ? ofPartition : { ...ofPartition, 'messaging.kafka.offset': offset }
 }

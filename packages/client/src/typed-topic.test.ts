@@ -28,8 +28,8 @@ const orders = new TypedTopic('orders', { value: formats.json(orderSchema) })
 /** Converts a sent record to the form in which a consumer receives it. */
 function received({ key = null, value, headers = [] }: ProducerRecord): ConsumerRecord {
   const bytes = (part: typeof key): Buffer | null => (part === null ? null : Buffer.from(part as string))
-  const place = { topic: 'orders', partition: 0, offset: 7, timestampMs: 0 }
-  return { ...place, key: bytes(key), value: bytes(value), headers: headers as ConsumerRecord['headers'] }
+  const position = { topic: 'orders', partition: 0, offset: 7, timestampMs: 0 }
+  return { ...position, key: bytes(key), value: bytes(value), headers: headers as ConsumerRecord['headers'] }
 }
 
 test('a value round-trips through a typed topic, and the schema transforms it', async () => {

@@ -200,11 +200,11 @@ test('an invalid option value is rejected with an error that lists the valid val
 test('rejects a missing or invalid start offset or offset spec', async () => {
   const { time, open } = await fakeCluster()
   const client = await open()
-  const place = { topic: 't', partition: 0 }
+  const topicPartition = { topic: 't', partition: 0 }
   for (const from of [undefined, -2] as never[]) {
-    const opening = AssignedConsumer.open(client, { assignments: [{ ...place, from }] })
+    const opening = AssignedConsumer.open(client, { assignments: [{ ...topicPartition, from }] })
     await settled(time, assert.rejects(opening, /from must be a non-negative offset/))
   }
   for (const at of [{ timestampMs: null }, { offset: 2 }, '2', null] as never[])
-    await settled(time, assert.rejects(listOffsets(client, [{ ...place, at }]), /specify a named position/))
+    await settled(time, assert.rejects(listOffsets(client, [{ ...topicPartition, at }]), /specify a named position/))
 })

@@ -179,10 +179,10 @@ function* schemaRegistry(config: BrokerConfig): Generator<string> {
 }
 
 function* tieredStorage(config: BrokerConfig): Generator<string> {
-  const place = config.text('object.store') ?? ''
-  if (place === '') return
+  const location = config.text('object.store') ?? ''
+  if (location === '') return
   try {
-    parseObjectStore(place)
+    parseObjectStore(location)
   } catch (error) {
     if (!(error instanceof ObjectStoreProblem)) throw error
     yield `Cannot use "object.store": ${error.message}`

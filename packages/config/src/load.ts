@@ -97,7 +97,8 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
 /** Adds the file name and line number of the first setting that the message names, unless the message already includes them. */
 function placed(problem: string, texts: Texts): string {
   const names = problem.match(/[a-z][\w-]*(?:\.[\w-]+)*/g) ?? []
-  const where = names.map((name) => texts.get(name)?.where).find((place) => place !== undefined && place !== '') ?? ''
+  const where =
+    names.map((name) => texts.get(name)?.where).find((source) => source !== undefined && source !== '') ?? ''
   return problem.includes(where) ? problem : `${problem}${where}`
 }
 

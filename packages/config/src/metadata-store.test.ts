@@ -4,7 +4,7 @@ import { MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
 
 const plain = { type: 'etcd', addresses: ['h1:2379'], prefix: '/ottla', compacts: false, tls: null, account: null }
 
-const PLACES: readonly (readonly [text: string, place: object])[] = [
+const LOCATIONS: readonly (readonly [text: string, location: object])[] = [
   ['embedded', { type: 'embedded' }],
   ['etcd://h1', plain],
   ['etcd://h1:2379/', plain],
@@ -20,8 +20,8 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
   ['etcd://h1?user=me&password-file=/p', { ...plain, account: { user: 'me', password: { file: '/p' } } }],
 ]
 
-for (const [text, place] of PLACES) {
-  test(`"${text}" is a valid metadata.store`, () => assert.deepEqual(parseMetadataStore(text), place))
+for (const [text, location] of LOCATIONS) {
+  test(`"${text}" is a valid metadata.store`, () => assert.deepEqual(parseMetadataStore(text), location))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [

@@ -45,7 +45,7 @@ export function parseMetadataStore(text: string): MetadataStoreLocation {
   const match = URL_FORM.exec(text)
   if (match === null) throw new MetadataStoreProblem(`expected embedded or ${FORM}`)
   const [, scheme, credentials, hosts, path, query] = match
-  if (isSplitPassword(path ?? '', query ?? '')) {
+  if (hasUnescapedPassword(path ?? '', query ?? '')) {
     throw new MetadataStoreProblem(
       'encode "/" as %2F and "?" as %3F in a user name or password, and "@" as %40 in a prefix',
     )
@@ -65,7 +65,7 @@ export function parseMetadataStore(text: string): MetadataStoreLocation {
  * Detects an unescaped "/" in a password, which causes the rest of the password to be parsed as hosts, prefix and options. Error messages
  * must not include those parts.
  */
-function isSplitPassword(path: string, query: string): boolean {
+function hasUnescapedPassword(path: string, query: string): boolean {
   const [option = ''] = query.split('=', 1)
   return path.includes('@') || (query.includes('@') && !OPTIONS.includes(option))
 }

@@ -15,7 +15,7 @@ const plain = {
 }
 const other = { ...plain, endpoint: 'http://minio:9000', pathStyle: true }
 
-const PLACES: readonly (readonly [text: string, place: object])[] = [
+const LOCATIONS: readonly (readonly [text: string, location: object])[] = [
   ['file:///mnt/shared', { type: 'directory', path: '/mnt/shared' }],
   ['file:///mnt/a%20b', { type: 'directory', path: '/mnt/a b' }],
   ['file:///C:/objects', { type: 'directory', path: 'C:/objects' }],
@@ -29,8 +29,8 @@ const PLACES: readonly (readonly [text: string, place: object])[] = [
   ['s3://logs?ca=/etc/ca.pem&timeout-ms=2000', { ...plain, ca: '/etc/ca.pem', idleTimeoutMs: 2_000 }],
 ]
 
-for (const [text, place] of PLACES) {
-  test(`"${text}" is a valid object.store`, () => assert.deepEqual(parseObjectStore(text), place))
+for (const [text, location] of LOCATIONS) {
+  test(`"${text}" is a valid object.store`, () => assert.deepEqual(parseObjectStore(text), location))
 }
 
 const PROBLEMS: readonly (readonly [text: string, told: RegExp])[] = [

@@ -9,14 +9,14 @@ import { parseObjectStore } from './object-store-location.ts'
 
 /** Opens the object store at the given URL. Rejects with ConfigError. */
 export async function openConfiguredObjects(text: string): Promise<ObjectStore> {
-  const place = parseObjectStore(text)
-  if (place.type === 'directory') {
+  const location = parseObjectStore(text)
+  if (location.type === 'directory') {
     const { DirectoryObjectStore } = await import('@ottla/base/objects/directory')
-    return new DirectoryObjectStore(place.path)
+    return new DirectoryObjectStore(location.path)
   }
-  const authorities = place.ca === null ? null : caCertificatesIn(place.ca)
+  const authorities = location.ca === null ? null : caCertificatesIn(location.ca)
   const { S3ObjectStore } = await import('@ottla/base/objects/s3')
-  return await S3ObjectStore.open({ ...place, authorities })
+  return await S3ObjectStore.open({ ...location, authorities })
 }
 
 /** Reads the CA certificates from a PEM file. Throws ConfigError. */

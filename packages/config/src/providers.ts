@@ -27,13 +27,13 @@ export function withProvidedValues<T extends Given>(given: T, sources: ProviderS
   const providers = providersOf(all, sources)
   if (providers.names.length === 0) return given
   const problems: string[] = []
-  const places = new Map(files.flatMap(placesOf))
+  const origins = new Map(files.flatMap(originsOf))
   const changed = (texts: Texts): [string, string][] =>
     [...texts].flatMap(([name, text]): [string, string][] => {
       // Only the last value of a setting takes effect, so earlier values need not be resolved.
       if (all.get(name) !== text || variablesIn(text, providers.names).length === 0) return []
-      const place = texts === ofFiles ? places.get(name)! : ''
-      return [[name, providers.provided(text, { setting: `${name}${place}`, problems })]]
+      const origin = texts === ofFiles ? origins.get(name)! : ''
+      return [[name, providers.provided(text, { setting: `${name}${origin}`, problems })]]
     })
   const [found, foundSettings] = [changed(ofFiles), changed(ofSettings)]
   if (problems.length > 0) throw new ConfigError(problems)
@@ -43,7 +43,7 @@ export function withProvidedValues<T extends Given>(given: T, sources: ProviderS
   return { ...given, files: [...files, ...more], settings: { ...settings, ...Object.fromEntries(foundSettings) } }
 }
 
-function placesOf({ name, text }: ConfigFile): [string, string][] {
+function originsOf({ name, text }: ConfigFile): [string, string][] {
   return propertiesOf(text).map(({ key, line }) => [key, ` (${name}, line ${line})`])
 }
 

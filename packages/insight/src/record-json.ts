@@ -29,7 +29,7 @@ const HEADER_FIELDS = ['key', 'value']
 export interface LeftOut {
   readonly transaction: (typeof TRANSACTION_STATES)[number]
   /** Topic, partition and offset, if the line has them. */
-  readonly place: readonly [topic: unknown, partition: unknown, offset: unknown]
+  readonly position: readonly [topic: unknown, partition: unknown, offset: unknown]
 }
 
 export interface JsonOptions {
@@ -55,7 +55,7 @@ export function jsonLines(options: JsonOptions): (line: Buffer, lineNumber: numb
     const fields = knownFields(parseObject(line, lineNumber), { known: RECORD_FIELDS, advice, lineNumber })
     const transaction = transactionOf(fields['transaction'], lineNumber)
     if (transaction !== null) {
-      options.onLeftOut({ transaction, place: [fields['topic'], fields['partition'], fields['offset']] })
+      options.onLeftOut({ transaction, position: [fields['topic'], fields['partition'], fields['offset']] })
       return null
     }
     if (fields['value'] === undefined)

@@ -232,12 +232,12 @@ export class KafkajsConsumer {
 
   async #handle(record: ConsumerRecord, { eachMessage }: RunOptions): Promise<void> {
     const { topic, partition, offset } = record
-    const place = [{ topic, partitions: [partition] }]
+    const selection = [{ topic, partitions: [partition] }]
     const message = receivedMessage(record)
     const heartbeat = (): Promise<void> => Promise.resolve()
     const pausing = (): (() => void) => {
-      this.pause(place)
-      return () => this.resume(place)
+      this.pause(selection)
+      return () => this.resume(selection)
     }
     try {
       await eachMessage({ topic, partition, message, heartbeat, pause: pausing })
@@ -295,8 +295,8 @@ function commitOptions({ autoCommit, autoCommitInterval }: RunOptions): Pick<Gro
   return autoCommitInterval == null ? {} : { autoCommit: { everyMs: autoCommitInterval } }
 }
 
-function partitionsByTopic(places: readonly GroupPartition[]): Map<string, number[]> {
-  const grouped = Map.groupBy(places, ({ topic }) => topic)
+function partitionsByTopic(topicPartitions: readonly GroupPartition[]): Map<string, number[]> {
+  const grouped = Map.groupBy(topicPartitions, ({ topic }) => topic)
   return new Map(Array.from(grouped, ([topic, some]) => [topic, some.map(({ partition }) => partition)]))
 }
 

@@ -50,9 +50,11 @@ export class ReplyConsumer {
     if (this.#connected === null) throw new Error('The client is not connected')
     if (this.#topics.size === 0) return
     const { kafka, client } = this.#connected
-    const places = await Promise.all(Array.from(this.#topics, async (topic) => await placeFor(client, topic)))
-    const reader = await this.#open(kafka, places)
-    this.#running = this.#read({ reader, places, kafka, client }, eachMessage)
+    const topicPartitions = await Promise.all(
+      Array.from(this.#topics, async (topic) => await replyPartitionOf(client, topic)),
+    )
+    const reader = await this.#open(kafka, topicPartitions)
+    this.#running = this.#read({ reader, topicPartitions, kafka, client }, eachMessage)
   }
 
   /** Does nothing, because replies are read without a group. */
@@ -70,24 +72,24 @@ export class ReplyConsumer {
     this.#events.emit(CONSUMER_EVENTS.DISCONNECT)
   }
 
-  async #open(kafka: Kafka, places: readonly TopicPartition[]): Promise<AssignedConsumer> {
+  async #open(kafka: Kafka, topicPartitions: readonly TopicPartition[]): Promise<AssignedConsumer> {
     const { signal } = this.#stopping
-    const assignments = places.map((place) => ({ ...place, from: 'end' as const }))
+    const assignments = topicPartitions.map((topicPartition) => ({ ...topicPartition, from: 'end' as const }))
     const reader = await kafka.reader({ assignments, onOutOfRange: 'end' }, { signal })
-    const memberAssignment = Object.fromEntries(places.map(({ topic, partition }) => [topic, [partition]]))
+    const memberAssignment = Object.fromEntries(topicPartitions.map(({ topic, partition }) => [topic, [partition]]))
     this.#events.emit(CONSUMER_EVENTS.GROUP_JOIN, { memberAssignment })
     return reader
   }
 
   async #read(
-    { reader: first, places, kafka, client }: Reading,
+    { reader: first, topicPartitions, kafka, client }: Reading,
     eachMessage: RunOptions['eachMessage'],
   ): Promise<void> {
     const { signal } = this.#stopping
     let reader: AssignedConsumer | null = first
     while (!signal.aborted) {
       try {
-        reader ??= await this.#open(kafka, places)
+        reader ??= await this.#open(kafka, topicPartitions)
         await reader.forEach(
           async (record) => {
             const { topic, partition } = record
@@ -117,7 +119,7 @@ interface TopicPartition {
 
 interface Reading {
   readonly reader: AssignedConsumer
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   readonly kafka: Kafka
   readonly client: Client
 }
@@ -125,7 +127,7 @@ interface Reading {
 /**
  * Chooses a random partition, which spreads clients over the partitions. Throws if the topic is missing and the brokers do not create it.
  */
-async function placeFor(client: Client, topic: string): Promise<TopicPartition> {
+async function replyPartitionOf(client: Client, topic: string): Promise<TopicPartition> {
   const found = await createdTopic(client, topic, TOPIC_TIMEOUT_MS)
   if (found === null) throw new Error(`The reply topic "${topic}" does not exist: create it`)
   return { topic, partition: client.ports.random.below(found.partitionCount) }

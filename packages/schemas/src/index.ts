@@ -15,5 +15,5 @@ export {
 } from './schema-kind.ts'
 export { isInRange, timeText } from './time-text.ts'
 export { type StoredTime, type Temporal, uuidText, type ValueMaker } from './value-maker.ts'
-export { guidHeader, readMark, readSchema, schemaHeader, withId } from './wire-format.ts'
+export { guidHeader, readSchema, schemaHeader, splitSchemaId, withId } from './wire-format.ts'
 export { WrittenNumber } from './written-number.ts'

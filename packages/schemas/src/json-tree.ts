@@ -169,8 +169,10 @@ class JsonReader {
   #expected(what: string): InvalidSchemaError {
     const lines = this.#text.slice(0, this.#position).split('\n')
     const rest = this.#text.slice(this.#position, this.#position + 20)
-    const place = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`
+    const lineAndColumn = `line ${lines.length}, column ${lines.at(-1)!.length + 1}`
     const found = rest === '' ? 'the end of the text' : quoted(rest)
-    return new InvalidSchemaError(`The schema is not valid JSON at ${place}: expected ${what}, but found ${found}`)
+    return new InvalidSchemaError(
+      `The schema is not valid JSON at ${lineAndColumn}: expected ${what}, but found ${found}`,
+    )
   }
 }

@@ -43,11 +43,11 @@ export interface SchemaWriter {
   /** The record name, used in subject names. Null if the schema has none. */
   readonly recordName: string | null
   /** The bytes between the id and the value: the Protobuf message indexes. */
-  readonly place: Uint8Array
+  readonly messageIndexes: Uint8Array
   /**
    * Whether the message indexes can differ between equivalent texts of a schema. If so, they are computed from the text in the registry.
    */
-  readonly placeDependsOnText?: boolean
+  readonly indexesDependOnText?: boolean
   /** Throws an error that describes the mismatch. */
   encode(value: unknown): Uint8Array
 }
@@ -79,4 +79,4 @@ export function compiled<Schema>(compile: () => Schema): Schema {
   }
 }
 
-export const NO_PLACE: Uint8Array = Buffer.alloc(0)
+export const NO_MESSAGE_INDEXES: Uint8Array = Buffer.alloc(0)

@@ -22,7 +22,7 @@ interface RecordPart {
   readonly headers: readonly { readonly key: string; readonly value: Buffer | null }[]
 }
 
-export interface SchemaMark {
+export interface SchemaIdAndBody {
   /** The schema id, in the form that `readSchema` returns. */
   readonly schema: string
   /** A reader that is positioned after the schema id. */
@@ -35,7 +35,7 @@ export function schemaHeader(part: RecordPart['part']): string {
 }
 
 /** Throws FormatError if the record has no schema id. A header takes precedence over the prefix of the value. */
-export function readMark(bytes: Buffer, { part, headers }: RecordPart): SchemaMark {
+export function splitSchemaId(bytes: Buffer, { part, headers }: RecordPart): SchemaIdAndBody {
   const name = schemaHeader(part)
   const header = headers.findLast(({ key }) => key === name)?.value
   const head = new ByteReader(header ?? bytes)
@@ -52,16 +52,16 @@ export function readSchema(head: ByteReader): string {
   throw new FormatError('it does not begin with the magic byte and schema id of the schema registry wire format')
 }
 
-/** `place` holds the Protobuf message indexes, and is empty for other schema types. */
-export function withId(id: number, place: Uint8Array, value: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + place.length + value.length)
+/** `messageIndexes` is empty for all schema types except Protobuf. */
+export function withId(id: number, messageIndexes: Uint8Array, value: Uint8Array): Buffer {
+  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + messageIndexes.length + value.length)
   bytes[0] = ID
   bytes.writeUInt32BE(id, 1)
-  bytes.set(place, PREFIX_BYTES)
-  bytes.set(value, PREFIX_BYTES + place.length)
+  bytes.set(messageIndexes, PREFIX_BYTES)
+  bytes.set(value, PREFIX_BYTES + messageIndexes.length)
   return bytes
 }
 
-export function guidHeader(guid: string, place: Uint8Array): Buffer {
-  return Buffer.concat([Buffer.from([GUID]), Buffer.from(guid.replaceAll('-', ''), 'hex'), place])
+export function guidHeader(guid: string, messageIndexes: Uint8Array): Buffer {
+  return Buffer.concat([Buffer.from([GUID]), Buffer.from(guid.replaceAll('-', ''), 'hex'), messageIndexes])
 }

@@ -140,8 +140,8 @@ export function startOptions({ values, positionals, tokens }: StartArguments): S
     options.advertise = values.advertise
   }
   if (values.http !== undefined) {
-    const [, scheme, place] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(values.http)!
-    options.http = { ...address('--http', place!), ...(scheme === 'https' ? { tls: true } : {}) }
+    const [, scheme, hostAndPort] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(values.http)!
+    options.http = { ...address('--http', hostAndPort!), ...(scheme === 'https' ? { tls: true } : {}) }
   }
   return options
 }

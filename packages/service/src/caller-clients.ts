@@ -245,13 +245,13 @@ async function closed({ client, idle, age }: Entry): Promise<void> {
 
 /** Wraps the network so that connections to brokers in this process use their listen addresses instead of their advertised addresses. */
 export function withShortcuts(network: Network, shortcuts: ClusterAddress['shortcuts']): Network {
-  const places = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
+  const byAdvertised = new Map(shortcuts.map(({ advertised, host, port }) => [advertised, { host, port }]))
   const connect = (options: ConnectOptions): ReturnType<Network['connect']> => {
-    const place = places.get(`${options.host}:${options.port}`)
-    if (place === undefined) return network.connect(options)
+    const shortcut = byAdvertised.get(`${options.host}:${options.port}`)
+    if (shortcut === undefined) return network.connect(options)
     // Verify the certificate against the advertised host name, for which it was issued.
     const tls = options.tls === undefined ? {} : { tls: { ...options.tls, checksHostName: false } }
-    return network.connect({ ...options, ...place, ...tls })
+    return network.connect({ ...options, ...shortcut, ...tls })
   }
   return { listen: (options) => network.listen(options), connect }
 }

@@ -167,10 +167,10 @@ function isFromPage({ headers }: ServiceRequest): boolean {
 /** Rejects callers without a client certificate if the listener requires one, so that a password alone does not grant access. */
 function rejectWithoutCertificate({ cluster: { lacksCertificate, bootstrap } }: AccessRules): void {
   if (lacksCertificate !== true) return
-  const place = `https://${bootstrap.split(',')[0]}`
+  const httpsUrl = `https://${bootstrap.split(',')[0]}`
   throw new HttpError(
     403,
-    `The brokers require a client certificate: open ${place} in a browser that has a client certificate installed`,
+    `The brokers require a client certificate: open ${httpsUrl} in a browser that has a client certificate installed`,
   )
 }
 

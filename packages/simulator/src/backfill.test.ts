@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, incrementalAlterConfigs, listTaskFailures } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 const DAY_MS = 86_400_000
 const RECORDS = 6
@@ -57,7 +57,7 @@ for (const [name, configs, settings] of [
     await time.untilTrue(() => w.state().isr.length === 2)
     await cluster.stopBroker(2)
     await cluster.startBroker(2)
-    await time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [1, 2, 3] }]))
+    await time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [1, 2, 3] }]))
     await time.run(5_000)
     assert.deepEqual([w.startOffset(), w.warnings().length], [0, 0])
     time.jumpWall(1.1 * DAY_MS)

@@ -22,15 +22,15 @@ import { type Stage, stageOf } from './stage.ts'
 import {
   BOUNDED,
   COMPACTED,
-  DISKLESS_PLACES,
+  DISKLESS_PARTITIONS,
   disklessSettings,
   ledByFirst,
   newTopics,
-  PLACES,
   RACKS,
   SETTINGS,
   STREAMED,
   STRICT,
+  TOPIC_PARTITIONS,
   TRANSACTED,
 } from './topics.ts'
 import { ProduceAndRead } from './workloads/produce-and-read.ts'
@@ -137,7 +137,8 @@ class ClusterRun {
     const how = { names, brokers, areDiskless: cast.disklessMergeMs !== null, areAlone: cast.hasLonePartitions }
     const topics = newTopics(configs, how)
     if (topics.length > 0) await time.until(createTopics(first, cast.hasOneLeader ? ledByFirst(topics) : topics))
-    const onExposed = (place: TopicPartition, offset: number): void => this.#watch?.exposed(place, offset)
+    const onExposed = (topicPartition: TopicPartition, offset: number): void =>
+      this.#watch?.exposed(topicPartition, offset)
     const traffic = new ProduceAndRead({
       time,
       random: trial.random('traffic'),
@@ -145,8 +146,8 @@ class ClusterRun {
       pauseMsMax: trial.pick('dense-traffic', PAUSES_MS_MAX),
       fetchWaitMs: trial.pick('fetch-wait', FETCH_WAITS_MS),
     })
-    const places = PLACES.filter(({ topic }) => names.has(topic))
-    const rest = new Rest(cluster, traffic, places)
+    const topicPartitions = TOPIC_PARTITIONS.filter(({ topic }) => names.has(topic))
+    const rest = new Rest(cluster, traffic, topicPartitions)
     const calmSinceMs = (): number | null => this.#faults?.calmSinceMs ?? null
     return stageOf({ trial, cast, cluster, rest, traffic, first, second, steady, calmSinceMs, onExposed })
   }
@@ -207,11 +208,13 @@ class ClusterRun {
     for (const end of ends) await time.until(end[Symbol.asyncDispose]() as Promise<void>)
     await cluster[Symbol.asyncDispose]()
     this.#trial.count('delivery failed', traffic.sent.filter(({ error }) => error !== null).length)
-    const diskless = DISKLESS_PLACES.filter(({ topic }) => this.#cast.loads.has('diskless') && this.#topics.has(topic))
+    const diskless = DISKLESS_PARTITIONS.filter(
+      ({ topic }) => this.#cast.loads.has('diskless') && this.#topics.has(topic),
+    )
     return [
       ...(await restoreRecords(cluster, diskless)),
       ...finalChecks(cluster, { workload: traffic, excusedMs: this.#watch.excusedMs }),
-      ...this.#workloads.flatMap((workload) => workload.check((place) => finalLog(cluster, place))),
+      ...this.#workloads.flatMap((workload) => workload.check((topicPartition) => finalLog(cluster, topicPartition))),
     ]
   }
 

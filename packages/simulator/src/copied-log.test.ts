@@ -8,12 +8,12 @@ import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 import { copyIn } from './loads.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 /** Imports a log with one record for each of these leader epochs. */
 function bringIn(disk: MemoryDisk, epochs: readonly number[]): void {
   const records = epochs.map((leaderEpoch) => ({ value: `old-${leaderEpoch}`, leaderEpoch }))
-  copyIn(disk, PLACE, records)
+  copyIn(disk, TOPIC_PARTITION, records)
 }
 
 async function fixture(seed: string, replicas: readonly number[]) {
@@ -36,9 +36,9 @@ async function fixture(seed: string, replicas: readonly number[]) {
     /** Stops every broker and returns the contents of the replicas. */
     async contents() {
       for (const id of cluster.ids) if (cluster.isRunning(id)) await cluster.stopBroker(id)
-      const logs = state().replicas.map((id) => replicaLog(cluster.disk(id), id, PLACE))
+      const logs = state().replicas.map((id) => replicaLog(cluster.disk(id), id, TOPIC_PARTITION))
       for (const log of logs) assert.equal(difference(logs[0]!, log), null)
-      return recordsIn(logs[0]!, PLACE).records.map(({ value }) => value)
+      return recordsIn(logs[0]!, TOPIC_PARTITION).records.map(({ value }) => value)
     },
     async [Symbol.asyncDispose]() {
       await cluster.time.until(Promise.resolve(producer[Symbol.asyncDispose]()))

@@ -13,7 +13,7 @@ import { committedLog } from './final-checks.ts'
 import type { Scenario } from './search/scenario.ts'
 import type { Trial } from './search/trial.ts'
 
-const PLACE = { topic: 'copied', partition: 0 }
+const TOPIC_PARTITION = { topic: 'copied', partition: 0 }
 const COPIER = 3
 const KEYS = 4
 const CONFIGS = {
@@ -73,7 +73,7 @@ class CopyRun {
     const [cluster, { time }] = [this.#cluster, this.#cluster]
     const replicas = [...this.#sources, COPIER]
     await time.until(
-      createTopics(this.#client, [{ name: PLACE.topic, assignments: [this.#sources], configs: CONFIGS }]),
+      createTopics(this.#client, [{ name: TOPIC_PARTITION.topic, assignments: [this.#sources], configs: CONFIGS }]),
     )
     for (let count = 1 + this.#random.below(4); count > 0; count--) await time.until(this.#write())
     if (this.#trial.has('source-crash')) await this.#restart(1, { isCrash: true })
@@ -96,16 +96,17 @@ class CopyRun {
   }
 
   get #state() {
-    return this.#cluster.image.topicsByName.get(PLACE.topic)!.partitions[0]!
+    return this.#cluster.image.topicsByName.get(TOPIC_PARTITION.topic)!.partitions[0]!
   }
 
   async #interruptCopy(replicas: readonly number[]): Promise<void> {
     const cluster = this.#cluster
     const endOf = (id: number): number =>
-      [...cluster.broker(id).partitions()].find(({ topicName }) => topicName === PLACE.topic)?.logEndOffset ?? 0
+      [...cluster.broker(id).partitions()].find(({ topicName }) => topicName === TOPIC_PARTITION.topic)?.logEndOffset ??
+      0
     const offset = this.#random.below(Math.ceil(endOf(this.#state.leader) / 2))
     cluster.slowSyncs(COPIER, 30)
-    await cluster.time.until(alterPartitionReassignments(this.#client, [{ ...PLACE, replicas }]))
+    await cluster.time.until(alterPartitionReassignments(this.#client, [{ ...TOPIC_PARTITION, replicas }]))
     await cluster.time.untilTrue(() => endOf(COPIER) > offset)
     this.#trial.log(`broker ${COPIER} stops with its log ending at ${endOf(COPIER)}`)
     if (this.#trial.has('copier-crash', 3)) cluster.crashBroker(COPIER, { power: this.#random.below(2) === 0 })
@@ -136,7 +137,7 @@ class CopyRun {
     await using producer = new Producer(this.#client, { transactionalId: value })
     const abort = new Error('The application aborts the transaction')
     const transacting = producer.transaction(async (transaction) => {
-      await transaction.send(PLACE.topic, { key, value })
+      await transaction.send(TOPIC_PARTITION.topic, { key, value })
       await fill()
       if (isAborted) throw abort
       this.#values.set(key, value)
@@ -156,7 +157,7 @@ class CopyRun {
   }
 
   async #put(key: string, value: string | null): Promise<void> {
-    await this.#producer.send(PLACE.topic, { key, value })
+    await this.#producer.send(TOPIC_PARTITION.topic, { key, value })
     if (value === null) this.#values.delete(key)
     else this.#values.set(key, value)
   }
@@ -172,7 +173,7 @@ class CopyRun {
   }
 
   #check(id: number): string[] {
-    const { records, open } = committedLog(this.#cluster, PLACE, id)
+    const { records, open } = committedLog(this.#cluster, TOPIC_PARTITION, id)
     // In this map, a tombstone has the value "null".
     const values = new Map(records.map(({ key, value }) => [key!, value]))
     const keys = new Set([...values.keys(), ...this.#values.keys()])

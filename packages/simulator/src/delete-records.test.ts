@@ -4,7 +4,7 @@ import { createTopics, deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 /** Starts three brokers. The first broker leads a partition with ten records. */
 async function fixture(seed: string, settings: { readonly [name: string]: string } = {}, replicas = [1, 2, 3]) {
@@ -18,7 +18,9 @@ async function fixture(seed: string, settings: { readonly [name: string]: string
     cluster,
     send: (value: string) => cluster.time.until(producer.send('t', { partition: 0, value })),
     remove: async (beforeOffset: number, timeoutMs: number) => {
-      const [done] = await cluster.time.until(deleteRecords(client, [{ ...PLACE, beforeOffset }], { timeoutMs }))
+      const [done] = await cluster.time.until(
+        deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset }], { timeoutMs }),
+      )
       return done!.error === null ? done!.logStartOffset : (done!.error as Error).message
     },
     startAt: (id: number) =>

@@ -38,11 +38,11 @@ test('transactions in segments that are merged in multiple parts', async (t) => 
   const access = { store, clock: time, timers: time, random: seededRandom(1), signal: new AbortController().signal }
   await transact(w)
   const { clusterId, topicsByName } = w.cluster.image
-  const place = { clusterId, topicId: topicsByName.get(TOPIC)!.id, partition: 0 }
-  const whole = await time.until(recoverPartition(access, await time.until(readPartition(access, place))))
+  const topicPartition = { clusterId, topicId: topicsByName.get(TOPIC)!.id, partition: 0 }
+  const whole = await time.until(recoverPartition(access, await time.until(readPartition(access, topicPartition))))
 
   /** Returns one letter for each batch: data, commit, abort, or `-` for lost offsets. */
-  const lettersOf = async (partition: typeof place): Promise<string> => {
+  const lettersOf = async (partition: typeof topicPartition): Promise<string> => {
     const { prefix, manifest } = await readPartition(access, partition)
     let letters = ''
     for (const { name, sizes } of manifest!.segments) {
@@ -103,6 +103,6 @@ test('transactions in segments that are merged in multiple parts', async (t) => 
 
   await t.test('a manifest rebuild replaces lost transaction markers', async () => {
     await time.until(rebuildManifest(access, without(3)))
-    assert.equal(await time.until(lettersOf(place)), 'ddddCddA-ddddC')
+    assert.equal(await time.until(lettersOf(topicPartition)), 'ddddCddA-ddddC')
   })
 })

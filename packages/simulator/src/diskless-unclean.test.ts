@@ -4,7 +4,7 @@ import { QUARANTINE_MS } from '@ottla/broker/testing/internals.ts'
 import { electLeaders } from '@ottla/client/admin'
 import { endOffsetOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
-import { manifestIn, PLACE, tieredFixture } from './testing/tiered-fixture.ts'
+import { manifestIn, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 test('a diskless partition survives two consecutive unclean elections, but loses the records whose objects were deleted between them', async () => {
   const configs = { 'diskless.enable': 'true', 'internal.segment.bytes': '1000000', 'retention.ms': '-1' }
@@ -14,7 +14,7 @@ test('a diskless partition survives two consecutive unclean elections, but loses
   const leadAlone = async (id: number): Promise<void> => {
     await cluster.startBroker(id)
     await cluster.time.run(15_000)
-    await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
+    await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
     await cluster.time.untilTrue(() => fixture.state().leader === id)
   }
   const endQuarantine = async (): Promise<void> => {
@@ -66,7 +66,7 @@ test('a stale leader continues after a merged segment that ends beyond its log, 
   await cluster.time.until(cluster.objects.delete([keyOf(MANIFEST_NAME)]))
   await cluster.startBroker(2)
   await cluster.time.run(15_000)
-  await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.run(10_000)
   assert.ok(fixture.held(2).isRecovering)
   await fixture.rebuild()
@@ -85,7 +85,7 @@ test('a replica’s backup of truncated records contains the record data, not ob
   await cluster.stopBroker(3)
   await cluster.startBroker(2)
   await cluster.time.run(15_000)
-  await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(fixture.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   const [, , missing] = await cluster.time.until(cluster.objects.list('diskless/'))
   await cluster.time.until(cluster.objects.delete([missing!.key]))
   await cluster.startBroker(3)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deleteRecords } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 for (const isTiered of [false, true]) {
   test(`a diverged ${isTiered ? 'tiered' : 'untiered'} follower rejoins a leader that starts inside a batch`, async () => {
@@ -24,7 +24,7 @@ for (const isTiered of [false, true]) {
     const producer = new Producer(client)
     await time.until(Promise.all(numbers(4).map((value) => producer.send(TOPIC, { partition: 0, value }))))
     await time.until(producer.close())
-    await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 3 }]))
+    await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 3 }]))
     await cluster.startBroker(1)
     await time.run(4000)
     assert.equal(w.state().isr.length, 2)

@@ -8,7 +8,7 @@ import { difference, recordsIn, replicaLog } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
-const PLACE = { topic: TOPIC, partition: 0 }
+const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 const LOG_PATH = '/data/t-0/00000000000000000000.log'
 const IDS = [1, 2, 3]
 /** Disables the journal, which would defer the fsyncs of the log's segment files. */
@@ -30,9 +30,9 @@ async function fixture(seed: string, configs: { [name: string]: string } = {}) {
     /** Stops every broker and returns the contents of the replicas, which must be equal. */
     async contents() {
       for (const id of IDS) if (cluster.isRunning(id)) await cluster.stopBroker(id)
-      const logs = IDS.map((id) => replicaLog(cluster.disk(id), id, PLACE))
+      const logs = IDS.map((id) => replicaLog(cluster.disk(id), id, TOPIC_PARTITION))
       for (const log of logs) assert.equal(difference(logs[0]!, log), null)
-      return recordsIn(logs[0]!, PLACE).records.map(({ value }) => value)
+      return recordsIn(logs[0]!, TOPIC_PARTITION).records.map(({ value }) => value)
     },
     async [Symbol.asyncDispose]() {
       await cluster.time.until(Promise.resolve(producer[Symbol.asyncDispose]()))

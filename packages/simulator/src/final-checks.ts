@@ -6,17 +6,17 @@ import { difference, partitionDirectoryNames, recordsIn, replicaLog } from './ch
 import type { SimulatedCluster } from './cluster.ts'
 import {
   BOUNDED,
-  BUSY_PLACE,
-  CACHED_PLACE,
+  BUSY_PARTITION,
+  CACHED_PARTITION,
   COMPACTED,
-  COMPACTED_PLACE,
-  COPIED_PLACES,
-  MIXED_PLACE,
-  PIPELINED_PLACE,
-  REMAINS_PLACE,
-  STREAMED_PLACES,
-  STRICT_PLACES,
-  TRANSACTED_PLACES,
+  COMPACTED_PARTITION,
+  COPIED_PARTITIONS,
+  MIXED_PARTITION,
+  PIPELINED_PARTITION,
+  REMAINS_PARTITION,
+  STREAMED_PARTITIONS,
+  STRICT_PARTITIONS,
+  TRANSACTED_PARTITIONS,
 } from './topics.ts'
 import type { ProduceAndRead } from './workloads/produce-and-read.ts'
 import { type FinalLog, isAt, nameOf, type TopicPartition } from './workloads/workload.ts'
@@ -32,41 +32,46 @@ export interface Observed {
 
 export function finalChecks(cluster: SimulatedCluster, observed: Observed): string[] {
   return [
-    ...[...STRICT_PLACES, MIXED_PLACE, BUSY_PLACE].flatMap((place) => wholeLog(cluster, place, observed.workload)),
-    ...[...TRANSACTED_PLACES, ...STREAMED_PLACES, ...COPIED_PLACES, REMAINS_PLACE].flatMap((place) =>
-      differences(cluster, place),
+    ...[...STRICT_PARTITIONS, MIXED_PARTITION, BUSY_PARTITION].flatMap((topicPartition) =>
+      wholeLog(cluster, topicPartition, observed.workload),
+    ),
+    ...[...TRANSACTED_PARTITIONS, ...STREAMED_PARTITIONS, ...COPIED_PARTITIONS, REMAINS_PARTITION].flatMap(
+      (topicPartition) => differences(cluster, topicPartition),
     ),
     // Allow different log end offsets, because the last broker to shut down may still append batches from requests that the client
     // abandoned.
-    ...differences(cluster, PIPELINED_PLACE, { mayEndEarlier: true }),
+    ...differences(cluster, PIPELINED_PARTITION, { mayEndEarlier: true }),
     ...cachedLog(cluster, observed),
     ...(cluster.ids.length === 1 ? [...writtenLog(cluster, observed), ...directories(cluster)] : []),
-    ...holders(cluster, COMPACTED_PLACE).flatMap((id) => compactedLog(cluster, id, observed)),
+    ...holders(cluster, COMPACTED_PARTITION).flatMap((id) => compactedLog(cluster, id, observed)),
   ]
 }
 
 /** Returns the committed records of the partition on a broker, by default the first broker that hosts it. */
 export function committedLog(
   cluster: SimulatedCluster,
-  place: TopicPartition,
-  id = holders(cluster, place)[0]!,
+  topicPartition: TopicPartition,
+  id = holders(cluster, topicPartition)[0]!,
 ): CommittedLog {
-  return committedIn(replicaLog(cluster.disk(id), id, place).bytes, place)
+  return committedIn(replicaLog(cluster.disk(id), id, topicPartition).bytes, topicPartition)
 }
 
 /** The log on the first broker that has the partition. */
-export function finalLog(cluster: SimulatedCluster, place: TopicPartition): FinalLog {
-  return logOn(cluster, holders(cluster, place)[0]!, place).log
+export function finalLog(cluster: SimulatedCluster, topicPartition: TopicPartition): FinalLog {
+  return logOn(cluster, holders(cluster, topicPartition)[0]!, topicPartition).log
 }
 
 export function logOn(
   cluster: SimulatedCluster,
   id: number,
-  place: TopicPartition,
+  topicPartition: TopicPartition,
 ): { log: FinalLog; wrong: string[] } {
-  const isWhole = place.topic !== COMPACTED && place.topic !== BOUNDED
-  const { records, wrong } = recordsIn(replicaLog(cluster.disk(id), id, place), { ...place, isWhole })
-  return { log: { ...place, records }, wrong: wrong === null ? [] : [`damaged: ${nameOf(place)} on ${id}: ${wrong}`] }
+  const isWhole = topicPartition.topic !== COMPACTED && topicPartition.topic !== BOUNDED
+  const { records, wrong } = recordsIn(replicaLog(cluster.disk(id), id, topicPartition), { ...topicPartition, isWhole })
+  return {
+    log: { ...topicPartition, records },
+    wrong: wrong === null ? [] : [`damaged: ${nameOf(topicPartition)} on ${id}: ${wrong}`],
+  }
 }
 
 /** The brokers that host the partition, or all brokers if the run does not have the topic. */
@@ -75,32 +80,36 @@ export function holders({ image, ids }: SimulatedCluster, { topic, partition }: 
 }
 
 /** Reports differences between the replicas of the partition. */
-function differences(cluster: SimulatedCluster, place: TopicPartition, { mayEndEarlier = false } = {}): string[] {
-  const all = holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place))
+function differences(
+  cluster: SimulatedCluster,
+  topicPartition: TopicPartition,
+  { mayEndEarlier = false } = {},
+): string[] {
+  const all = holders(cluster, topicPartition).map((id) => replicaLog(cluster.disk(id), id, topicPartition))
   const length = mayEndEarlier ? Math.min(...all.map(({ bytes }) => bytes.length)) : Number.POSITIVE_INFINITY
   const logs = all.map(({ brokerId, bytes }) => ({ brokerId, bytes: bytes.subarray(0, length) }))
   return logs.slice(1).flatMap((other) => {
     const different = difference(logs[0]!, other)
-    return different === null ? [] : [`diverged: ${nameOf(place)}: ${different}`]
+    return different === null ? [] : [`diverged: ${nameOf(topicPartition)}: ${different}`]
   })
 }
 
-function wholeLog(cluster: SimulatedCluster, place: TopicPartition, { sent, readings }: Known): string[] {
-  const { log, wrong } = logOn(cluster, holders(cluster, place)[0]!, place)
-  const check = place.topic === MIXED_PLACE.topic ? checkSeen : checkConsumed
-  const read = readings.filter(isAt(place)).flatMap((reading) => check(log, reading, sent))
-  return [...differences(cluster, place), ...wrong, ...checkProduced(log, sent), ...read]
+function wholeLog(cluster: SimulatedCluster, topicPartition: TopicPartition, { sent, readings }: Known): string[] {
+  const { log, wrong } = logOn(cluster, holders(cluster, topicPartition)[0]!, topicPartition)
+  const check = topicPartition.topic === MIXED_PARTITION.topic ? checkSeen : checkConsumed
+  const read = readings.filter(isAt(topicPartition)).flatMap((reading) => check(log, reading, sent))
+  return [...differences(cluster, topicPartition), ...wrong, ...checkProduced(log, sent), ...read]
 }
 
 function cachedLog(cluster: SimulatedCluster, { workload, excusedMs }: Observed): string[] {
-  const sent = workload.sent.filter(isAt(CACHED_PLACE)).map((one) => {
+  const sent = workload.sent.filter(isAt(CACHED_PARTITION)).map((one) => {
     return one.offset !== null && one.ackedMs! - ON_ITS_WAY_MS_MAX <= excusedMs ? { ...one, offset: null } : one
   })
-  return wholeLog(cluster, CACHED_PLACE, { sent, readings: [] })
+  return wholeLog(cluster, CACHED_PARTITION, { sent, readings: [] })
 }
 
 function writtenLog(cluster: SimulatedCluster, { workload, excusedMs }: Observed): string[] {
-  return checkWritten(finalLog(cluster, MIXED_PLACE), workload.sent, excusedMs + ON_ITS_WAY_MS_MAX)
+  return checkWritten(finalLog(cluster, MIXED_PARTITION), workload.sent, excusedMs + ON_ITS_WAY_MS_MAX)
 }
 
 /** Checks that each partition has exactly one directory, and that no directories of deleted topics remain. */
@@ -118,6 +127,6 @@ function directories(cluster: SimulatedCluster): string[] {
 }
 
 function compactedLog(cluster: SimulatedCluster, id: number, { workload }: Observed): string[] {
-  const { log, wrong } = logOn(cluster, id, COMPACTED_PLACE)
+  const { log, wrong } = logOn(cluster, id, COMPACTED_PARTITION)
   return [...wrong, ...checkCompacted(log, workload).map((text) => `${text} on ${id}`)]
 }

@@ -10,39 +10,39 @@ import { committedLog, holders } from './final-checks.ts'
 import type { Stage } from './stage.ts'
 import {
   BOUNDED,
-  BOUNDED_PLACE,
+  BOUNDED_PARTITION,
   BUSY,
-  BUSY_PLACE,
+  BUSY_PARTITION,
   CACHED,
-  CACHED_PLACE,
+  CACHED_PARTITION,
   COMPACTED,
-  COMPACTED_PLACE,
+  COMPACTED_PARTITION,
   COPIED,
-  COPIED_PLACES,
+  COPIED_PARTITIONS,
   EXPIRING,
-  EXPIRING_PLACE,
+  EXPIRING_PARTITION,
   LARGE,
-  LARGE_PLACE,
+  LARGE_PARTITION,
   MIXED,
-  MIXED_PLACE,
+  MIXED_PARTITION,
   NEWEST,
-  NEWEST_PLACE,
+  NEWEST_PARTITION,
   OBSERVED,
-  OBSERVED_PLACE,
+  OBSERVED_PARTITION,
   PIPELINED,
-  PIPELINED_PLACE,
+  PIPELINED_PARTITION,
   RACKS,
   REMAINS,
-  REMAINS_PLACE,
+  REMAINS_PARTITION,
   RETENTION_CHECK_MS,
   STREAMED,
   STREAMED_CACHED,
-  STREAMED_CACHED_PLACES,
-  STREAMED_PLACES,
+  STREAMED_CACHED_PARTITIONS,
+  STREAMED_PARTITIONS,
   STRICT,
-  STRICT_PLACES,
+  STRICT_PARTITIONS,
   TRANSACTED,
-  TRANSACTED_PLACES,
+  TRANSACTED_PARTITIONS,
 } from './topics.ts'
 import { Churn } from './workloads/churn.ts'
 import { CopyingGroup } from './workloads/copying-group.ts'
@@ -139,23 +139,24 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   'acks-1': {
     topics: [MIXED],
     start: ({ traffic, first, second }) => {
-      traffic.produce(first, { name: 'careful', acks: 'all', places: [MIXED_PLACE] })
-      traffic.produce(second, { name: 'hasty', acks: 1, places: [MIXED_PLACE] })
-      traffic.read(first, { name: 'mixed reader', places: [MIXED_PLACE] })
+      traffic.produce(first, { name: 'careful', acks: 'all', topicPartitions: [MIXED_PARTITION] })
+      traffic.produce(second, { name: 'hasty', acks: 1, topicPartitions: [MIXED_PARTITION] })
+      traffic.read(first, { name: 'mixed reader', topicPartitions: [MIXED_PARTITION] })
     },
   },
   compacted: {
     topics: [COMPACTED],
     start: ({ traffic, first, second }) => {
-      traffic.produce(first, { name: 'keyed', acks: 'all', places: [COMPACTED_PLACE], keys: KEYS })
-      traffic.read(second, { name: 'keyed reader', places: [COMPACTED_PLACE], rack: RACKS[2] })
+      traffic.produce(first, { name: 'keyed', acks: 'all', topicPartitions: [COMPACTED_PARTITION], keys: KEYS })
+      traffic.read(second, { name: 'keyed reader', topicPartitions: [COMPACTED_PARTITION], rack: RACKS[2] })
     },
   },
   bounded: { topics: [BOUNDED], start: bounded },
   'write-caching': {
     topics: [CACHED],
     needsAllDisks: true,
-    start: ({ traffic, steady }) => traffic.produce(steady, { name: 'cached', acks: 'all', places: [CACHED_PLACE] }),
+    start: ({ traffic, steady }) =>
+      traffic.produce(steady, { name: 'cached', acks: 'all', topicPartitions: [CACHED_PARTITION] }),
   },
   busy: { topics: [BUSY], start: busy },
   minimums: {
@@ -165,7 +166,7 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   },
   'mixed-requests': {
     topics: [OBSERVED],
-    start: (stage) => new MixedRequests({ ...stage, client: stage.steady, place: OBSERVED_PLACE }),
+    start: (stage) => new MixedRequests({ ...stage, client: stage.steady, topicPartition: OBSERVED_PARTITION }),
   },
   'recreated-topic': { start: (stage) => new RecreatedTopic({ ...stage, writer: stage.second }) },
   'classic-group': group('classic'),
@@ -174,7 +175,7 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   'offset-register': {
     topics: [STRICT],
     favored: ['replaced-during-stall'],
-    start: (stage) => new OffsetRegister({ ...stage, place: STRICT_PLACES[0]! }),
+    start: (stage) => new OffsetRegister({ ...stage, topicPartition: STRICT_PARTITIONS[0]! }),
   },
   'consumer-heartbeats': heartbeats('consumer'),
   'streams-heartbeats': heartbeats('streams'),
@@ -182,28 +183,28 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
   transactions: {
     topics: [TRANSACTED],
     start: (stage) => {
-      readCommitted(stage, TRANSACTED_PLACES)
-      return new Transactions({ ...stage, places: TRANSACTED_PLACES, readings: stage.traffic.readings })
+      readCommitted(stage, TRANSACTED_PARTITIONS)
+      return new Transactions({ ...stage, topicPartitions: TRANSACTED_PARTITIONS, readings: stage.traffic.readings })
     },
   },
   'transaction-stream': {
     topics: [STREAMED],
     start: (stage) => {
-      readCommitted(stage, STREAMED_PLACES)
-      return new TransactionStream({ ...stage, places: STREAMED_PLACES, readings: stage.traffic.readings })
+      readCommitted(stage, STREAMED_PARTITIONS)
+      return new TransactionStream({ ...stage, topicPartitions: STREAMED_PARTITIONS, readings: stage.traffic.readings })
     },
   },
   'cached-transactions': {
     topics: [STREAMED_CACHED],
     needsAllDisks: true,
-    start: (stage) => new TransactionStream({ ...stage, places: STREAMED_CACHED_PLACES, readings: null }),
+    start: (stage) => new TransactionStream({ ...stage, topicPartitions: STREAMED_CACHED_PARTITIONS, readings: null }),
   },
   copiers: {
     topics: [COPIED],
     needs: ['transactions'],
     start: (stage) => {
-      const copies = { group: 'copiers', from: TRANSACTED, to: COPIED, partitions: COPIED_PLACES.length }
-      return new CopyingGroup({ ...copying(stage, COPIED_PLACES), ...copies })
+      const copies = { group: 'copiers', from: TRANSACTED, to: COPIED, partitions: COPIED_PARTITIONS.length }
+      return new CopyingGroup({ ...copying(stage, COPIED_PARTITIONS), ...copies })
     },
   },
   'late-copiers': {
@@ -217,18 +218,18 @@ export const LOADS: { readonly [name in LoadName]: Load } = {
         partitions: 1,
         startOffset: stage.logStartOffset,
       }
-      return new CopyingGroup({ ...copying(stage, [REMAINS_PLACE]), ...copies })
+      return new CopyingGroup({ ...copying(stage, [REMAINS_PARTITION]), ...copies })
     },
   },
   'newest-values': { topics: [NEWEST], start: newestValues },
   'expiring-records': { topics: [EXPIRING], start: expiringRecords },
   'stopped-readers': {
     topics: [LARGE],
-    start: (stage) => new StoppedReaders({ ...stage, writer: stage.steady, place: LARGE_PLACE }),
+    start: (stage) => new StoppedReaders({ ...stage, writer: stage.steady, topicPartition: LARGE_PARTITION }),
   },
   diskless: {
     topics: [PIPELINED],
-    start: (stage) => new Pipeline({ ...stage, client: stage.steady, place: PIPELINED_PLACE }),
+    start: (stage) => new Pipeline({ ...stage, client: stage.steady, topicPartition: PIPELINED_PARTITION }),
   },
   mirror: { start: mirror },
   'raised-factor': {
@@ -257,100 +258,109 @@ function strict({ trial, cast, time, traffic, first, second }: Stage): void {
       ? time.wallMs() + random.below(DELAY_MS_MAX)
       : null
   const compression = trial.pick('compression', ['none', ...CODECS])
-  traffic.produce(first, { name: 'first', acks: 'all', places: STRICT_PLACES, deliverAtMs })
-  traffic.produce(second, { name: 'second', acks: 'all', places: STRICT_PLACES, compression })
-  traffic.read(first, { name: 'reader', places: STRICT_PLACES, leavesOff: true })
-  if (trial.has('near-reader')) traffic.read(second, { name: 'near reader', places: STRICT_PLACES, rack: RACKS[2] })
+  traffic.produce(first, { name: 'first', acks: 'all', topicPartitions: STRICT_PARTITIONS, deliverAtMs })
+  traffic.produce(second, { name: 'second', acks: 'all', topicPartitions: STRICT_PARTITIONS, compression })
+  traffic.read(first, { name: 'reader', topicPartitions: STRICT_PARTITIONS, leavesOff: true })
+  if (trial.has('near-reader'))
+    traffic.read(second, { name: 'near reader', topicPartitions: STRICT_PARTITIONS, rack: RACKS[2] })
 }
 
 function bounded(stage: Stage): Workload {
   const { traffic, rest, first, second } = stage
-  traffic.produce(first, { name: 'bounded', acks: 'all', places: [BOUNDED_PLACE] })
-  traffic.read(second, { name: 'late reader', places: [BOUNDED_PLACE], skipsWhatIsGone: true })
-  const startOffset = (id = rest.leaderOf(BOUNDED_PLACE)) => rest.replica(id, BOUNDED_PLACE)?.logStartOffset ?? null
-  return new Churn({ ...stage, place: BOUNDED_PLACE, startOffset })
+  traffic.produce(first, { name: 'bounded', acks: 'all', topicPartitions: [BOUNDED_PARTITION] })
+  traffic.read(second, { name: 'late reader', topicPartitions: [BOUNDED_PARTITION], skipsWhatIsGone: true })
+  const startOffset = (id = rest.leaderOf(BOUNDED_PARTITION)) =>
+    rest.replica(id, BOUNDED_PARTITION)?.logStartOffset ?? null
+  return new Churn({ ...stage, topicPartition: BOUNDED_PARTITION, startOffset })
 }
 
 function busy({ trial, traffic, steady }: Stage): void {
   const acks = trial.pick<'all' | 1>('busy-acks-1', ['all', 1])
-  traffic.produce(steady, { name: 'busy', acks, places: [BUSY_PLACE], everyMs: BUSY_MS })
+  traffic.produce(steady, { name: 'busy', acks, topicPartitions: [BUSY_PARTITION], everyMs: BUSY_MS })
   // Add a reader only with acks=all, because with acks=1 a record can be lost after it has been consumed.
-  if (acks === 'all') traffic.read(steady, { name: 'busy reader', places: [BUSY_PLACE] })
+  if (acks === 'all') traffic.read(steady, { name: 'busy reader', topicPartitions: [BUSY_PARTITION] })
 }
 
 /** Imports a log from another cluster: all replicas get the same files while their brokers are stopped. */
 async function copyLog({ trial, cluster, time, traffic }: Stage): Promise<void> {
-  const place = STRICT_PLACES[0]!
+  const topicPartition = STRICT_PARTITIONS[0]!
   const random = trial.random('copied log')
   const epochs = Array.from({ length: COPIED_RECORDS }, () => random.below(COPIED_EPOCH_MAX)).toSorted((a, b) => a - b)
   const records = epochs.map((leaderEpoch, i) => ({ value: `copied ${i}`, leaderEpoch }))
   for (const id of cluster.ids) await cluster.stopBroker(id)
-  for (const id of holders(cluster, place)) copyIn(cluster.disk(id), place, records)
+  for (const id of holders(cluster, topicPartition)) copyIn(cluster.disk(id), topicPartition, records)
   await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
   traffic.found(
-    place,
+    topicPartition,
     records.map(({ value }) => value),
   )
   trial.count('log copied from another cluster')
-  trial.log(`${nameOf(place)} has ${records.length} records of another cluster, up to leader epoch ${epochs.at(-1)}`)
+  trial.log(
+    `${nameOf(topicPartition)} has ${records.length} records of another cluster, up to leader epoch ${epochs.at(-1)}`,
+  )
 }
 
 function group(protocol: 'classic' | 'consumer' | 'both'): Load {
-  return { needs: ['strict'], start: (stage) => new Group({ ...stage, protocol, places: STRICT_PLACES }) }
+  return { needs: ['strict'], start: (stage) => new Group({ ...stage, protocol, topicPartitions: STRICT_PARTITIONS }) }
 }
 
 function heartbeats(protocol: HeartbeatProtocol): Load {
   const topics = [STRICT, BUSY]
-  const partitionCount = (): number => STRICT_PLACES.length + 1
+  const partitionCount = (): number => STRICT_PARTITIONS.length + 1
   return { topics, start: (stage) => new Heartbeats({ ...stage, protocol, topics, partitionCount }) }
 }
 
 function shareGroup(stage: Stage): Workload {
-  const leadership = (place: TopicPartition) => {
-    const id = stage.leaderOf(place)
-    return { id, text: stage.leadershipOf(place), wallMs: id < 0 ? 0 : stage.cluster.wallMsOf(id) }
+  const leadership = (topicPartition: TopicPartition) => {
+    const id = stage.leaderOf(topicPartition)
+    return { id, text: stage.leadershipOf(topicPartition), wallMs: id < 0 ? 0 : stage.cluster.wallMsOf(id) }
   }
-  return new Queue({ ...stage, client: stage.steady, places: STRICT_PLACES, leadership })
+  return new Queue({ ...stage, client: stage.steady, topicPartitions: STRICT_PARTITIONS, leadership })
 }
 
-function readCommitted({ trial, traffic, second }: Stage, places: readonly TopicPartition[]): void {
+function readCommitted({ trial, traffic, second }: Stage, topicPartitions: readonly TopicPartition[]): void {
   const isolation = 'read_committed'
-  traffic.read(second, { name: 'committed reader', places, isolation, leavesOff: true })
+  traffic.read(second, { name: 'committed reader', topicPartitions, isolation, leavesOff: true })
   if (trial.has('near-reader'))
-    traffic.read(second, { name: 'near committed reader', places, isolation, rack: RACKS[2] })
+    traffic.read(second, { name: 'near committed reader', topicPartitions, isolation, rack: RACKS[2] })
 }
 
 /** Starts the readers of the output partitions, and returns the options shared by all consume-transform-produce groups. */
 function copying(stage: Stage, copies: readonly TopicPartition[]) {
   readCommitted(stage, copies)
   const protocol = stage.trial.pick('copiers-by-heartbeat', ['classic', 'consumer'] as const)
-  return { ...stage, protocol, readingOf: (place: TopicPartition) => stage.traffic.readings.find(isAt(place))! }
+  return {
+    ...stage,
+    protocol,
+    readingOf: (topicPartition: TopicPartition) => stage.traffic.readings.find(isAt(topicPartition))!,
+  }
 }
 
 function newestValues(stage: Stage): Workload {
   const { cluster, first: writer, second: reader } = stage
-  const place = NEWEST_PLACE
-  const leaderId = (): number => stage.leaderOf(place)
+  const topicPartition = NEWEST_PARTITION
+  const leaderId = (): number => stage.leaderOf(topicPartition)
   return new NewestValues({
-    ...{ ...stage, place, writer, reader, leaderId },
-    leadership: () => stage.leadershipOf(place),
-    stored: () => (leaderId() < 0 ? new Set() : storedOffsets(cluster.disk(leaderId()), place)),
-    replicas: () => new Map(holders(cluster, place).map((id) => [id, committedLog(cluster, place, id)])),
+    ...{ ...stage, topicPartition, writer, reader, leaderId },
+    leadership: () => stage.leadershipOf(topicPartition),
+    stored: () => (leaderId() < 0 ? new Set() : storedOffsets(cluster.disk(leaderId()), topicPartition)),
+    replicas: () =>
+      new Map(holders(cluster, topicPartition).map((id) => [id, committedLog(cluster, topicPartition, id)])),
   })
 }
 
 function expiringRecords(stage: Stage): Workload {
   const { cluster, rest } = stage
-  const place = EXPIRING_PLACE
+  const topicPartition = EXPIRING_PARTITION
   return new ExpiringRecords({
     ...stage,
     client: stage.steady,
-    place,
+    topicPartition,
     deletionMsMax: RETENTION_CHECK_MS + DELETION_MS_MAX,
-    leaderId: () => rest.leaderOf(place),
+    leaderId: () => rest.leaderOf(topicPartition),
     incarnationOf: (id) => cluster.incarnationOf(id),
     logOn: (id) => {
-      const replica = rest.replica(id, place)
+      const replica = rest.replica(id, topicPartition)
       return replica === undefined ? null : { isOffline: replica.isOffline, segments: replica.log.segmentCount }
     },
     fillDisk: (id) => cluster.fillDisk(id),
@@ -362,8 +372,9 @@ function mirror(stage: Stage): Promise<Workload> {
   return Mirror.start({
     ...stage,
     client: stage.steady,
-    leading: (place) => rest.leading(place),
-    finalLogs: (place) => holders(cluster, place).map((id) => replicaLog(cluster.disk(id), id, place).bytes),
+    leading: (topicPartition) => rest.leading(topicPartition),
+    finalLogs: (topicPartition) =>
+      holders(cluster, topicPartition).map((id) => replicaLog(cluster.disk(id), id, topicPartition).bytes),
   })
 }
 
@@ -377,8 +388,8 @@ interface CopiedRecord {
  * Imports logs from another cluster into stopped brokers, like an operator who copies partition directories from Apache Kafka. Replaces the
  * files of an empty replica.
  */
-export function copyIn(disk: MemoryDisk, place: TopicPartition, records: readonly CopiedRecord[]): void {
-  const directory = partitionDirectory(disk, place)!
+export function copyIn(disk: MemoryDisk, topicPartition: TopicPartition, records: readonly CopiedRecord[]): void {
+  const directory = partitionDirectory(disk, topicPartition)!
   for (const { name } of disk.list(directory)) if (name !== 'partition.metadata') disk.remove(`${directory}/${name}`)
   const batches = records.map(({ value, leaderEpoch }, offset) => {
     const builder = new BatchBuilder({ bytesMax: COPIED_RECORD_BYTES_MAX })

@@ -17,7 +17,7 @@ import { ProduceAndRead } from './workloads/produce-and-read.ts'
 import type { TopicPartition } from './workloads/workload.ts'
 
 const TOPIC = 't'
-const PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
+const TOPIC_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const LOAD_MS = 3_000
 const DELETE_DELAY_MS = 1_000
 const SETTINGS = {
@@ -54,8 +54,8 @@ class Fixture implements AsyncDisposable {
     const configs = { 'min.insync.replicas': '2' }
     const [created] = await w.withClient((admin) => createTopics(admin, [{ name: TOPIC, assignments, configs }]))
     assert.equal(created?.error, null)
-    w.#workload.produce(await w.#client(), { name: 'producer', acks: 'all', places: PLACES })
-    w.#workload.read(await w.#client(), { name: 'reader', places: PLACES })
+    w.#workload.produce(await w.#client(), { name: 'producer', acks: 'all', topicPartitions: TOPIC_PARTITIONS })
+    w.#workload.read(await w.#client(), { name: 'reader', topicPartitions: TOPIC_PARTITIONS })
     await w.cluster.time.run(LOAD_MS)
     return w
   }
@@ -109,36 +109,36 @@ class Fixture implements AsyncDisposable {
     await this.cluster.time.run(LOAD_MS)
     this.#workload.endProducing()
     await this.cluster.time.untilTrue(
-      () => this.#workload.unsettled === 0 && PLACES.every((place) => this.#isRead(place)),
+      () => this.#workload.unsettled === 0 && TOPIC_PARTITIONS.every((topicPartition) => this.#isRead(topicPartition)),
     )
     await this.cluster.time.run(DELETE_DELAY_MS)
-    for (const place of PLACES) this.#checkPlace(place)
+    for (const topicPartition of TOPIC_PARTITIONS) this.#checkPartition(topicPartition)
   }
 
-  #isRead(place: TopicPartition): boolean {
-    const { replicas } = this.partition(place.partition)
-    const ends = replicas.map((id) => this.#held(id, place)?.logEndOffset)
-    return ends.every((end) => end === this.#workload.readTo(place))
+  #isRead(topicPartition: TopicPartition): boolean {
+    const { replicas } = this.partition(topicPartition.partition)
+    const ends = replicas.map((id) => this.#held(id, topicPartition)?.logEndOffset)
+    return ends.every((end) => end === this.#workload.readTo(topicPartition))
   }
 
   #held(id: number, { partition }: TopicPartition) {
     return [...this.cluster.broker(id).partitions()].find((one) => one.topicName === TOPIC && one.index === partition)
   }
 
-  #checkPlace(place: TopicPartition): void {
-    const { replicas } = this.partition(place.partition)
-    const logs = replicas.map((id) => replicaLog(this.cluster.disk(id), id, place))
+  #checkPartition(topicPartition: TopicPartition): void {
+    const { replicas } = this.partition(topicPartition.partition)
+    const logs = replicas.map((id) => replicaLog(this.cluster.disk(id), id, topicPartition))
     for (const other of logs.slice(1)) assert.equal(difference(logs[0]!, other), null)
-    const { records, wrong } = recordsIn(logs[0]!, place)
+    const { records, wrong } = recordsIn(logs[0]!, topicPartition)
     assert.equal(wrong, null)
     assert.ok(records.length > 0)
-    const log = { ...place, records }
+    const log = { ...topicPartition, records }
     assert.deepEqual(checkProduced(log, this.#workload.sent), [])
-    for (const reading of this.#workload.readings.filter(({ partition }) => partition === place.partition)) {
+    for (const reading of this.#workload.readings.filter(({ partition }) => partition === topicPartition.partition)) {
       assert.deepEqual(checkConsumed(log, reading), [])
     }
     const others = this.cluster.ids.filter((id) => !replicas.includes(id))
-    const name = `${TOPIC}-${place.partition}`
+    const name = `${TOPIC}-${topicPartition.partition}`
     for (const id of others) {
       const left = this.cluster
         .disk(id)

@@ -10,7 +10,7 @@ import { SimulatedCluster } from './cluster.ts'
 const TOPIC = 't'
 const GROUP = 'g'
 const IDS = [1, 2, 3]
-const PLACE = { topic: TOPIC, partition: 0 }
+const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 
 /**
  * Starts three brokers with a topic replicated to all of them, and an admin client. Clients stay connected while the topic is recreated.
@@ -51,7 +51,7 @@ async function fixture(seed: string) {
 }
 
 async function assigned(w: Awaited<ReturnType<typeof fixture>>, onOutOfRange: 'error' | 'beginning') {
-  const assignments = [{ ...PLACE, from: 'beginning' } as const]
+  const assignments = [{ ...TOPIC_PARTITION, from: 'beginning' } as const]
   const consumer = w.owned(
     await w.cluster.time.until(AssignedConsumer.open(await w.client(), { assignments, onOutOfRange })),
   )
@@ -91,9 +91,9 @@ test('a broker that was down while a topic was recreated keeps only the new topi
   await w.send('z')
   for (const id of IDS) await w.cluster.stopBroker(id)
   for (const id of IDS) {
-    const log = replicaLog(w.cluster.disk(id), id, PLACE)
+    const log = replicaLog(w.cluster.disk(id), id, TOPIC_PARTITION)
     assert.deepEqual(
-      recordsIn(log, PLACE).records.map(({ value }) => value),
+      recordsIn(log, TOPIC_PARTITION).records.map(({ value }) => value),
       ['x', 'y', 'z'],
       `broker ${id}`,
     )
@@ -120,7 +120,7 @@ test('a follower that was partitioned while a topic was recreated replicates the
 test('a group loses its offsets for a deleted topic, and reads the recreated topic from its beginning', async () => {
   await using w = await fixture('offsets')
   for (const value of ['a', 'b', 'c']) await w.send(value)
-  await w.cluster.time.until(alterGroupOffsets(w.admin, GROUP, { offsets: [{ ...PLACE, offset: 3 }] }))
+  await w.cluster.time.until(alterGroupOffsets(w.admin, GROUP, { offsets: [{ ...TOPIC_PARTITION, offset: 3 }] }))
   assert.deepEqual(
     (await w.cluster.time.until(listGroupOffsets(w.admin, GROUP))).map(({ offset }) => offset),
     [3],
@@ -206,7 +206,7 @@ test('a transactional offset commit for a deleted topic is rejected, even if ano
   const topicId = w.cluster.image.topicsByName.get(TOPIC)!.id
   const offsets = [
     { topic: 'other', partition: 0, offset: 0 },
-    { ...PLACE, offset: 3, topicId },
+    { ...TOPIC_PARTITION, offset: 3, topicId },
   ]
   const producer = w.owned(new Producer(await w.client(), { transactionalId: 'copy', deliveryTimeoutMs: 30_000 }))
   await w.recreate()

@@ -241,8 +241,8 @@ class RestoreRun {
       for (const { partition, offset, value } of await cluster.time.until(readTopic(this.#client, name)))
         found.set(`${name}-${partition}@${offset}`, String(value))
     }
-    for (const [place, value] of this.#records)
-      if (found.get(place) !== value) this.#anomalies.push(`lost: the acknowledged record at ${place}`)
+    for (const [partitionName, value] of this.#records)
+      if (found.get(partitionName) !== value) this.#anomalies.push(`lost: the acknowledged record at ${partitionName}`)
   }
 
   async #create(name: string, { replicas = [1, 2, 3], configs = {} }): Promise<void> {
@@ -326,9 +326,9 @@ class RestoreRun {
         this.#pending.push(
           sending.then(
             ({ offset }) => {
-              const place = `${topic}-${partition}@${offset}`
-              if (this.#records.has(place)) this.#anomalies.push(`reused offset: ${place}`)
-              this.#records.set(place, value)
+              const partitionName = `${topic}-${partition}@${offset}`
+              if (this.#records.has(partitionName)) this.#anomalies.push(`reused offset: ${partitionName}`)
+              this.#records.set(partitionName, value)
             },
             (error) => void this.#anomalies.push(`failed send: ${topic}-${partition}: ${error}`),
           ),

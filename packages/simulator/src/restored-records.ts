@@ -6,7 +6,7 @@ import { assert } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
 import { hasFailed, type ObjectStore } from '@ottla/base/objects'
 import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
-import { isReference, objectKey, placeOf, restorePart } from '@ottla/storage'
+import { isReference, locationOf, objectKey, restorePart } from '@ottla/storage'
 import type { StoredManifest } from '@ottla/storage/remote'
 import { partitionDirectory, replicaLog } from './checkers/replica-logs.ts'
 import type { SimulatedCluster } from './cluster.ts'
@@ -18,11 +18,15 @@ const LOG_SUFFIX = '.log'
 const OBJECT_BYTES_MAX = 2 ** 30
 
 /** Returns the anomalies: records that no object contains. */
-export async function restoreRecords(cluster: SimulatedCluster, places: readonly TopicPartition[]): Promise<string[]> {
+export async function restoreRecords(
+  cluster: SimulatedCluster,
+  topicPartitions: readonly TopicPartition[],
+): Promise<string[]> {
   const wrong: string[] = []
-  for (const place of places) {
-    const copied = await copiedBatches(cluster, place)
-    for (const id of holders(cluster, place)) wrong.push(...(await restoreLog(cluster, { id, place, copied })))
+  for (const topicPartition of topicPartitions) {
+    const copied = await copiedBatches(cluster, topicPartition)
+    for (const id of holders(cluster, topicPartition))
+      wrong.push(...(await restoreLog(cluster, { id, topicPartition, copied })))
   }
   return wrong
 }
@@ -31,13 +35,13 @@ async function restoreLog(
   cluster: SimulatedCluster,
   {
     id,
-    place,
+    topicPartition,
     copied,
-  }: { readonly id: number; readonly place: TopicPartition; readonly copied: ReadonlyMap<number, Buffer> },
+  }: { readonly id: number; readonly topicPartition: TopicPartition; readonly copied: ReadonlyMap<number, Buffer> },
 ): Promise<string[]> {
   const disk = cluster.disk(id)
-  const own = [...batchesIn(replicaLog(disk, id, place).bytes)]
-  const startOffset = own[0] === undefined ? firstOffset(disk, place) : batchBaseOffset(own[0], 0)
+  const own = [...batchesIn(replicaLog(disk, id, topicPartition).bytes)]
+  const startOffset = own[0] === undefined ? firstOffset(disk, topicPartition) : batchBaseOffset(own[0], 0)
   const batches = [...copied].filter(([offset]) => offset < startOffset).map(([, batch]) => batch)
   const lost: number[] = []
   for (const batch of own) {
@@ -47,13 +51,15 @@ async function restoreLog(
     if (restored === undefined) lost.push(offset)
     else batches.push(restored)
   }
-  replaceLog(disk, place, Buffer.concat(batches))
-  return lost.length === 0 ? [] : [`lost: ${nameOf(place)} on ${id}: no object has the records at ${lost.join(', ')}`]
+  replaceLog(disk, topicPartition, Buffer.concat(batches))
+  return lost.length === 0
+    ? []
+    : [`lost: ${nameOf(topicPartition)} on ${id}: no object has the records at ${lost.join(', ')}`]
 }
 
 /** Returns the batches that the reference points to, or null if the object was deleted because the records are in tiered storage. */
 async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<Buffer | null> {
-  const { object, position, size } = placeOf(reference, 0)
+  const { object, position, size } = locationOf(reference, 0)
   const content = await contentOf(cluster.objects, objectKey(cluster.image.clusterId, object))
   if (content === null) return null
   const batch = Buffer.from(content.subarray(position, position + size))
@@ -62,9 +68,13 @@ async function referred(cluster: SimulatedCluster, reference: Buffer): Promise<B
 }
 
 /** Returns the batches in tiered storage, by offset. */
-async function copiedBatches(cluster: SimulatedCluster, place: TopicPartition): Promise<ReadonlyMap<number, Buffer>> {
+async function copiedBatches(
+  cluster: SimulatedCluster,
+  topicPartition: TopicPartition,
+): Promise<ReadonlyMap<number, Buffer>> {
   const { clusterId, topicsByName } = cluster.image
-  const keyOf = (name: string): string => `${clusterId}/${topicsByName.get(place.topic)!.id}/${place.partition}/${name}`
+  const keyOf = (name: string): string =>
+    `${clusterId}/${topicsByName.get(topicPartition.topic)!.id}/${topicPartition.partition}/${name}`
   const stored: StoredManifest | null = await storedManifest(cluster, keyOf)
   const batches = new Map<number, Buffer>()
   for (const { name, sizes, endOffset } of stored?.manifest.segments ?? []) {
@@ -88,20 +98,20 @@ async function contentOf(objects: ObjectStore, key: string): Promise<Buffer | nu
 }
 
 /** Returns the base offset from the first segment's file name, because an empty log has no batch that could provide it. */
-function firstOffset(disk: MemoryDisk, place: TopicPartition): number {
-  const [name = '0'] = logNames(disk, place)
+function firstOffset(disk: MemoryDisk, topicPartition: TopicPartition): number {
+  const [name = '0'] = logNames(disk, topicPartition)
   return Number(name.replace(LOG_SUFFIX, ''))
 }
 
-function replaceLog(disk: MemoryDisk, place: TopicPartition, bytes: Buffer): void {
-  const directory = partitionDirectory(disk, place)
+function replaceLog(disk: MemoryDisk, topicPartition: TopicPartition, bytes: Buffer): void {
+  const directory = partitionDirectory(disk, topicPartition)
   if (directory === undefined) return
-  for (const name of logNames(disk, place)) disk.remove(`${directory}/${name}`)
+  for (const name of logNames(disk, topicPartition)) disk.remove(`${directory}/${name}`)
   disk.replaceFile(`${directory}/${'0'.padStart(20, '0')}${LOG_SUFFIX}`, bytes)
 }
 
-function logNames(disk: MemoryDisk, place: TopicPartition): string[] {
-  const directory = partitionDirectory(disk, place)
+function logNames(disk: MemoryDisk, topicPartition: TopicPartition): string[] {
+  const directory = partitionDirectory(disk, topicPartition)
   const names = directory === undefined ? [] : disk.list(directory).map(({ name }) => name)
   return names.filter((name) => name.endsWith(LOG_SUFFIX)).toSorted()
 }

@@ -22,7 +22,7 @@ export interface StageParts {
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
   /** Reports that a record was acknowledged with acks=all, or was read. */
-  readonly onExposed: (place: TopicPartition, offset: number) => void
+  readonly onExposed: (topicPartition: TopicPartition, offset: number) => void
 }
 
 export type Stage = ReturnType<typeof stageOf>
@@ -37,26 +37,30 @@ export function stageOf(parts: StageParts) {
     brokers: cluster.ids,
     nowMs: (): number => time.monotonicMs(),
     controllerId: (): number => cluster.image.controllerId,
-    leaderOf: (place: TopicPartition): number => rest.leaderOf(place),
-    inSync: (place: TopicPartition): readonly number[] => rest.inSync(place),
-    highWatermark: (place: TopicPartition): number => rest.leading(place)?.highWatermark ?? Number.POSITIVE_INFINITY,
-    logStartOffset: (place: TopicPartition): number | null => rest.leading(place)?.logStartOffset ?? null,
-    committed: (place: TopicPartition) => committedLog(cluster, place),
-    isStable: (place: TopicPartition): boolean => {
-      const led = rest.leading(place)
+    leaderOf: (topicPartition: TopicPartition): number => rest.leaderOf(topicPartition),
+    inSync: (topicPartition: TopicPartition): readonly number[] => rest.inSync(topicPartition),
+    highWatermark: (topicPartition: TopicPartition): number =>
+      rest.leading(topicPartition)?.highWatermark ?? Number.POSITIVE_INFINITY,
+    logStartOffset: (topicPartition: TopicPartition): number | null =>
+      rest.leading(topicPartition)?.logStartOffset ?? null,
+    committed: (topicPartition: TopicPartition) => committedLog(cluster, topicPartition),
+    isStable: (topicPartition: TopicPartition): boolean => {
+      const led = rest.leading(topicPartition)
       return led !== undefined && led.lastStableOffset === led.highWatermark
     },
     /** Returns a string that changes whenever the leader, its epoch, its process or its clock changes. */
-    leadershipOf: (place: TopicPartition): string => {
-      const id = rest.leaderOf(place)
+    leadershipOf: (topicPartition: TopicPartition): string => {
+      const id = rest.leaderOf(topicPartition)
       if (id < 0) return 'none'
-      const { leaderEpoch } = cluster.image.topicsByName.get(place.topic)!.partitions[place.partition]!
+      const { leaderEpoch } = cluster.image.topicsByName.get(topicPartition.topic)!.partitions[
+        topicPartition.partition
+      ]!
       return `${leaderEpoch} ${cluster.incarnationOf(id)}`
     },
     stop: (id: number): Promise<void> => cluster.endBroker(id),
     kill: (id: number): void => cluster.crashBroker(id, { power: false }),
-    savedValues: (id: number, place: TopicPartition): string[] =>
-      savedRecords(cluster.disk(id), place).map(({ value }) => value),
+    savedValues: (id: number, topicPartition: TopicPartition): string[] =>
+      savedRecords(cluster.disk(id), topicPartition).map(({ value }) => value),
     start: (id: number, { isDiskLost }: { isDiskLost: boolean }): Promise<void> => {
       if (isDiskLost) cluster.replaceDisk(id)
       return cluster.launchBroker(id)

@@ -6,7 +6,7 @@ import { alterPartitionReassignments, electLeaders } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -31,7 +31,7 @@ async function electWithUncommittedTail({ cluster, client, put, held, state }: F
   await cluster.stopBroker(3)
   await cluster.startBroker(2)
   await time.run(3000)
-  electLeaders(client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }).catch(() => undefined)
   await time.untilTrue(() => state().leader === 2)
   await time.run(10_000)
 }
@@ -94,7 +94,7 @@ test('a leader restarted as the sole replica does not commit a log tail that it 
   const { cluster, client } = w
   const freeSpace = cluster.fillDisk(2, 8_000_000)!
   await electWithUncommittedTail(w)
-  await cluster.time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await cluster.time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   await cluster.time.untilTrue(() => w.state().replicas.length === 1)
   await cluster.stopBroker(2)
   freeSpace()

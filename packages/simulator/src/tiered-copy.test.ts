@@ -5,7 +5,7 @@ import { deleteRecords, deleteTopics, incrementalAlterConfigs } from '@ottla/cli
 import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { OWNER_PREFIX } from '@ottla/storage/remote'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 for (const isDiskless of [false, true]) {
@@ -27,7 +27,7 @@ for (const isDiskless of [false, true]) {
     for (const id of copy.ids) await copy.startBroker(id)
     await time.run(5000)
     const client = await copy.client()
-    await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 3 }], { timeoutMs: 1000 }))
+    await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 3 }], { timeoutMs: 1000 }))
     const partitions = copy.ids.flatMap((id) => [...copy.broker(id).partitions()])
     assert.equal(partitions.find(({ isLeader }) => isLeader)!.logStartOffset, 3)
     await time.run(5000)
@@ -53,7 +53,7 @@ test('a backup of an idle cluster does not take the bucket, even while the origi
   for (const id of copy.ids) await copy.startBroker(id)
   const client = await copy.client()
   await cluster.time.run(100_000)
-  await cluster.time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
+  await cluster.time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 2 }]))
   await cluster.time.run(10_000)
   assert.deepEqual(await w.objects(), [0, 1, 2])
   assert.equal(await new Bucket(copy).claim(), true)

@@ -14,7 +14,7 @@ import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
 import { AddPartitionsToTxn } from '@ottla/protocol/apis/24-add-partitions-to-txn.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
-import { numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TIERED, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -248,7 +248,7 @@ test('no replica joins the ISR of a recovering leader', async () => {
   for (const id of [2, 1]) await cluster.startBroker(id)
   await time.run(20_000)
   cluster.objects.isDown = true
-  void electLeaders(w.client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  void electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }).catch(() => undefined)
   await time.untilTrue(() => w.held(2)?.isLeader === true)
   await time.run(20_000)
   assert.deepEqual(w.state().isr, [2])

@@ -5,7 +5,7 @@ import { deleteRecords } from '@ottla/client/admin'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 /** Uploads and deletes offsets 0 to 2. `rollBack` restores the empty manifest that results. */
@@ -20,7 +20,7 @@ async function emptied(replicas = [2]) {
     await time.run(6000)
   }
   const deleteBelow = async (beforeOffset: number): Promise<void> => {
-    await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset }]))
+    await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset }]))
     await time.run(4000)
   }
   await upload(3)

@@ -6,7 +6,7 @@ import type { PartitionImage } from '@ottla/metadata'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -37,7 +37,7 @@ test('a deposed leader commits no unreplicated records when a config change enab
   cluster.pauseBroker(2)
   await time.untilTrue(() => w.state().leader === -1)
   await cluster.startBroker(3)
-  await time.until(electLeaders(client, 'unclean', { partitions: [PLACE] }))
+  await time.until(electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   cluster.continueBroker(2)
   await time.run(10_000)
   for (const { mock } of mocks) mock.restore()
@@ -57,8 +57,8 @@ test('a leader that is re-elected while tiering is being enabled preserves the s
   const { cluster, client } = w
   const { time } = cluster
   const elect = async (replicas: number[]): Promise<void> => {
-    await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas }]))
-    await time.until(electLeaders(client, 'preferred', { partitions: [PLACE] }))
+    await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas }]))
+    await time.until(electLeaders(client, 'preferred', { partitions: [TOPIC_PARTITION] }))
   }
   await w.put(8)
   await time.run(2000)

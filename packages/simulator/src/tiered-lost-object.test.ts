@@ -5,7 +5,7 @@ import { alterPartitionReassignments } from '@ottla/client/admin'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
@@ -56,7 +56,7 @@ for (const [remedy, kept] of [
     await using w = await tieredFixture({ replicas: [2] })
     const { time } = w.cluster
     const lost = await loseLastObject(w)
-    await time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [2, 3] }]))
+    await time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [2, 3] }]))
     await time.run(10_000)
     assert.equal(loggedKey(w, 3, 'tiering.object-missing'), lost.key)
     await lost[remedy]()

@@ -11,7 +11,7 @@ import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import { PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { TIERED, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -54,7 +54,7 @@ async function loseLeader({ cluster }: Fixture): Promise<void> {
 
 async function electStaleReplica({ cluster, client, held }: Fixture): Promise<void> {
   cluster.objects.latencyMs.get = 1000
-  const elected = electLeaders(client, 'unclean', { partitions: [PLACE] })
+  const elected = electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] })
   await cluster.time.untilTrue(() => held(2)?.isLeader === true)
   void elected.catch(() => undefined)
 }
@@ -79,7 +79,7 @@ for (const localCount of [0, 2]) {
     // Every successful response, with or without records, would expose the stale high watermark.
     const errors = await time.until(Promise.all([fetch(7, -1), fetch(7, 0), fetch(0, -1), validate()]))
     assert.deepEqual(errors, Array(4).fill('NOT_LEADER_OR_FOLLOWER'))
-    const [end] = await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }]))
+    const [end] = await time.until(listOffsets(w.client, [{ ...TOPIC_PARTITION, at: 'end' }]))
     assert.equal(end!.offset, 9)
   })
 

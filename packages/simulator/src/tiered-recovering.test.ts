@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments } from '@ottla/client/admin'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
-import { manifestIn, PLACE, tieredFixture } from './testing/tiered-fixture.ts'
+import { manifestIn, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 for (const { from, to } of [
   { from: [2], to: [1] },
@@ -14,7 +14,7 @@ for (const { from, to } of [
     const { cluster } = w
     await w.put(3)
     cluster.objects.isDown = true
-    await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: to }]))
+    await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: to }]))
     await cluster.time.untilTrue(() => w.held(1)?.isLeader === true)
     const { isRecovering } = w.held(1)
     cluster.objects.isDown = false

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { alterPartitionReassignments, incrementalAlterConfigs } from '@ottla/client/admin'
-import { PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -40,7 +40,8 @@ test('a follower that has missed the disabling and enabling of tiering reports n
   await using w = await tieredFixture({ replicas: [2], configs: { 'local.retention.bytes': '-2' } })
   const { cluster, client } = w
   const { time } = cluster
-  const assign = (replicas: number[]) => time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas }]))
+  const assign = (replicas: number[]) =>
+    time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas }]))
   await w.put(6)
   await time.run(10_000)
   await assign([2, 3])

@@ -17,7 +17,7 @@ import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { manifestIn, numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { manifestIn, numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
 
@@ -31,7 +31,7 @@ async function electStaleReplica(w: Fixture, meanwhile?: () => Promise<unknown>)
   await time.run(5000)
   await cluster.stopBroker(3)
   await meanwhile?.()
-  void electLeaders(client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  void electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }).catch(() => undefined)
   await time.untilTrue(() => w.state().leader === 2)
   await time.run(5000)
 }
@@ -50,7 +50,7 @@ for (const hasRead of [false, true]) {
     const partition = w.held(2)
     const update = partition.update.bind(partition)
     t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
-    await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+    await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
     await electStaleReplica(w, async () => {
       // A leader verifies its manifest every ten minutes.
       if (hasRead) await cluster.time.run(610_000)
@@ -98,7 +98,7 @@ test('a former leader with uncommitted records serves all uploaded records if it
   await time.run(1000)
   const partition = w.held(2)
   const mocks = [t.mock.method(partition, 'update', () => {}), t.mock.method(partition, 'configure', () => {})]
-  await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
   await time.run(1000)
   const buffer = testBatch()
   assert.equal(partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 }).kind, 'appended')
@@ -129,7 +129,7 @@ test('a sole replica restored from an empty backup reports the end offset of the
   restoreMetadata()
   cluster.objects.latencyMs.get = 2000
   await time.until(Promise.all(cluster.ids.map((id) => cluster.launchBroker(id))))
-  assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
+  assert.equal((await time.until(listOffsets(w.client, [{ ...TOPIC_PARTITION, at: 'end' }])))[0]!.offset, 9)
 })
 
 test('a re-elected leader reports the remote end offset even if it had cached another leader’s manifest', async (t) => {
@@ -151,7 +151,7 @@ test('a re-elected leader reports the remote end offset even if it had cached an
   await time.untilTrue(() => w.state().isr.length === 2)
   const update = partition.update.bind(partition)
   t.mock.method(partition, 'update', (image: PartitionImage) => image.leader === 2 && update(image))
-  await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
   await time.run(10_000)
   reads.mock.restore()
   await time.untilTrue(() => partition.isBelowImportedEpoch)
@@ -160,12 +160,12 @@ test('a re-elected leader reports the remote end offset even if it had cached an
   await time.run(5000)
   await cluster.stopBroker(3)
   const { leaderEpoch } = partition
-  void electLeaders(w.client, 'unclean', { partitions: [PLACE] }).catch(() => undefined)
+  void electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }).catch(() => undefined)
   await time.untilTrue(() => partition.leaderEpoch > leaderEpoch)
   objects.latencyMs.get = 1000
   reads.mock.restore()
   assert.equal(partition.isRecovering, true)
-  assert.equal((await time.until(listOffsets(w.client, [{ ...PLACE, at: 'end' }])))[0]!.offset, 9)
+  assert.equal((await time.until(listOffsets(w.client, [{ ...TOPIC_PARTITION, at: 'end' }])))[0]!.offset, 9)
 })
 
 test('a stale replica appends after the remote log if one metadata update makes it both leader and sole replica', async (t) => {
@@ -180,7 +180,7 @@ test('a stale replica appends after the remote log if one metadata update makes 
   t.mock.method(partition.followerRole, 'appendFetched', () => new Promise(() => {}))
   await electStaleReplica(w)
   cluster.objects.latencyMs.get = 1000
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   await time.untilTrue(() => partition.isLeader)
   await w.put(1)
   await time.run(5000)
@@ -222,7 +222,7 @@ test('a new replica stays out of the ISR until it can read the remote leader epo
   await time.run(5000)
   const { keyOf } = (await manifestIn(cluster))!
   await time.until(cluster.objects.delete([keyOf(MANIFEST_NAME)]))
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   await time.run(10_000)
   assert.deepEqual(w.state().isr, [3])
   await w.rebuild()
@@ -241,8 +241,8 @@ test('a new replica elected before its first fetch response preserves the log st
   w.held(3).log.roll()
   await time.untilTrue(() => w.held(3).log.logStartOffset === 7)
   // The manifest lists the deleted records until the leader's periodic task runs again.
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   await time.run(6000)
   assert.equal(w.state().leader, 2)
   assert.deepEqual(await w.read(), numbers(7).slice(2))
@@ -261,12 +261,12 @@ test('a replica that lost its log start offset in a crash refetches the offset b
   w.held(3).log.roll()
   await time.run(35_000)
   assert.equal(w.held(3).log.logStartOffset, 7)
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
+  await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [3, 2] }]))
   await time.untilTrue(() => w.held(2)?.knownStartOffset === 2)
   cluster.crashBroker(2, { power: false })
   await time.untilTrue(() => !w.state().isr.includes(2))
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [2] }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   // The replica's first fetch reaches the leader only after the replica has become eligible for the ISR.
   cluster.pauseBroker(3)
   await cluster.startBroker(2)
@@ -284,8 +284,8 @@ test('a new replica refetches the log start offset after its log is reopened, ev
   const { time } = cluster
   await w.put(7)
   await time.untilTrue(() => w.held(3).log.logStartOffset === 6)
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 2 }]))
-  await time.until(alterPartitionReassignments(client, [{ ...PLACE, replicas: [3, 2] }]))
+  await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 2 }]))
+  await time.until(alterPartitionReassignments(client, [{ ...TOPIC_PARTITION, replicas: [3, 2] }]))
   await time.untilTrue(() => w.held(2)?.logEndOffset === 7)
   await time.untilTrue(() => w.state().isr.length === 2)
   await w.put(1)

@@ -9,19 +9,19 @@ import {
   electLeaders,
   incrementalAlterConfigs,
 } from '@ottla/client/admin'
-import { manifestIn, numbers, PLACE, TIERED, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { manifestIn, numbers, TIERED, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 test('a checkpoint written before a new replica knows the log start offset does not make remote records unreadable', async () => {
   await using w = await tieredFixture({ replicas: [1], settings: { 'log.flush.offset.checkpoint.interval.ms': '1' } })
   const { cluster } = w
   await w.put(5)
   await cluster.time.run(3000)
-  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [2, 1] }]))
+  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [2, 1] }]))
   await cluster.time.untilTrue(() => w.state().isr.length === 2)
   await cluster.stopBroker(2)
   await cluster.startBroker(2)
   await cluster.time.untilTrue(() => w.state().isr.length === 2)
-  await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.untilTrue(() => w.state().leader === 2)
   await cluster.time.run(2000)
   assert.equal(w.held(2).logStartOffset, 0)
@@ -53,7 +53,7 @@ test('after a disk loss, a rebuild skips the deleted segments that a full object
   await w.put(10)
   await cluster.time.run(10_000)
   cluster.objects.isFull = true
-  await cluster.time.until(deleteRecords(w.client, [{ ...PLACE, beforeOffset: 5 }]))
+  await cluster.time.until(deleteRecords(w.client, [{ ...TOPIC_PARTITION, beforeOffset: 5 }]))
   await cluster.time.run(3000)
   assert.deepEqual(await w.objects(), [5, 6, 7, 8])
   cluster.crashBroker(1, { power: true })
@@ -108,7 +108,7 @@ test('a topic recreated while a broker is down does not inherit the old log star
   const { time } = cluster
   await w.put(10)
   await time.run(3000)
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 8 }]))
+  await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 8 }]))
   await time.run(3000)
   await cluster.stopBroker(2)
   await time.until(deleteTopics(client, [TOPIC]))
@@ -134,7 +134,9 @@ test('a leader that missed a record deletion adopts the remote start offset afte
   await w.put(10)
   await time.run(3000)
   cluster.network.cut('broker-1', 'broker-2')
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 5 }], { timeoutMs: 2000 }).catch(() => []))
+  await time.until(
+    deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 5 }], { timeoutMs: 2000 }).catch(() => []),
+  )
   await time.untilTrue(() => w.held(1).logStartOffset === 5)
   await time.run(1500)
   assert.deepEqual(await w.objects(), [5, 6, 7, 8])
@@ -292,7 +294,7 @@ test('a follower unaware of tiering does not mistake its leader’s local start 
   const { cluster } = w
   await w.put(10)
   cluster.network.cut('broker-2', 'broker-1')
-  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [1, 2] }]))
+  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [1, 2] }]))
   await cluster.time.untilTrue(() => w.held(2) !== undefined)
   cluster.partitionFromStore(2)
   await alter(w, TIERED_LATER)
@@ -316,7 +318,7 @@ for (const isTiered of [true, false]) {
       await w.put(2)
       await cluster.stopBroker(2)
       await w.put(6)
-      await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 8 }]))
+      await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 8 }]))
       await time.run(4000)
       await cluster.stopBroker(1)
       await cluster.startBroker(2)
@@ -343,7 +345,7 @@ async function reusedOffsets({ kept, segmentBytes }: { readonly kept: number; re
   await w.put(2)
   await cluster.stopBroker(2)
   await w.put(6 + kept)
-  await time.until(deleteRecords(client, [{ ...PLACE, beforeOffset: 8 }]))
+  await time.until(deleteRecords(client, [{ ...TOPIC_PARTITION, beforeOffset: 8 }]))
   await time.run(4000)
   await cluster.stopBroker(1)
   await cluster.startBroker(2)

@@ -8,7 +8,7 @@ import { batchesIn, isControl, readBatchHeader } from '@ottla/protocol/records'
 import { storedProducers } from '@ottla/storage'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 import { Bucket } from './tiered/bucket.ts'
 
 type Fixture = Awaited<ReturnType<typeof tieredFixture>>
@@ -60,7 +60,7 @@ async function letters({ cluster, client }: Fixture): Promise<string[]> {
 
 async function moveTo(w: Fixture, id: number): Promise<void> {
   const { time } = w.cluster
-  await time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [id] }]))
+  await time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [id] }]))
   await time.run(20_000)
   assert.equal(w.state().leader, id)
 }

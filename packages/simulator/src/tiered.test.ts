@@ -7,7 +7,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { copyOf, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
-import { numbers, PLACE, TOPIC, tieredFixture } from './testing/tiered-fixture.ts'
+import { numbers, TOPIC, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
 
 test('a new replica fetches only the leader’s local log, and later serves the whole partition as leader', async () => {
   await using w = await tieredFixture({ replicas: [1] })
@@ -15,7 +15,7 @@ test('a new replica fetches only the leader’s local log, and later serves the 
   await w.put(20)
   await cluster.time.run(10_000)
   assert.equal(w.held(1).log.logStartOffset, 19)
-  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [2, 3] }]))
+  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [2, 3] }]))
   await cluster.time.untilTrue(() => w.state().replicas.length === 2 && w.state().isr.length === 2)
   for (const id of [2, 3]) {
     const { log, logStartOffset } = w.held(id)
@@ -57,14 +57,14 @@ async function electUncleanly(
   await w.put(4)
   await cluster.stopBroker(2)
   await w.put(6, 'old')
-  await cluster.time.until(deleteRecords(w.client, [{ ...PLACE, beforeOffset }]))
+  await cluster.time.until(deleteRecords(w.client, [{ ...TOPIC_PARTITION, beforeOffset }]))
   await cluster.time.run(10_000)
   assert.equal(w.held(1).log.logStartOffset, 9)
   await cluster.stopBroker(1)
   cluster.objects.isDown = isStoreDown
   await cluster.startBroker(2)
   await cluster.time.untilTrue(() => w.state().leader === -1)
-  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.untilTrue(() => w.state().leader === 2)
 }
 
@@ -137,7 +137,7 @@ test('if all disks of a partition are lost, the uploaded records survive and new
   }
   for (const id of [1, 2]) await cluster.startBroker(id)
   await cluster.time.run(10_000)
-  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.untilTrue(() => w.state().isr.length === 2)
   await w.put(5)
   await cluster.time.run(10_000)

@@ -39,43 +39,46 @@ export const PIPELINED = 'pipelined'
 /** A topic that is written and queried by pipelined requests on one connection. All records use acks=all. */
 export const OBSERVED = 'observed'
 
-export const STRICT_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
-export const TRANSACTED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({
+export const STRICT_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: STRICT, partition }))
+export const TRANSACTED_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({
   topic: TRANSACTED,
   partition,
 }))
-export const STREAMED_PLACES: readonly TopicPartition[] = [0, 1, 2].map((partition) => ({ topic: STREAMED, partition }))
-export const STREAMED_CACHED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({
+export const STREAMED_PARTITIONS: readonly TopicPartition[] = [0, 1, 2].map((partition) => ({
+  topic: STREAMED,
+  partition,
+}))
+export const STREAMED_CACHED_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({
   topic: STREAMED_CACHED,
   partition,
 }))
-export const COPIED_PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: COPIED, partition }))
-export const REMAINS_PLACE: TopicPartition = { topic: REMAINS, partition: 0 }
-export const MIXED_PLACE: TopicPartition = { topic: MIXED, partition: 0 }
-export const COMPACTED_PLACE: TopicPartition = { topic: COMPACTED, partition: 0 }
-export const BOUNDED_PLACE: TopicPartition = { topic: BOUNDED, partition: 0 }
-export const BUSY_PLACE: TopicPartition = { topic: BUSY, partition: 0 }
-export const PIPELINED_PLACE: TopicPartition = { topic: PIPELINED, partition: 0 }
-export const OBSERVED_PLACE: TopicPartition = { topic: OBSERVED, partition: 0 }
-export const NEWEST_PLACE: TopicPartition = { topic: NEWEST, partition: 0 }
-export const EXPIRING_PLACE: TopicPartition = { topic: EXPIRING, partition: 0 }
-export const LARGE_PLACE: TopicPartition = { topic: LARGE, partition: 0 }
-export const CACHED_PLACE: TopicPartition = { topic: CACHED, partition: 0 }
-export const PLACES: readonly TopicPartition[] = [
-  ...STRICT_PLACES,
-  MIXED_PLACE,
-  COMPACTED_PLACE,
-  BOUNDED_PLACE,
-  BUSY_PLACE,
-  NEWEST_PLACE,
-  CACHED_PLACE,
-  ...TRANSACTED_PLACES,
-  ...STREAMED_PLACES,
-  ...STREAMED_CACHED_PLACES,
-  ...COPIED_PLACES,
-  REMAINS_PLACE,
-  PIPELINED_PLACE,
-  OBSERVED_PLACE,
+export const COPIED_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: COPIED, partition }))
+export const REMAINS_PARTITION: TopicPartition = { topic: REMAINS, partition: 0 }
+export const MIXED_PARTITION: TopicPartition = { topic: MIXED, partition: 0 }
+export const COMPACTED_PARTITION: TopicPartition = { topic: COMPACTED, partition: 0 }
+export const BOUNDED_PARTITION: TopicPartition = { topic: BOUNDED, partition: 0 }
+export const BUSY_PARTITION: TopicPartition = { topic: BUSY, partition: 0 }
+export const PIPELINED_PARTITION: TopicPartition = { topic: PIPELINED, partition: 0 }
+export const OBSERVED_PARTITION: TopicPartition = { topic: OBSERVED, partition: 0 }
+export const NEWEST_PARTITION: TopicPartition = { topic: NEWEST, partition: 0 }
+export const EXPIRING_PARTITION: TopicPartition = { topic: EXPIRING, partition: 0 }
+export const LARGE_PARTITION: TopicPartition = { topic: LARGE, partition: 0 }
+export const CACHED_PARTITION: TopicPartition = { topic: CACHED, partition: 0 }
+export const TOPIC_PARTITIONS: readonly TopicPartition[] = [
+  ...STRICT_PARTITIONS,
+  MIXED_PARTITION,
+  COMPACTED_PARTITION,
+  BOUNDED_PARTITION,
+  BUSY_PARTITION,
+  NEWEST_PARTITION,
+  CACHED_PARTITION,
+  ...TRANSACTED_PARTITIONS,
+  ...STREAMED_PARTITIONS,
+  ...STREAMED_CACHED_PARTITIONS,
+  ...COPIED_PARTITIONS,
+  REMAINS_PARTITION,
+  PIPELINED_PARTITION,
+  OBSERVED_PARTITION,
 ]
 
 export const RACKS = ['a', 'b', 'c', 'd'] as const
@@ -112,7 +115,7 @@ export const SETTINGS = {
 
 /** The topics that are diskless in some runs. */
 const DISKLESS_TOPICS: ReadonlySet<string> = new Set([STRICT, TRANSACTED, COPIED, REMAINS, BUSY, MIXED, PIPELINED])
-export const DISKLESS_PLACES = PLACES.filter(({ topic }) => DISKLESS_TOPICS.has(topic))
+export const DISKLESS_PARTITIONS = TOPIC_PARTITIONS.filter(({ topic }) => DISKLESS_TOPICS.has(topic))
 
 const DISKLESS_CONFIGS = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
 

@@ -6,7 +6,7 @@ import { Producer } from '@ottla/client/producer'
 import { savedRecords } from './checkers/replica-logs.ts'
 import { SimulatedCluster } from './cluster.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 async function fixture(seed: string) {
   const cluster = await SimulatedCluster.start({ seed })
@@ -23,7 +23,7 @@ async function fixture(seed: string) {
     await cluster.startBroker(id)
     await time.untilTrue(() => state().isr.includes(id))
   }
-  const saved = (id: number) => savedRecords(cluster.disk(id), PLACE).map(({ value }) => value)
+  const saved = (id: number) => savedRecords(cluster.disk(id), TOPIC_PARTITION).map(({ value }) => value)
   return { cluster, time, client, state, send, rejoin, saved }
 }
 
@@ -55,7 +55,7 @@ test('a replica with a stale high watermark backs up committed records before tr
   cluster.crashBroker(1, { power: true })
   for (const id of [2, 3]) await cluster.startBroker(id)
   await time.untilTrue(() => state().leader < 0)
-  await time.until(electLeaders(client, 'unclean', { partitions: [PLACE] }))
+  await time.until(electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await time.untilTrue(() => state().isr.length === 2)
   await time.run(1000)
   await cluster.stopBroker(state().leader)

@@ -8,7 +8,7 @@ import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 
 const TOPIC = 't'
-const PLACE = { topic: TOPIC, partition: 0 }
+const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 
 interface Options {
   readonly replicas: number[]
@@ -50,7 +50,7 @@ test('an unclean election preserves the other replicas’ records if the last in
   for (const id of [2, 3, 1]) await cluster.startBroker(id)
   await cluster.time.run(1000)
   assert.equal(w.state().leader, -1)
-  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   const nine = 'has offsets 0 to 9, the last in leader epoch 0'
   assert.equal(outcome!.replicas, `broker 1 has an offline log; broker 2 (elected) ${nine}; broker 3 ${nine}`)
   await cluster.time.untilTrue(() => w.state().isr.length === 3)
@@ -87,7 +87,7 @@ test('a share group delivers new records that reuse the offsets of lost records,
   cluster.replaceDisk(1)
   for (const id of [2, 1]) await cluster.startBroker(id)
   await time.run(1000)
-  await time.until(electLeaders(client, 'unclean', { partitions: [PLACE] }))
+  await time.until(electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await time.untilTrue(() => w.state().leader === 2)
   await w.put(12, 'new')
   assert.deepEqual(await consume(12), Array(12).fill('new'))
@@ -99,7 +99,7 @@ test('if the only replica loses its disk during a reassignment, replicated recor
   const { cluster } = w
   await w.put(30, 'x'.repeat(500))
   cluster.slowSyncs(2, 400)
-  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: [2] }]))
+  await cluster.time.until(alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: [2] }]))
   await cluster.time.run(1000)
   cluster.crashBroker(1, { power: false })
   cluster.replaceDisk(1)
@@ -107,9 +107,11 @@ test('if the only replica loses its disk during a reassignment, replicated recor
   await cluster.time.run(1000)
   const [copied] = w.ends(2)
   assert.ok(copied! > 0 && copied! < 30)
-  const [rejected] = await cluster.time.until(alterPartitionReassignments(w.client, [{ ...PLACE, replicas: null }]))
+  const [rejected] = await cluster.time.until(
+    alterPartitionReassignments(w.client, [{ ...TOPIC_PARTITION, replicas: null }]),
+  )
   assert.equal(rejected!.error?.error, 'INVALID_REPLICA_ASSIGNMENT')
-  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await cluster.time.untilTrue(() => w.state().replicas.length === 1)
   assert.deepEqual([w.state().leader, w.ends(2)], [2, [copied]])
 })

@@ -7,7 +7,7 @@ import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { fileName, LOG_SUFFIX } from '@ottla/storage'
 import { SimulatedCluster } from './cluster.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 const RECORDS = 10
 const TIMEOUT_MS = 60_000
 const SETTINGS = {
@@ -132,7 +132,7 @@ test('an operator can force an unclean election instead of waiting for offline c
   const { cluster } = w
   for (const id of [1, 3]) await cluster.startBroker(id)
   await cluster.time.run(10_000)
-  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [PLACE] }))
+  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   assert.match(outcome!.replicas!, /broker 1 \(elected\) has offsets 0 to 9.*broker 3 has no records/)
 })
 
@@ -142,7 +142,7 @@ for (const lostOfSeveral of [0, 4]) {
     const { time, ids } = w.cluster
     await time.until(Promise.all(ids.map((id) => w.cluster.launchBroker(id))))
     assert.deepEqual(await w.ends(), [RECORDS, RECORDS, RECORDS])
-    await time.until(electLeaders(w.client, 'preferred', { partitions: [PLACE] }))
+    await time.until(electLeaders(w.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
     await time.untilTrue(() => w.state().leader === 3)
     assert.equal((await time.until(readValues(w.client, 't'))).length, RECORDS)
   })

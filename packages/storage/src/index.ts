@@ -62,14 +62,14 @@ export { BatchDecoder, smallBatchReader } from './segment/batch-decoder.ts'
 export { scanBatches } from './segment/batch-scan.ts'
 export { DELIVER_AT_HEADER, type DueTimeRules, delayedRanges } from './segment/delayed-records.ts'
 export {
-  type BatchPlace,
+  type BatchLocation,
   DELETED_PREFIX,
   formatReference,
   isReference,
+  locationOf,
   objectKey,
   objectPrefix,
   parseObjectKey,
-  placeOf,
   readableBytes,
   restorePart,
   writerPrefix,

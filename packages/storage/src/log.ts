@@ -245,10 +245,10 @@ export class Log {
    */
   append(source: Buffer, at: number, options: { leaderEpoch: number; appendTimeMs: number }): number {
     const baseOffset = this.logEndOffset
-    const place = { baseOffset, nowMs: options.appendTimeMs }
-    const chunk = this.#put(source, at, place)
+    const stamp = { baseOffset, nowMs: options.appendTimeMs }
+    const chunk = this.#put(source, at, stamp)
     assignOffset(chunk.buffer, chunk.usedBytes, baseOffset, options.leaderEpoch)
-    this.#publish(chunk, place)
+    this.#publish(chunk, stamp)
     return baseOffset
   }
 
@@ -256,24 +256,24 @@ export class Log {
   appendAsFollower(source: Buffer, at: number): void {
     const baseOffset = batchBaseOffset(source, at)
     assert(baseOffset >= this.logEndOffset, 'A replicated batch must begin at or after the log end offset')
-    const place = { baseOffset, nowMs: this.#clock.wallMs() }
-    this.#publish(this.#put(source, at, place), place)
+    const stamp = { baseOffset, nowMs: this.#clock.wallMs() }
+    this.#publish(this.#put(source, at, stamp), stamp)
   }
 
   /** Copies the batch into the free space of a tail chunk. Rolls the active segment first if it is full. */
-  #put(source: Buffer, at: number, place: { baseOffset: number; nowMs: number }): TailChunk {
+  #put(source: Buffer, at: number, stamp: { baseOffset: number; nowMs: number }): TailChunk {
     this.#state.assertUsable()
     const bytes = batchSize(source, at)
     assert(at + bytes <= source.length, 'The source buffer must contain the complete batch')
     const batch: IndexedBatch = {
       bytes,
-      lastOffset: place.baseOffset + batchLastOffsetDelta(source, at),
+      lastOffset: stamp.baseOffset + batchLastOffsetDelta(source, at),
       maxTimestamp: batchMaxTimestamp(source, at),
     }
     const { active } = this.#segments
     // If the indexes cannot hold the batch, the roll cannot be deferred.
-    if (this.#isFullFor(batch, place.nowMs) && (this.#mayEndSegment() || !canHold(active, batch))) {
-      this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), place.nowMs)
+    if (this.#isFullFor(batch, stamp.nowMs) && (this.#mayEndSegment() || !canHold(active, batch))) {
+      this.#rollAt(Math.max(this.logEndOffset, batch.lastOffset - RELATIVE_OFFSET_MAX), stamp.nowMs)
     }
     const chunk = this.#tail.chunkFor(bytes)
     source.copy(chunk.buffer, chunk.usedBytes, at, at + bytes)

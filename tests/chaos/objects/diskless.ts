@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
-import { placeOf, useKeys } from '@ottla/base/testing/s3-fixture.ts'
+import { locationOf, useKeys } from '@ottla/base/testing/s3-fixture.ts'
 import { S3Server } from '@ottla/base/testing/s3-server.ts'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type Client, openClient } from '@ottla/client'
@@ -136,7 +136,7 @@ useKeys()
 using hosts = new Hosts(3)
 await using server = await S3Server.start({ address: hosts.clientAddress })
 server.delayMs = (method) => DELAYS_MS[method] ?? 0
-const { bucket, endpoint } = placeOf(server)
+const { bucket, endpoint } = locationOf(server)
 await using etcd = await startEtcdOn(hosts.all.slice(0, 1))
 await using cluster = await BrokerCluster.start({
   brokers: 3,

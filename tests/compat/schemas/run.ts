@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util'
 import { TypedTopic } from '@ottla/client'
 import { Kafka } from '@ottla/client/kafka'
 import { RegistryConnection, type SchemaReference, type SchemaRegistry } from '@ottla/client/registry'
-import { readMark } from '@ottla/schemas'
+import { splitSchemaId } from '@ottla/schemas'
 import { Broker } from '@ottla/server/embedded'
 import { runParts } from '../../support/run-parts.ts'
 import type { Step } from '../../support/transcript.ts'
@@ -58,7 +58,7 @@ async function compare(serializer: ForeignSerializer, steps: Step[]): Promise<st
       assert.deepEqual(error ?? value, of.value, `Ottla reads ${topic}: ${error ?? JSON.stringify(value)}`)
     }
     if (!isConfluent || !SCHEMA_CASES.includes(of)) continue
-    const { schema: path } = readMark(Buffer.from(written.bytes, 'hex'), partOf(topic, written))
+    const { schema: path } = splitSchemaId(Buffer.from(written.bytes, 'hex'), partOf(topic, written))
     recordings.push({
       by: name,
       name: of.name,

@@ -258,11 +258,11 @@ const TYPED_QUERIES = [
   },
 ]
 
-for (const [index, { name: format, columns, place, encode }] of FORMATS.entries()) {
+for (const [index, { name: format, columns, messageIndexes, encode }] of FORMATS.entries()) {
   test(`each ${format} type gives the answers of its SQL type, in several time zones`, async () => {
     const rows = fc.array(fc.tuple(...columns.map(({ samples }) => samples)), { minLength: 8, maxLength: 8 })
     const property = fc.asyncProperty(rows, async (rows) => {
-      const topic = await topicOf(rows.map((row) => withId(index + 1, place, encode(row))))
+      const topic = await topicOf(rows.map((row) => withId(index + 1, messageIndexes, encode(row))))
       const literals = rows.map((row) => `(${row.map(({ sql }, i) => `(${sql})::${columns[i]!.type}`)})`)
       await duckdb.run(`create or replace table typed(${columns.map(({ name }) => name)}) as values ${literals};
         create or replace view reference as from typed`)

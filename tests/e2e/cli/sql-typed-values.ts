@@ -12,7 +12,7 @@ type Samples = fc.Arbitrary<Sample>
 interface Format {
   readonly name: string
   readonly registered: Readonly<Record<string, unknown>>
-  readonly place: Buffer
+  readonly messageIndexes: Buffer
   readonly columns: readonly { readonly name: string; readonly type: string; readonly samples: Samples }[]
   encode(row: readonly Sample[]): Uint8Array
 }
@@ -147,7 +147,7 @@ const columnsOf = (columns: typeof AVRO_COLUMNS) =>
 export const AVRO: Format = {
   name: 'Avro',
   registered: { schema: avroSchema },
-  place: Buffer.alloc(0),
+  messageIndexes: Buffer.alloc(0),
   columns: columnsOf(AVRO_COLUMNS),
   encode: (row) => avroType.toBuffer(objectOf(row)),
 }
@@ -188,7 +188,7 @@ const message = protobuf.parse(protobufSchema, root).root.lookupType('Row')
 export const PROTOBUF: Format = {
   name: 'Protobuf',
   registered: { schemaType: 'PROTOBUF', schema: protobufSchema },
-  place: Buffer.alloc(1),
+  messageIndexes: Buffer.alloc(1),
   columns: columnsOf(PROTOBUF_COLUMNS),
   encode: (row) => message.encode(message.fromObject(objectOf(row))).finish(),
 }

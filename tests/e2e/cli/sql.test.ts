@@ -65,7 +65,7 @@ function encoder(subject: string, type: 'AVRO' | 'PROTOBUF', schema: string | ob
   const id = registry.register(subject, { schema: text, schemaType: type })
   const kind = new (type === 'AVRO' ? AvroKind : ProtobufKind)({ wanted: null, longs: 'bigint', message: null })
   const writer = kind.writer({ type, text, references: [] })
-  return (value) => withId(id, writer.place, writer.encode(value))
+  return (value) => withId(id, writer.messageIndexes, writer.encode(value))
 }
 
 async function openSession(options: Partial<Parameters<typeof SqlSession.open>[0]>): Promise<SqlSession> {

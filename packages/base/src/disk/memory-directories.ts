@@ -145,8 +145,8 @@ export class MemoryDirectories<File extends object> {
     yield* filesBelow(this.#root)
   }
 
-  #set(place: ParentAndName<File>, node: NameNode<File>): void {
-    const { directory, name } = place
+  #set(entry: ParentAndName<File>, node: NameNode<File>): void {
+    const { directory, name } = entry
     directory.entries.set(name, node)
     this.#changed([directory], () => directory.durable.set(name, node))
   }

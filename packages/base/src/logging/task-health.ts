@@ -121,8 +121,9 @@ export class TaskHealth {
 }
 
 function withDetails(message: string, { topic, partition, error, reason }: LogFields): string {
-  const place = topic === undefined ? undefined : [topic, partition].filter((part) => part !== undefined).join('-')
+  const partitionName =
+    topic === undefined ? undefined : [topic, partition].filter((part) => part !== undefined).join('-')
   const cause = error instanceof Error ? error.message : (error ?? reason)
-  const details = [place, cause].filter((part) => typeof part === 'string')
+  const details = [partitionName, cause].filter((part) => typeof part === 'string')
   return details.length === 0 ? message : `${message} (${details.join(': ')})`
 }

@@ -22,7 +22,7 @@ export function useKeys(): void {
   useVariables({ AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' })
 }
 
-export function placeOf({ endpoint }: S3Server, options: Partial<S3Location> = {}): S3Location {
+export function locationOf({ endpoint }: S3Server, options: Partial<S3Location> = {}): S3Location {
   return {
     bucket: BUCKET,
     prefix: 'cluster-1/',

@@ -44,7 +44,7 @@ const { values: given } = parseArgs({
     messages: { type: 'string', default: '1000000' },
   },
 })
-const place: RaceTarget = {
+const target: RaceTarget = {
   bootstrap: given.bootstrap,
   topic: given.topic,
   partitions: Number(given.partitions),
@@ -79,7 +79,7 @@ function print(counts: { messages: number; allMessages: number }, from: Reading)
 
 async function produce(how: keyof typeof CALLS): Promise<void> {
   const { callers, records } = CALLS[how]
-  const send = await client.producer(place, given.codec as RaceCodec)
+  const send = await client.producer(target, given.codec as RaceCodec)
   const values = valuesOf(bytes)
   const beganMs = systemClock.monotonicMs()
   const warmMs = beganMs + Number(given.seconds) * 1000 * WARM_UP_SHARE
@@ -113,14 +113,14 @@ async function consume(): Promise<void> {
     if (count === warm) from = reading()
     if (count === wanted) all.resolve()
   }
-  await Promise.race([all.promise, client.consume(place, onValue).then(() => all.promise)])
+  await Promise.race([all.promise, client.consume(target, onValue).then(() => all.promise)])
   if (length !== wanted * bytes) throw new Error(`The client delivered ${length} bytes instead of ${wanted * bytes}`)
   print({ messages: wanted - warm, allMessages: wanted }, from!)
 }
 
 async function fill(): Promise<void> {
   const from = reading()
-  const send = await client.producer(place, given.codec as RaceCodec)
+  const send = await client.producer(target, given.codec as RaceCodec)
   const values = valuesOf(bytes)
   const wanted = Number(given.messages)
   const { callers, records } = CALLS['in batches']

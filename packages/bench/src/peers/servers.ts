@@ -22,7 +22,7 @@ export interface PeerSystem {
   readonly obstacle: (durability: Durability) => string | null
   /** Whether the system's client can read the records back. */
   readonly reads: boolean
-  start(place: ServerResources, durability: Durability): Promise<Server>
+  start(resources: ServerResources, durability: Durability): Promise<Server>
 }
 
 export interface ServerResources {

@@ -40,8 +40,8 @@ function coresRow(recordCount: number, brokers: number): Row {
 }
 
 async function measure(run: RowRun, load: RawLoad & { readonly depth: number }, brokers: number): Promise<Outcome> {
-  const places = { ...run.ports, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
-  await using cluster = await startOttla({ ...places, brokers })
+  const startOptions = { ...run.ports, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  await using cluster = await startOttla({ ...startOptions, brokers })
   const parts = await Promise.all(cluster.bootstrap.split(',').map((bootstrap, i) => partOf(run, bootstrap, i + 1)))
   const produce = (seconds: typeof WARM_UP) => Promise.all(parts.map((part) => produceAtFullSpeed(part, load, seconds)))
   const cpuSeconds = () =>

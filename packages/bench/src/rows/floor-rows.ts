@@ -181,8 +181,13 @@ async function startBroker(run: RowRun, { load, tls, stack }: Scene): Promise<Se
     NODE_OPTIONS: `--import ${JSON.stringify(sourceFile('load/allocation-probe.ts'))}`,
     OTTLA_BENCH_ALLOCATED: probeFile(run),
   }
-  const places = { ...run.ports, version: system.name, watchesLoop: false, dataDirectory: `${directory}/${topic}` }
-  const { broker, address } = await startOttlaListening({ ...places, environment }, tls)
+  const startOptions = {
+    ...run.ports,
+    version: system.name,
+    watchesLoop: false,
+    dataDirectory: `${directory}/${topic}`,
+  }
+  const { broker, address } = await startOttlaListening({ ...startOptions, environment }, tls)
   stack.use(broker)
   await using client = await openClient({ bootstrap: broker.bootstrap })
   const configs = SYSTEM_NAMES[system.name].topicConfigs[load.durability]

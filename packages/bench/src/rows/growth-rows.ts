@@ -51,9 +51,9 @@ function growthRow(dimension: Dimension, size: number): Row {
 }
 
 async function measure(run: RowRun, dimension: Dimension, size: number): Promise<Outcome> {
-  const place = { ...run.ports, dataDirectory: `${run.directory}/${run.topic}` }
-  const metrics = await measureLive(run, await startOttla({ ...place, keepsData: true }), { dimension, size })
-  await using again = await startOttla({ ...place, watchesLoop: false })
+  const startOptions = { ...run.ports, dataDirectory: `${run.directory}/${run.topic}` }
+  const metrics = await measureLive(run, await startOttla({ ...startOptions, keepsData: true }), { dimension, size })
+  await using again = await startOttla({ ...startOptions, watchesLoop: false })
   return { metrics: { ...metrics, 'start ms': again.readyMs }, messages: 0, bytes: 0, loadCpuPerMillion: null }
 }
 

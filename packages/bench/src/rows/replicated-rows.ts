@@ -95,11 +95,13 @@ function rowOf(setting: Setting, act: Act): Omit<Row, 'name' | 'metrics'> {
 /** Starts the cluster. Its data is removed when the brokers stop. */
 async function start(layout: Layout, run: RowRun, stack: AsyncDisposableStack): Promise<Cluster> {
   const version = run.system.name
-  const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  const startOptions = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   if (layout === 'three brokers')
     return clusterOf((await startThreeBrokers(run, { stack, tls: null })).map(({ broker }) => broker))
-  if (layout === 'one broker') return clusterOf([stack.use(await startOttla(places))])
-  const { pid, bootstrap } = stack.use(await startOttla({ ...places, brokers: BROKER_IDS.length, inProcess: true }))
+  if (layout === 'one broker') return clusterOf([stack.use(await startOttla(startOptions))])
+  const { pid, bootstrap } = stack.use(
+    await startOttla({ ...startOptions, brokers: BROKER_IDS.length, inProcess: true }),
+  )
   return { bootstrap: bootstrap.split(',')[0]!, pids: [pid], replicas: BROKER_IDS }
 }
 

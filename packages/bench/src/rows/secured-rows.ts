@@ -51,14 +51,14 @@ function row(security: Security): Row {
 
 async function measure(run: RowRun, security: Security): Promise<Outcome> {
   await using stack = new AsyncDisposableStack()
-  const place = await start(run, security, stack)
-  if (security === 'access control lists') await addAcls(place.broker, run.topic)
+  const server = await start(run, security, stack)
+  if (security === 'access control lists') await addAcls(server.broker, run.topic)
   const { clock } = run.ports
   const seconds = SYSTEM_NAMES[run.system.name].warmUpSeconds[run.quick ? 'quick' : 'full']
   const endMs = clock.monotonicMs() + seconds * 1000
   for (let i = 0; clock.monotonicMs() < endMs; i++)
-    await loads({ ...run, quick: true, isWarmUp: true }, place, `warm-${i}`)
-  return await loads(run, place, 'measured')
+    await loads({ ...run, quick: true, isWarmUp: true }, server, `warm-${i}`)
+  return await loads(run, server, 'measured')
 }
 
 async function loads(run: RowRun, { broker, bootstrap, properties }: SecuredTarget, name: string): Promise<Outcome> {
@@ -90,21 +90,23 @@ async function loads(run: RowRun, { broker, bootstrap, properties }: SecuredTarg
 
 async function start(run: RowRun, security: Security, stack: AsyncDisposableStack): Promise<SecuredTarget> {
   const version = run.system.name
-  const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  const startOptions = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   const isKafka = version === 'kafka'
   if (security !== 'TLS') {
     const settings = security === 'access control lists' ? AUTHORIZER : {}
-    const started = isKafka ? (await startKafkaWith(places, { settings })).broker : startOttla({ ...places, settings })
+    const started = isKafka
+      ? (await startKafkaWith(startOptions, { settings })).broker
+      : startOttla({ ...startOptions, settings })
     const broker = stack.use(await started)
     return { broker, bootstrap: broker.bootstrap, properties: {} }
   }
   const tls = await createTls(run, stack)
   const { settings, properties } = tls
   if (isKafka) {
-    const { broker, morePort } = await startKafkaWith(places, { settings, moreListener: 'SSL' })
+    const { broker, morePort } = await startKafkaWith(startOptions, { settings, moreListener: 'SSL' })
     return { broker: stack.use(broker), bootstrap: `127.0.0.1:${morePort}`, properties }
   }
-  const { broker, address } = await startOttlaListening(places, tls)
+  const { broker, address } = await startOttlaListening(startOptions, tls)
   return { broker: stack.use(broker), bootstrap: address, properties }
 }
 

@@ -49,14 +49,14 @@ export async function startKafkaCluster(
   const more = moreListener === undefined ? {} : { moreListener }
   let controller: ApacheKafkaOptions['controller']
   for (const id of ids) {
-    const places = { ...options, dataDirectory: `${options.dataDirectory}-${id}` }
-    const kafka = await startProcess(places, {
+    const startOptions = { ...options, dataDirectory: `${options.dataDirectory}-${id}` }
+    const kafka = await startProcess(startOptions, {
       settings: { ...SETTINGS, ...settings, 'node.id': `${id}` },
       controller,
       ...more,
     })
     controller ??= { id, port: kafka.controllerPort }
-    brokers.push({ broker: stack.use(live(kafka, places)), morePort: kafka.morePort })
+    brokers.push({ broker: stack.use(live(kafka, startOptions)), morePort: kafka.morePort })
   }
   return brokers
 }

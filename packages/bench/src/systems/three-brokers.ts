@@ -24,7 +24,7 @@ export async function startThreeBrokers(
   { stack, tls }: { readonly stack: AsyncDisposableStack; readonly tls: Tls | null },
 ): Promise<ListeningBroker[]> {
   const version = run.system.name
-  const places = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
+  const startOptions = { ...run.ports, version, watchesLoop: false, dataDirectory: `${run.directory}/${run.topic}` }
   const common = {
     'offsets.topic.replication.factor': `${BROKER_IDS.length}`,
     ...(tls === null ? {} : { 'inter.broker.listener.name': 'SSL' }),
@@ -32,7 +32,7 @@ export async function startThreeBrokers(
   if (version === 'kafka') {
     const listener = tls === null ? {} : { moreListener: 'SSL' }
     const settings = { ...common, ...tls?.settings }
-    const brokers = await startKafkaCluster(BROKER_IDS, { ...places, ...listener, settings, stack })
+    const brokers = await startKafkaCluster(BROKER_IDS, { ...startOptions, ...listener, settings, stack })
     return brokers.map(({ broker, morePort }) => ({
       broker,
       address: tls === null ? broker.bootstrap : `127.0.0.1:${morePort}`,
@@ -42,8 +42,8 @@ export async function startThreeBrokers(
   const brokers: ListeningBroker[] = []
   for (const id of BROKER_IDS) {
     const settings = { ...common, 'node.id': `${id}`, 'metadata.store': `etcd://${etcd.address}/bench` }
-    const dataDirectory = `${places.dataDirectory}-${id}`
-    const started = await startOttlaListening({ ...places, dataDirectory, settings }, tls)
+    const dataDirectory = `${startOptions.dataDirectory}-${id}`
+    const started = await startOttlaListening({ ...startOptions, dataDirectory, settings }, tls)
     stack.use(started.broker)
     brokers.push(started)
   }

@@ -39,8 +39,8 @@ async function open(
   await first.createTopic(await first.connect(), 'local')
   const client = await first.connect({ allowsDelay: true })
   const batch = batchOf({ records: [{ value: 'v'.repeat(600_000) }] })
-  for (const place of [{ topic: 'local' }, ...partitions.map((partition) => ({ partition }))]) {
-    assert.equal(await time.until(produceError(client, batch, place)), 'NONE')
+  for (const topicPartition of [{ topic: 'local' }, ...partitions.map((partition) => ({ partition }))]) {
+    assert.equal(await time.until(produceError(client, batch, topicPartition)), 'NONE')
   }
   await time.run(20_000)
   await first[Symbol.asyncDispose]()
@@ -66,11 +66,11 @@ async function open(
 }
 
 /** Starts a consumer that fetches until it receives records. */
-async function consume(fixture: BrokerFixture, place: { topic?: string; partition?: number }) {
+async function consume(fixture: BrokerFixture, topicPartition: { topic?: string; partition?: number }) {
   const client = await fixture.connect({ allowsDelay: true })
   const consumer = { hasRecords: false }
   const poll = async () => {
-    while (!(await fetchOne(client, place)).records?.length) await fixture.time.sleep(10)
+    while (!(await fetchOne(client, topicPartition)).records?.length) await fixture.time.sleep(10)
     consumer.hasRecords = true
   }
   poll().catch(() => undefined)

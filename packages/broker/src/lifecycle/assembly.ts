@@ -165,8 +165,8 @@ export async function assemble(
     isController: () => controller.isActive,
     advanceHistory: () => controller.advanceHistory(),
     session: { isLive: () => session.isLive, confirm },
-    queryLeaders: async (places, which) => {
-      const byTopic = Map.groupBy(places, ({ topicId }) => topicId)
+    queryLeaders: async (topicPartitions, which) => {
+      const byTopic = Map.groupBy(topicPartitions, ({ topicId }) => topicId)
       const requested = new Map(Array.from(byTopic, ([topicId, own]) => [topicId, own.map(({ index }) => index)]))
       const offsetOf = await handling.leaders.of(requested, which)
       return ({ topicId, index }) => {

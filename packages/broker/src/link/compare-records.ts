@@ -98,10 +98,10 @@ async function ofMirror(
   copy?: MirrorDescription,
 ): Promise<Finding | null> {
   const { theirs, ours } = log
-  const place = `${log.topic}-${log.partition}`
+  const partitionName = `${log.topic}-${log.partition}`
   const lag = Math.max(0, theirs.end - Math.max(ours.end, theirs.start))
   if (copy?.state === 'failed') {
-    const reason = `Cannot copy ${place}, which is ${lag} records behind the source: ${copy.error}`
+    const reason = `Cannot copy ${partitionName}, which is ${lag} records behind the source: ${copy.error}`
     return {
       status: 'different',
       reason,
@@ -110,19 +110,19 @@ async function ofMirror(
     }
   }
   if (await haveDiverged(clusters, log)) {
-    const reason = `${place} has diverged from the source, where it was recreated or truncated`
+    const reason = `${partitionName} has diverged from the source, where it was recreated or truncated`
     return { status: 'different', reason, remedy: COPY_AGAIN }
   }
   if (ours.end < theirs.end) {
-    const reason = `${place} ends at offset ${ours.end} in this cluster and at ${theirs.end} in the source`
+    const reason = `${partitionName} ends at offset ${ours.end} in this cluster and at ${theirs.end} in the source`
     return { status: 'pending', reason, remedy: "Stop the topic's producers, and wait for the link to catch up", lag }
   }
   if (ours.end > theirs.end) {
-    const reason = `${place} ends at offset ${ours.end} in this cluster, but the source end offset, read just before, was ${theirs.end}`
+    const reason = `${partitionName} ends at offset ${ours.end} in this cluster, but the source end offset, read just before, was ${theirs.end}`
     return { status: 'pending', reason, remedy: "Stop the topic's producers" }
   }
   if (ours.start === theirs.start) return null
-  const reason = `${place} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
+  const reason = `${partitionName} starts at offset ${ours.start} in this cluster and at ${theirs.start} in the source`
   // Check the start offset last, so that a start offset mismatch cannot mask a mirror that still lacks the source's last records.
   if (ours.start > theirs.start && ours.start > (await sourceStart(clusters, log))) {
     return { status: 'different', reason: `${reason}: records were deleted in this cluster`, remedy: COPY_AGAIN }

@@ -21,7 +21,7 @@ import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { batchesIn, checkCrc, readBatchHeader } from '@ottla/protocol/records'
 import { isCaughtUp, LinkedClusters, produce } from '../testing/linked-clusters.ts'
 
-const PLACE = { topic: 'orders', partition: 0 }
+const TOPIC_PARTITION = { topic: 'orders', partition: 0 }
 
 async function differences(clusters: LinkedClusters, records = false): Promise<string[]> {
   const comparison = await clusters.until(verifyLink(clusters.here, 'old', { records }))
@@ -63,7 +63,7 @@ test('a mirror starts at the source’s log start offset, even if that offset is
   const producer = new Producer(there)
   await clusters.until(Promise.all([...'cdefghij'].map((value) => producer.send('orders', { value }))))
   await clusters.until(producer[Symbol.asyncDispose]())
-  await clusters.until(deleteRecords(there, [{ ...PLACE, beforeOffset: 5 }]))
+  await clusters.until(deleteRecords(there, [{ ...TOPIC_PARTITION, beforeOffset: 5 }]))
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(10))
   await clusters.time.run(1000)
@@ -211,7 +211,7 @@ test('a local topic with a source topic’s name is not mistaken for a promoted 
   const { here } = clusters
   await clusters.until(createTopics(here, [{ name: 'orders' }]))
   await produce(clusters, here, ['v', 'w', 'x', 'y'])
-  await clusters.until(deleteRecords(here, [{ ...PLACE, beforeOffset: 3 }]))
+  await clusters.until(deleteRecords(here, [{ ...TOPIC_PARTITION, beforeOffset: 3 }]))
   await clusters.link('orders')
   assert.deepEqual(await differences(clusters), ['records:orders unknown'])
 })
@@ -257,7 +257,7 @@ test('reports that a mirror is lagging even if some of its records were deleted 
   await using clusters = await withOrders(['a', 'b'])
   await clusters.link('orders')
   await clusters.reach(isCaughtUp(2))
-  await clusters.until(deleteRecords(clusters.here, [{ ...PLACE, beforeOffset: 1 }]))
+  await clusters.until(deleteRecords(clusters.here, [{ ...TOPIC_PARTITION, beforeOffset: 1 }]))
   clusters.own.disk.holdSyncs()
   await produce(clusters, clusters.there, ['c'])
   const whileLagging = await differences(clusters)

@@ -296,11 +296,11 @@ async function compareGroups(clusters: ComparedClusters, compared: ComparedGroup
     const rows = (await committedIn(new Coordinator(own, groupId), bounds)).filter((row) => logs.has(partitionKey(row)))
     const ours = new Map(rows.map((row) => [partitionKey(row), row]))
     for (const row of theirs) {
-      const place = partitionKey(row)
-      const offsets = { there: row.offset, here: ours.get(place)?.offset }
-      const finding = findingOf(compared, { groupId, log: logs.get(place)!, ...offsets })
+      const key = partitionKey(row)
+      const offsets = { there: row.offset, here: ours.get(key)?.offset }
+      const finding = findingOf(compared, { groupId, log: logs.get(key)!, ...offsets })
       if (finding !== null) differences.add(name, finding)
-      ours.delete(place)
+      ours.delete(key)
     }
     for (const { topic, partition } of ours.values().filter((row) => compared.isMirror(row.topic))) {
       const reason = `The group has an offset for ${topic}-${partition} in this cluster, but not in the source`

@@ -221,11 +221,11 @@ export class LinkReader implements AsyncDisposable {
   async #continuity(mirror: Mirror): Promise<'by-id' | 'continues' | 'diverged'> {
     const { client } = this.#options
     const bounds = { timeoutMs: ENDS_TIMEOUT_MS, signal: this.#stop.signal }
-    const place = { topic: mirror.partition.topicName, partition: mirror.partition.index }
-    if (mirror.sourceId !== ZERO_UUID && (await fetchesById(client, place, bounds))) return 'by-id'
+    const topicPartition = { topic: mirror.partition.topicName, partition: mirror.partition.index }
+    if (mirror.sourceId !== ZERO_UUID && (await fetchesById(client, topicPartition, bounds))) return 'by-id'
     const ours = await mirror.lastBatch()
     if (ours === null) return 'continues'
-    const theirs = (await fetchBatches(client, { ...place, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
+    const theirs = (await fetchBatches(client, { ...topicPartition, offset: batchLastOffset(ours, 0) }, bounds))?.[0]
     // If the source has already deleted the mirror's last batch, assume that the logs have not diverged. The mirror will delete that batch
     // too.
     return theirs !== undefined && batchesConflict(theirs, withoutMirrorEnds(ours)) ? 'diverged' : 'continues'
@@ -368,8 +368,8 @@ export class LinkReader implements AsyncDisposable {
     // Send one request per topic, so that a leaderless partition blocks only its own topic.
     const topics = Map.groupBy(promoting, ({ partition }) => partition.topicName).values()
     const fetchEnds = async (mirrors: readonly Mirror[]): Promise<void> => {
-      const places = mirrors.map(({ partition: { topicName: topic, index } }) => ({ topic, partition: index }))
-      const queries = places.map((place) => ({ ...place, at: 'end' as const }))
+      const topicPartitions = mirrors.map(({ partition: { topicName: topic, index } }) => ({ topic, partition: index }))
+      const queries = topicPartitions.map((topicPartition) => ({ ...topicPartition, at: 'end' as const }))
       const found = await listOffsets(client, queries, { timeoutMs: ENDS_TIMEOUT_MS, signal })
       for (const [index, mirror] of mirrors.entries()) mirror.lastOffset = found[index]!.offset
     }

@@ -18,9 +18,9 @@ import { isCaughtUp, LINK, LinkedClusters, produce } from '../testing/linked-clu
 import { OwnGroups } from './link-settings.ts'
 import { MirroredOffsets } from './mirrored-offsets.ts'
 
-const PLACE = { topic: 'orders', partition: 0 }
+const TOPIC_PARTITION = { topic: 'orders', partition: 0 }
 const MIRROR = {
-  ...PLACE,
+  ...TOPIC_PARTITION,
   link: LINK.name,
   state: 'copying',
   endOffset: 3,
@@ -41,9 +41,9 @@ test('a topic or group that cannot be copied is logged once, and does not block 
   await clusters.until(createTopics(there, [{ name: 'orders' }, { name: 'a.b' }]))
   await clusters.until(createTopics(here, [{ name: 'a_b' }]))
   await produce(clusters, there, ['a'])
-  const long = [{ ...PLACE, offset: 1, metadata: 'long' }]
+  const long = [{ ...TOPIC_PARTITION, offset: 1, metadata: 'long' }]
   await clusters.until(alterGroupOffsets(there, 'a group before the other', { offsets: long }))
-  await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...PLACE, offset: 1 }] }))
+  await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...TOPIC_PARTITION, offset: 1 }] }))
   await clusters.link('*')
   await clusters.reach(isCaughtUp(1))
   await clusters.time.run(10_000)
@@ -72,7 +72,7 @@ test('a former controller does not treat offsets synced by the new controller as
     return new MirroredOffsets({ ...ALL_GROUPS, source: there, own: here, isController })
   })
   const syncOffsets = async (offset: number, offsets: MirroredOffsets) => {
-    await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...PLACE, offset }] }))
+    await clusters.until(alterGroupOffsets(there, 'bills', { offsets: [{ ...TOPIC_PARTITION, offset }] }))
     await clusters.until(offsets.syncOffsets([MIRROR]))
   }
   await syncOffsets(1, first!)

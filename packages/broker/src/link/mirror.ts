@@ -87,8 +87,8 @@ export class Mirror {
     if (aborted.length === 0) return [buildEmptyBatch({ offset: offset - 1, leaderEpoch })]
     const timestampMs = this.#clock.wallMs()
     return aborted.map(({ producerId, producerEpoch, coordinatorEpoch }, index) => {
-      const place = { baseOffset: offset - aborted.length + index, leaderEpoch, timestampMs }
-      return buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, ...place })
+      const assigned = { baseOffset: offset - aborted.length + index, leaderEpoch, timestampMs }
+      return buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, ...assigned })
     })
   }
 

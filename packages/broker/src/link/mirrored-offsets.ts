@@ -162,14 +162,14 @@ export class MirroredOffsets {
       ...bounds,
     })
     const failed = outcomes.filter(({ error }) => error !== 'NONE')
-    const places = new Set(failed.map(partitionKey))
-    for (const row of rows) if (!places.has(partitionKey(row))) committed.set(partitionKey(row), row.offset)
+    const failedKeys = new Set(failed.map(partitionKey))
+    for (const row of rows) if (!failedKeys.has(partitionKey(row))) committed.set(partitionKey(row), row.offset)
     const [first] = failed
     // A coordinator of an earlier release rejects the commit whenever the group has members.
     if (first?.error === 'GROUP_SUBSCRIBED_TO_TOPIC' || first?.error === 'UNKNOWN_MEMBER_ID') return false
     if (first === undefined) return true
-    const place = `"${first.topic}-${first.partition}" in group "${groupId}"`
-    throw new ProtocolError(first.error, `Cannot commit the offset of ${place}: ${first.error}`)
+    const subject = `"${first.topic}-${first.partition}" in group "${groupId}"`
+    throw new ProtocolError(first.error, `Cannot commit the offset of ${subject}: ${first.error}`)
   }
 
   async #mark(operation: 'append' | 'subtract', value: string): Promise<void> {

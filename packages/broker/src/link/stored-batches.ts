@@ -74,8 +74,8 @@ export async function endOfEpoch(
 }
 
 /** Whether the leader supports topic IDs in Fetch (KIP-516, Kafka 3.1), and so rejects a fetch for a recreated topic. */
-export async function fetchesById(client: Client, place: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
-  return (await leaderConnection(client, place, bounds)).versionOf(Fetch, {}) > FETCH_BY_NAME_MAX
+export async function fetchesById(client: Client, topicPartition: Omit<BatchPosition, 'offset'>, bounds: Bounds) {
+  return (await leaderConnection(client, topicPartition, bounds)).versionOf(Fetch, {}) > FETCH_BY_NAME_MAX
 }
 
 async function leaderConnection(client: Client, { topic, partition }: Omit<BatchPosition, 'offset'>, bounds: Bounds) {

@@ -29,7 +29,7 @@ export interface MetricSources {
   readonly cleaner: LogCleaner
   readonly connections: {
     readonly count: number
-    readonly outcomes: Readonly<Record<'logins' | 'refusedLogins' | 'refused', Counter>>
+    readonly outcomes: Readonly<Record<'logins' | 'failedLogins' | 'refused', Counter>>
   }
   readonly fetchSessions: FetchSessions
   readonly remoteStorage: Pick<ObjectRemoteStorage, 'sharedObjects' | 'ownsBucket'> | null
@@ -122,7 +122,7 @@ function clientMetrics({ count, outcomes }: MetricSources['connections']): strin
     metric('ottla_refused_connections_total', outcomes.refused.value),
     metric('ottla_authentications_total', [
       [{ outcome: 'accepted' }, outcomes.logins.value],
-      [{ outcome: 'refused' }, outcomes.refusedLogins.value],
+      [{ outcome: 'refused' }, outcomes.failedLogins.value],
     ]),
   ].join('')
 }

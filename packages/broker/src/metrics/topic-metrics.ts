@@ -155,27 +155,27 @@ interface End {
 
 /**
  * Estimates the age of the oldest record that a group has not committed. The estimate uses the partition's end offsets at earlier scrapes,
- * so the record does not have to be read. Its precision is the scrape interval, and it starts at zero after a restart. `Place` is the
+ * so the record does not have to be read. Its precision is the scrape interval, and it starts at zero after a restart. `Key` is the
  * partition object, and its samples are garbage-collected with it.
  */
-export class LagAges<Place extends object> {
-  readonly #ends = new WeakMap<Place, End[]>()
+export class LagAges<Key extends object> {
+  readonly #ends = new WeakMap<Key, End[]>()
 
-  observe(place: Place, { atMs, offset }: Readonly<End>): void {
-    const ends = this.#ends.get(place) ?? []
+  observe(key: Key, { atMs, offset }: Readonly<End>): void {
+    const ends = this.#ends.get(key) ?? []
     const last = ends.at(-1)
     if (last?.offset === offset) last.atMs = atMs
     else ends.push({ atMs, offset })
     if (ends.length > ENDS_MAX) ends.splice(sampleToEvict(ends, atMs), 1)
-    this.#ends.set(place, ends)
+    this.#ends.set(key, ends)
   }
 
   /**
    * Returns the estimated age. The record at the committed offset must have arrived after the last scrape at which the end offset was at or
    * below that offset.
    */
-  waitingSeconds(place: Place, committed: number, nowMs: number): number {
-    const ends = this.#ends.get(place) ?? []
+  waitingSeconds(key: Key, committed: number, nowMs: number): number {
+    const ends = this.#ends.get(key) ?? []
     const before = ends.findLast(({ offset }) => offset <= committed) ?? ends[0]
     return before === undefined ? 0 : Math.max(0, nowMs - before.atMs) / 1000
   }

@@ -13,7 +13,7 @@ export class ConnectionLimits {
   readonly #byAddress = new Map<string, number>()
   readonly #byListener = new Map<string, number>()
   /** Connection and authentication outcomes since startup. */
-  readonly outcomes = { logins: new Counter(), refusedLogins: new Counter(), refused: new Counter() }
+  readonly outcomes = { logins: new Counter(), failedLogins: new Counter(), refused: new Counter() }
   #count = 0
   #lastId = 0
 

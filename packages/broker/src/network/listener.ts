@@ -176,7 +176,7 @@ export class BrokerListener implements AsyncDisposable {
       ...this.#authenticatorAndLimits(client),
       ...(tls === undefined ? {} : { principalOf: (certificate: Buffer) => tls.principalOf(certificate) }),
       identified: (isAccepted) => {
-        if (!isAccepted) limits.outcomes.refusedLogins.add()
+        if (!isAccepted) limits.outcomes.failedLogins.add()
         else if (mechanisms === undefined) limits.outcomes.logins.add()
       },
       onClose: (closed) => this.#closed(closed, socket.remoteAddress),
@@ -247,7 +247,7 @@ export class BrokerListener implements AsyncDisposable {
           connection.allowFrames({ frameBytesMax: config().requestBytesMax, share: frames.of(client.principal) })
         },
         onRejected: () => {
-          limits.outcomes.refusedLogins.add()
+          limits.outcomes.failedLogins.add()
           connection.finish()
         },
       })

@@ -121,7 +121,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       opened: new OpenedSegments(chunks, options.clock),
       downloads: new RemoteDownloads({ ...options, bytesMax: cacheBytesMax / 2, readBlocks, readsMax, fetchWaitMs }),
       readShared: (object, into, position) => this.#shared.read(object, into, position),
-      isSharedCached: (place) => this.#shared.isCached(place),
+      isSharedCached: (location) => this.#shared.isCached(location),
       distrustShared: () => this.#shared.dropCache(),
       deletedShared: this.#shared.deleted,
       clusterId: () => options.image().clusterId,

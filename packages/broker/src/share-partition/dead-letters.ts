@@ -154,9 +154,9 @@ export class DeadLetters {
         headers: [...own, ...headersOf(source, range, offset)],
       })
     }
-    const place = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
+    const target = { topicId: topic.id, name: topic.name, index: source.partition.index % topic.partitions.length }
     try {
-      await this.#produce(place, Buffer.from(builder.build()))
+      await this.#produce(target, Buffer.from(builder.build()))
       yield letters
     } catch (error) {
       const [letter] = letters

@@ -15,7 +15,7 @@ import {
 } from '@ottla/storage/remote'
 import { type BucketAccess, objectPart, objectsIn } from '../access.ts'
 
-export const PLACE = { clusterId: 'c', topicId: 't', partition: 0 }
+export const TOPIC_PARTITION = { clusterId: 'c', topicId: 't', partition: 0 }
 const PREFIX = 'c/t/0/'
 const DAY_MS = 86_400_000
 

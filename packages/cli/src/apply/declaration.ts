@@ -37,7 +37,10 @@ const MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 
 /** Throws a UsageError that names the file and the entry. */
 export function parseDeclaration(bytes: Buffer, path: string): Declaration {
-  const file = new Fields(parseYaml(bytes, path), { place: `Cannot use ${path}`, known: ['topics', 'users', 'acls'] })
+  const file = new Fields(parseYaml(bytes, path), {
+    errorPrefix: `Cannot use ${path}`,
+    known: ['topics', 'users', 'acls'],
+  })
   const topics = file.entries('topics', TOPIC_FIELDS)?.map(topicOf) ?? null
   const users = file.entries('users', USER_FIELDS)?.map(userOf) ?? null
   const rules = file.entries('acls', ACL_FIELDS)?.map(ruleOf)

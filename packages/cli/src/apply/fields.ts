@@ -3,11 +3,14 @@ import { parseWhole, UsageError } from '../arguments.ts'
 
 export class Fields {
   readonly #values: ReadonlyMap<unknown, unknown>
-  readonly #place: string
+  readonly #errorPrefix: string
 
   /** Throws UsageError if the value is no mapping, or has a field that is not `known`. */
-  constructor(value: unknown, { place, known }: { readonly place: string; readonly known: readonly string[] }) {
-    this.#place = place
+  constructor(
+    value: unknown,
+    { errorPrefix, known }: { readonly errorPrefix: string; readonly known: readonly string[] },
+  ) {
+    this.#errorPrefix = errorPrefix
     if (!(value instanceof Map)) throw this.error(`expected a mapping with the fields ${known.join(', ')}`)
     this.#values = value
     for (const name of value.keys()) {
@@ -19,7 +22,7 @@ export class Fields {
   }
 
   error(problem: string): UsageError {
-    return new UsageError(`${this.#place}: ${problem}`)
+    return new UsageError(`${this.#errorPrefix}: ${problem}`)
   }
 
   /** Runs `read`, and adds this place to its UsageError. */
@@ -79,7 +82,9 @@ export class Fields {
     if (!this.#values.has(name)) return null
     const entries = this.#values.get(name)
     if (!Array.isArray(entries)) throw this.error(`"${name}" must be a list; write [] for an empty one`)
-    return entries.map((entry, at) => new Fields(entry, { place: `${this.#place}, entry ${at + 1} of ${name}`, known }))
+    return entries.map(
+      (entry, at) => new Fields(entry, { errorPrefix: `${this.#errorPrefix}, entry ${at + 1} of ${name}`, known }),
+    )
   }
 }
 

@@ -54,9 +54,9 @@ function isCredentialOf({ name, mechanism }: DeclaredUser, credential: UserCrede
 /** Returns the value of the variable, or the first line of the file. */
 async function passwordOf({ name, password }: DeclaredUser, { context, path }: UserPlanning): Promise<string | null> {
   if (password === null) return null
-  const checked = (text: string, place: string): string => {
+  const checked = (text: string, source: string): string => {
     if (text !== '' && text.length <= PASSWORD_BYTES_MAX) return text
-    throw new UsageError(`Cannot read the password of "${name}": ${place} is ${text === '' ? 'empty' : 'too long'}`)
+    throw new UsageError(`Cannot read the password of "${name}": ${source} is ${text === '' ? 'empty' : 'too long'}`)
   }
   if ('variable' in password)
     return checked(context.environment?.[password.variable] ?? '', `the variable ${password.variable}`)

@@ -301,7 +301,7 @@ export class Placement {
     const holder = this.#holders.get(from)
     if (holder === undefined) this.#partitions[index]!.offlineCount--
     else {
-      holder.held.splice(this.#placeIn(holder, index), 1)
+      holder.held.splice(this.#indexIn(holder, index), 1)
       holder.weight -= weight
       if (!original.includes(from)) holder.capacity += weight
       holder.version++
@@ -310,10 +310,10 @@ export class Placement {
     this.#hold(to, index, 'anywhere')
   }
 
-  #hold(holder: Holder | undefined, index: number, place: 'heaviest first' | 'anywhere'): void {
+  #hold(holder: Holder | undefined, index: number, insertion: 'heaviest first' | 'anywhere'): void {
     if (holder === undefined) return
     const { topic, weight } = this.#partitions[index]!
-    if (place === 'anywhere') holder.held.splice(this.#placeIn(holder, index), 0, index)
+    if (insertion === 'anywhere') holder.held.splice(this.#indexIn(holder, index), 0, index)
     else holder.held.push(index)
     holder.weight += weight
     holder.version++
@@ -321,7 +321,7 @@ export class Placement {
   }
 
   /** The position of the partition in the sorted list, or the position where it must be inserted. */
-  #placeIn({ held }: Holder, index: number): number {
+  #indexIn({ held }: Holder, index: number): number {
     return firstIndex((at) => this.#order(held[at]!, index) >= 0, { to: held.length })
   }
 

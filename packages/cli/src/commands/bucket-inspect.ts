@@ -75,12 +75,12 @@ export async function verify(
   }
   for (const topic of topics) if (topic.state === 'corrupt') await report(descriptorFinding(topic))
   const totals = { partitions: 0, segments: 0, bytes: 0 }
-  for await (const place of partitionsOf(access, { topics, options })) {
-    const verified = await verifyPartition(access, { ...place, deep: options.deep === true })
+  for await (const selected of partitionsOf(access, { topics, options })) {
+    const verified = await verifyPartition(access, { ...selected, deep: options.deep === true })
     totals.partitions++
     totals.segments += verified.segments
     totals.bytes += verified.bytes
-    for (const finding of verified.findings) await report({ ...place, ...finding, remedy: REMEDIES[finding.kind] })
+    for (const finding of verified.findings) await report({ ...selected, ...finding, remedy: REMEDIES[finding.kind] })
   }
   const countOfKind = (kind: Finding['kind']): number => findings.filter((one) => one.kind === kind).length
   const [quarantined, unreadable] = [countOfKind('quarantined'), countOfKind('unreadable')]
@@ -107,23 +107,23 @@ async function* withoutObjectsIn(access: BucketAccess, topics: readonly StoredTo
 }
 
 function descriptorFinding({ clusterId, topicId }: StoredTopic): Finding {
-  const place = { clusterId, topicId, topic: null, partition: null, startOffset: null, endOffset: null }
+  const fields = { clusterId, topicId, topic: null, partition: null, startOffset: null, endOffset: null }
   const problem = 'the topic descriptor (name and settings) cannot be parsed'
-  return { ...place, kind: 'corrupt', key: `${clusterId}/${topicId}/topic.json`, problem, remedy: DESCRIPTOR_REMEDY }
+  return { ...fields, kind: 'corrupt', key: `${clusterId}/${topicId}/topic.json`, problem, remedy: DESCRIPTOR_REMEDY }
 }
 
 function findingText(finding: Finding): string {
   const { kind, partition, topicId, problem, key, remedy } = finding
-  const place = partition === null ? topicId : `${partitionText({ ...finding, partition })}, ${offsetsText(finding)}`
-  return printable(`${kind}: ${place}: ${problem}\n  key: ${key}\n  remedy: ${remedy}\n`, { lines: true })
+  const subject = partition === null ? topicId : `${partitionText({ ...finding, partition })}, ${offsetsText(finding)}`
+  return printable(`${kind}: ${subject}: ${problem}\n  key: ${key}\n  remedy: ${remedy}\n`, { lines: true })
 }
 
 export async function quarantine(context: CommandContext, store: string, options: SelectionOptions): Promise<void> {
   await using access = await openBucket(context, store)
   const found: (SelectedPartition & QuarantinedObject)[] = []
-  for await (const place of partitionsOf(access, { topics: await selectTopics(access, options), options })) {
-    for (const object of await quarantinedIn(access, await readPartition(access, place)))
-      found.push({ ...place, ...object })
+  for await (const selected of partitionsOf(access, { topics: await selectTopics(access, options), options })) {
+    for (const object of await quarantinedIn(access, await readPartition(access, selected)))
+      found.push({ ...selected, ...object })
   }
   if (options.json === true) return await print(context, json(found))
   if (found.length === 0) return await print(context, 'No objects are quarantined\n')

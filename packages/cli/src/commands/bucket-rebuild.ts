@@ -44,15 +44,15 @@ export async function rebuild(context: CommandContext, store: string, options: R
   const rebuilt = []
   const errors: Error[] = []
   let isFound = options.partition === undefined
-  for await (const place of partitionsOf(access, { topics, options })) {
-    if (place.partition !== (options.partition ?? place.partition)) continue
+  for await (const selected of partitionsOf(access, { topics, options })) {
+    if (selected.partition !== (options.partition ?? selected.partition)) continue
     isFound = true
     try {
-      const result = await rebuildPartition(access, place, options)
+      const result = await rebuildPartition(access, selected, options)
       if (result === null) continue
       rebuilt.push(result)
       const skipped = result.lost.map((range) => `; consumers skip ${offsetsText(range)}`).join('')
-      const what = `${partitionText(place)}: ${countOf(result.segments, 'segment')}, ${offsetsText(result)}${skipped}`
+      const what = `${partitionText(selected)}: ${countOf(result.segments, 'segment')}, ${offsetsText(result)}${skipped}`
       if (options.json !== true)
         await print(context, `${options.dryRun ? 'Would rebuild' : 'Rebuilt'} ${printable(what)}\n`)
     } catch (error) {
@@ -60,7 +60,7 @@ export async function rebuild(context: CommandContext, store: string, options: R
       const reason = hasFailed(error, 'precondition-failed')
         ? 'the leader modified the manifest concurrently. Retry'
         : (error as Error).message
-      errors.push(new CommandError(`Cannot rebuild ${partitionText(place)}: ${reason}`, { cause: error }))
+      errors.push(new CommandError(`Cannot rebuild ${partitionText(selected)}: ${reason}`, { cause: error }))
     }
   }
   if (!isFound)
@@ -71,13 +71,13 @@ export async function rebuild(context: CommandContext, store: string, options: R
 }
 
 /** Returns null if the partition's manifest is correct. */
-async function rebuildPartition(access: BucketAccess, place: SelectedPartition, options: RebuildOptions) {
+async function rebuildPartition(access: BucketAccess, selected: SelectedPartition, options: RebuildOptions) {
   const { skipLost, dryRun, discardFrom: offset } = options
-  const folder = await readPartition(access, place)
+  const folder = await readPartition(access, selected)
   if (offset !== undefined) {
     const left = await discardFrom(access, { folder, offset, isDryRun: dryRun === true })
     const range = { startOffset: left[0]?.startOffset ?? offset, endOffset: left.at(-1)?.endOffset ?? offset }
-    return { ...place, ...range, segments: left.length, lost: [] }
+    return { ...selected, ...range, segments: left.length, lost: [] }
   }
   const recovered = await recoverPartition(access, folder)
   const loss = lossText(recovered)
@@ -86,5 +86,5 @@ async function rebuildPartition(access: BucketAccess, place: SelectedPartition, 
   if (!needsRebuild(recovered)) return null
   if (dryRun !== true) await rebuildManifest(access, recovered)
   const { startOffset, endOffset, lost, segments } = recovered
-  return { ...place, startOffset, endOffset, segments: segments.length, lost }
+  return { ...selected, startOffset, endOffset, segments: segments.length, lost }
 }

@@ -47,8 +47,8 @@ export async function deleteBefore(
     throw new UsageError(`--before ${options.before}: expected end, an offset, an ISO time or @milliseconds`)
   const partitions = options.partitions === undefined ? null : parsePartitions(options.partitions)
   await using client = await context.openClient(options.bootstrap)
-  const places = await resolvePartitions(client, [{ topic, partitions }], context.signal)
-  const { deletions, errors } = await planOf(context, client, { places, position })
+  const topicPartitions = await resolvePartitions(client, [{ topic, partitions }], context.signal)
+  const { deletions, errors } = await planOf(context, client, { topicPartitions, position })
   if (options.dryRun === true) {
     await show(context, deletions, options)
     return throwFirst(errors)
@@ -62,7 +62,7 @@ export async function deleteBefore(
 async function planOf(
   { clock, signal }: CommandContext,
   client: Client,
-  { places, position }: { readonly places: readonly TopicPartition[]; readonly position: Position },
+  { topicPartitions, position }: { readonly topicPartitions: readonly TopicPartition[]; readonly position: Position },
 ): Promise<{ readonly deletions: readonly Deletion[]; readonly errors: readonly Error[] }> {
   const lookUp = async (some: readonly TopicPartition[], at: OffsetSpec) =>
     await offsetsWherePossible(
@@ -70,7 +70,7 @@ async function planOf(
       some.map(({ topic, partition }) => ({ topic, partition, at })),
       { signal },
     )
-  const beginnings = await lookUp(places, 'beginning')
+  const beginnings = await lookUp(topicPartitions, 'beginning')
   const ends = await lookUp(beginnings.offsets, 'end')
   const at = position.kind === 'time' ? { timestampMs: position.timeMs } : 'end'
   const found = await lookUp(ends.offsets, at)
@@ -99,8 +99,8 @@ function rejectFuture(deletions: readonly Deletion[], timeMs: number, nowMs: num
 function rejectBeyondEnd(deletions: readonly Deletion[]): void {
   const beyond = deletions.filter(({ begins, ends }) => begins > ends)
   if (beyond.length === 0) return
-  const places = beyond.map(({ partition, ends }) => `partition ${partition} ends at ${ends}`).join(', ')
-  throw new CommandError(`Nothing was deleted, because the offset is beyond the log end offset: ${places}`)
+  const details = beyond.map(({ partition, ends }) => `partition ${partition} ends at ${ends}`).join(', ')
+  throw new CommandError(`Nothing was deleted, because the offset is beyond the log end offset: ${details}`)
 }
 
 /** Deletes the records and returns what was deleted. After a failure, it derives the result from the partitions' current offsets. */
@@ -110,21 +110,21 @@ async function executeDeletion(
   deletions: readonly Deletion[],
 ): Promise<{ readonly deletions: readonly Deletion[]; readonly errors: readonly (Error | null)[] }> {
   const wanted = deletions.map(({ topic, partition, begins }) => ({ topic, partition, beforeOffset: begins }))
-  const byPlace = new Map(deletions.map((row) => [partitionKey(row), row]))
+  const byPartition = new Map(deletions.map((row) => [partitionKey(row), row]))
   try {
     const outcomes = await retryChange(client, async () => await deleteRecords(client, wanted, { signal }), {
       signal,
     })
     const done = outcomes.filter(({ error }) => error === null)
     return {
-      deletions: done.map((row) => ({ ...byPlace.get(partitionKey(row))!, begins: row.logStartOffset })),
+      deletions: done.map((row) => ({ ...byPartition.get(partitionKey(row))!, begins: row.logStartOffset })),
       errors: outcomes.map(({ error }) => error),
     }
   } catch (error) {
     if (signal.aborted) throw error
     const queries = deletions.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
     const { offsets } = await offsetsWherePossible(client, queries, { signal })
-    const now = offsets.map((row) => ({ ...byPlace.get(partitionKey(row))!, begins: row.offset }))
+    const now = offsets.map((row) => ({ ...byPartition.get(partitionKey(row))!, begins: row.offset }))
     return { deletions: now.filter(({ began, begins }) => begins > began), errors: [error as Error] }
   }
 }

@@ -119,7 +119,7 @@ async function detailsOf(client: Client, group: GroupDescription, signal: AbortS
   const known = new Set(committed.map(partitionKey))
   const others = group.members.flatMap(({ assignment }) => assignment.filter((one) => !known.has(partitionKey(one))))
   const ends = await endOffsets(client, others, { signal })
-  const places = [
+  const topicPartitions = [
     ...committed.map(({ topic, partition, offset, endOffset, lag }) => ({
       topic,
       partition,
@@ -129,7 +129,7 @@ async function detailsOf(client: Client, group: GroupDescription, signal: AbortS
     })),
     ...others.map((one) => ({ ...one, committed: null, end: ends.get(partitionKey(one)) ?? null, lag: null })),
   ]
-  const partitions = places
+  const partitions = topicPartitions
     .map(({ topic, partition, ...rest }) => {
       const readers = owners.get(partitionKey({ topic, partition }))?.map(({ member }) => member) ?? []
       return {

@@ -66,12 +66,14 @@ export async function findHanging(context: CommandContext, options: FindOptions)
 
 export async function abort(
   context: CommandContext,
-  place: string,
+  partitionArgument: string,
   options: BrokerOptions & { startOffset: number; execute?: boolean; json?: boolean },
 ): Promise<void> {
-  const { topic, partitions } = parseTopicPartitions(place)
+  const { topic, partitions } = parseTopicPartitions(partitionArgument)
   if (partitions?.length !== 1)
-    throw new UsageError(`"${place}" is not a single partition: expected TOPIC:PARTITION, for example orders:0`)
+    throw new UsageError(
+      `"${partitionArgument}" is not a single partition: expected TOPIC:PARTITION, for example orders:0`,
+    )
   const { startOffset, execute: isExecuted = false, json: isJson = false } = options
   await using client = await context.openClient(options.bootstrap)
   const { signal } = context
@@ -209,7 +211,7 @@ async function expectedEnds(
   throwFirst(described.map(({ error }) => (error?.error === 'TRANSACTIONAL_ID_NOT_FOUND' ? null : error)))
   return new Set(
     described.flatMap(({ partitions }, at) =>
-      partitions.map((place) => `${listed[at]!.producerId} ${partitionKey(place)}`),
+      partitions.map((topicPartition) => `${listed[at]!.producerId} ${partitionKey(topicPartition)}`),
     ),
   )
 }

@@ -177,11 +177,11 @@ class LeftOutRecords {
   /** The first offset of an open transaction, by partition. */
   readonly #open = new Map<string, number>()
 
-  readonly add = ({ transaction, place: [topic, partition, offset] }: LeftOut): void => {
+  readonly add = ({ transaction, position: [topic, partition, offset] }: LeftOut): void => {
     this.#counts[transaction]++
     if (transaction === 'aborted' || typeof offset !== 'number') return
-    const place = `${topic}:${partition}`
-    this.#open.set(place, Math.min(offset, this.#open.get(place) ?? offset))
+    const partitionName = `${topic}:${partition}`
+    this.#open.set(partitionName, Math.min(offset, this.#open.get(partitionName) ?? offset))
   }
 
   /**
@@ -193,8 +193,8 @@ class LeftOutRecords {
     const abortedText =
       aborted === 0 || isShort ? '' : `Skipped ${countOf(aborted, 'record')} of aborted transactions.\n`
     if (open === 0) return abortedText
-    const places = Array.from(this.#open, ([place, offset]) => `${place} ${offset}`).join(', ')
-    const later = places === '' ? '' : ` To copy them later, consume from these offsets: ${places}`
+    const offsets = Array.from(this.#open, ([partitionName, offset]) => `${partitionName} ${offset}`).join(', ')
+    const later = offsets === '' ? '' : ` To copy them later, consume from these offsets: ${offsets}`
     return `${abortedText}Skipped ${countOf(open, 'record')} of open transactions.${later}\n`
   }
 }

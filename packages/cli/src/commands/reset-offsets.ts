@@ -56,10 +56,10 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   const committed = await listGroupOffsets(client, groupId, { signal })
   const current = new Map(committed.map((row) => [partitionKey(row), row.offset]))
   if (fromFile !== null) await resolvePartitions(client, fromFile.map(alone), signal)
-  const places = fromFile ?? (await placesOf(client, { selected, committed, target: target!, signal }))
-  if (places.length === 0)
+  const resets = fromFile ?? (await resetsOf(client, { selected, committed, target: target!, signal }))
+  if (resets.length === 0)
     throw new NotFoundError(`Group "${groupId}" has no committed offsets: specify topics with --topic`)
-  const { plan, beyond } = await planOf(client, places, { current, signal })
+  const { plan, beyond } = await planOf(client, resets, { current, signal })
   // Warn the user, because the name may be a typo, in which case the intended group would keep its old offsets.
   if (isNew) context.streams.writeError(`Group "${groupId}" does not exist. Setting offsets will create the group.\n`)
   if (target?.kind === 'look-up' && typeof target.at === 'object' && target.at.timestampMs > nowMs)
@@ -121,7 +121,7 @@ async function rejectMembers(client: Client, groupId: string, signal: AbortSigna
   return error !== null
 }
 
-async function placesOf(
+async function resetsOf(
   client: Client,
   options: {
     selected: readonly TopicPartitions[]
@@ -132,7 +132,7 @@ async function placesOf(
 ): Promise<Reset[]> {
   const { selected, committed, target, signal } = options
   if (selected.length === 0) return committed.map(({ topic, partition }) => ({ topic, partition, target }))
-  return (await resolvePartitions(client, selected, signal)).map((place) => ({ ...place, target }))
+  return (await resolvePartitions(client, selected, signal)).map((reset) => ({ ...reset, target }))
 }
 
 function alone({ topic, partition }: GroupPartition): TopicPartitions {
@@ -159,19 +159,19 @@ function beyondText(beyond: readonly PlannedOffset[], target: Target | null): st
 /** Computes the new offsets. `beyond` lists the partitions whose requested offset exceeds the log end offset. */
 async function planOf(
   client: Client,
-  places: readonly Reset[],
+  resets: readonly Reset[],
   { current, signal }: { current: ReadonlyMap<string, number>; signal: AbortSignal },
 ): Promise<{ readonly plan: readonly PlannedOffset[]; readonly beyond: readonly PlannedOffset[] }> {
   const lookUp = async (at: OffsetSpec): Promise<number[]> => {
-    const queries = places.map(({ topic, partition }) => ({ topic, partition, at }))
+    const queries = resets.map(({ topic, partition }) => ({ topic, partition, at }))
     return (await listOffsets(client, queries, { signal })).map(({ offset }) => offset)
   }
   const [beginnings, ends] = [await lookUp('beginning'), await lookUp('end')]
-  const states = places.map((place, index): State => {
-    return { place, current: current.get(partitionKey(place)) ?? null, end: ends[index]! }
+  const states = resets.map((reset, index): State => {
+    return { reset, current: current.get(partitionKey(reset)) ?? null, end: ends[index]! }
   })
   const wanted = await wantedOffsets(client, states, signal)
-  const plan = states.map(({ place: { topic, partition }, current, end }, index) => {
+  const plan = states.map(({ reset: { topic, partition }, current, end }, index) => {
     const after = Math.min(end, Math.max(beginnings[index]!, wanted[index]!))
     return { topic, partition, current, new: after, end, lag: end - after }
   })
@@ -180,7 +180,7 @@ async function planOf(
 
 /** The state of a partition before its offset is reset. */
 interface State {
-  readonly place: Reset
+  readonly reset: Reset
   /** The committed offset. */
   readonly current: number | null
   readonly end: number
@@ -188,19 +188,19 @@ interface State {
 
 /** The requested offsets, before they are clamped to the bounds of the log. */
 async function wantedOffsets(client: Client, states: readonly State[], signal: AbortSignal): Promise<number[]> {
-  const toFind = states.flatMap(({ place: { topic, partition, target } }) => {
+  const toFind = states.flatMap(({ reset: { topic, partition, target } }) => {
     if (target.kind === 'copy') return [{ topic, partition, at: { timestampMs: target.timeMs } }]
     return target.kind === 'look-up' ? [{ topic, partition, at: target.at }] : []
   })
   const found = await listOffsets(client, toFind, { signal })
-  const toCount = states.flatMap(({ place: { topic, partition, target }, end }) => {
+  const toCount = states.flatMap(({ reset: { topic, partition, target }, end }) => {
     return target.kind === 'before-end' ? [{ topic, partition, count: target.count, end }] : []
   })
   const starts = await startsOfLast(client, toCount, {
     read: readerOf(client, { isolation: 'read_uncommitted', signal }),
     signal,
   })
-  return states.map(({ place: { topic, partition, target }, current, end }) => {
+  return states.map(({ reset: { topic, partition, target }, current, end }) => {
     if (target.kind === 'offset') return target.count
     if (target.kind === 'before-end') return starts.shift()!
     if (target.kind === 'shift') {

@@ -25,7 +25,7 @@ export async function top(context: CommandContext, page: List, options: TopOptio
   if (openTerminal !== undefined && options.once !== true && options.json !== true) {
     const [first = '', ...others] = options.bootstrap.split(',')
     const cluster = others.length === 0 ? first : `${first} …`
-    return await showLive({ reader, openTerminal, clock, timers, signal, cluster, place: { page } })
+    return await showLive({ reader, openTerminal, clock, timers, signal, cluster, location: { page } })
   }
   if (page === 'overview' || page === 'topics') {
     await reader.read({ page: 'topics' }, 'all')

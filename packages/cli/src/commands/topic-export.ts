@@ -36,14 +36,14 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   const { disk, signal } = context
   const topics = await describeTopics(client, names, { signal })
   throwFirst(topics.map(({ error }) => error))
-  const places = topics.flatMap(({ name: topic, partitions }) =>
+  const topicPartitions = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition }) => ({ topic, partition })),
   )
   const directoryOf = ({ topic, partition }: TopicPartition) => join(options.to, `${topic}-${partition}`)
-  const taken = places.map(directoryOf).find((directory) => disk.exists(directory))
+  const taken = topicPartitions.map(directoryOf).find((directory) => disk.exists(directory))
   if (taken !== undefined) throw new UsageError(`${taken} already exists: export to an empty directory`)
   const offsetsAt = async (at: 'beginning' | 'end', isolation: 'read_committed' | 'read_uncommitted') => {
-    const queries = places.map((place) => ({ ...place, at }))
+    const queries = topicPartitions.map((topicPartition) => ({ ...topicPartition, at }))
     return (await listOffsets(client, queries, { isolation, signal })).map(({ offset }) => offset)
   }
   const starts = await offsetsAt('beginning', 'read_uncommitted')
@@ -51,16 +51,17 @@ export async function exportTopics(context: CommandContext, names: string[], opt
   // Reject open transactions, because no coordinator of the destination cluster would ever end them.
   const open = (await offsetsAt('end', 'read_committed')).findIndex((stable, i) => stable < ends[i]!)
   if (open >= 0) {
-    const { topic, partition } = places[open]!
+    const { topic, partition } = topicPartitions[open]!
     throw new CommandError(`${topic}-${partition} has an open transaction: stop its producers, and wait until it ends`)
   }
-  for (const [i, place] of places.entries()) {
-    const position = new PartitionPosition({ ...place, offset: starts[i]!, untilOffset: ends[i]! })
-    await exportPartition(client, position, { disk, signal, directory: directoryOf(place) })
+  for (const [i, topicPartition] of topicPartitions.entries()) {
+    const position = new PartitionPosition({ ...topicPartition, offset: starts[i]!, untilOffset: ends[i]! })
+    await exportPartition(client, position, { disk, signal, directory: directoryOf(topicPartition) })
   }
   const grown = (await offsetsAt('end', 'read_uncommitted')).findIndex((end, i) => end !== ends[i])
-  if (grown >= 0) throw new CommandError(`${places[grown]!.topic} was written to during the export: stop its producers`)
-  const rows = places.map(({ topic, partition }, i) => [`${topic}-${partition}`, starts[i]!, ends[i]!])
+  if (grown >= 0)
+    throw new CommandError(`${topicPartitions[grown]!.topic} was written to during the export: stop its producers`)
+  const rows = topicPartitions.map(({ topic, partition }, i) => [`${topic}-${partition}`, starts[i]!, ends[i]!])
   await print(context, table(['PARTITION', 'START', 'END'], rows))
 }
 

@@ -24,19 +24,19 @@ export async function offsets(
     async (topic) => await resolvePartitions(client, [{ topic, partitions: null }], signal),
     { signal },
   )
-  const places = topics.results.flat()
-  const queries = places.map((place) => ({ ...place, at }))
+  const topicPartitions = topics.results.flat()
+  const queries = topicPartitions.map((topicPartition) => ({ ...topicPartition, at }))
   const { offsets, errors } = await offsetsWherePossible(client, queries, { signal })
   const found = new Map(offsets.map((result) => [partitionKey(result), result]))
-  const rows = places
-    .flatMap((place) => found.get(partitionKey(place)) ?? [])
+  const rows = topicPartitions
+    .flatMap((topicPartition) => found.get(partitionKey(topicPartition)) ?? [])
     .map(({ topic, partition, offset, timestampMs }) => {
       const time = timestampMs < 0 ? null : formatIsoTime(timestampMs)
       return { topic, partition, offset: offset < 0 ? null : offset, time }
     })
   const cells = rows.map(({ topic, partition, offset, time }) => [topic, partition, offset, time])
   const text = options.json === true ? json(rows) : table(['TOPIC', 'PARTITION', 'OFFSET', 'TIME'], cells)
-  if (places.length > 0) await print(context, text)
+  if (topicPartitions.length > 0) await print(context, text)
   throwFirst([...topics.errors, ...errors])
 }
 

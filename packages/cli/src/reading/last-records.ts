@@ -37,13 +37,13 @@ interface Window extends LastRecords {
  */
 export async function startsOfLast(
   client: Client,
-  places: readonly LastRecords[],
+  requests: readonly LastRecords[],
   { read, signal }: { readonly read: ReadBatches; readonly signal: AbortSignal },
 ): Promise<number[]> {
-  const queries = places.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
+  const queries = requests.map(({ topic, partition }) => ({ topic, partition, at: 'beginning' as const }))
   const beginnings = await listOffsets(client, queries, { signal })
-  const windows = places.map((place, index): Window => {
-    return { ...place, beginning: beginnings[index]!.offset, from: place.end, to: place.end, found: 0 }
+  const windows = requests.map((request, index): Window => {
+    return { ...request, beginning: beginnings[index]!.offset, from: request.end, to: request.end, found: 0 }
   })
   for (;;) {
     const open = windows.filter(({ found, count, from, beginning }) => found < count && from > beginning)
@@ -53,9 +53,9 @@ export async function startsOfLast(
       // Scan `count` offsets first, and double the scanned range on each further iteration.
       window.from = Math.max(window.beginning, window.to - Math.max(window.count, window.end - window.to))
     }
-    const byPlace = new Map(open.map((window) => [keyOf(window), window]))
+    const byPartition = new Map(open.map((window) => [keyOf(window), window]))
     for await (const batch of read(open.map(rangeOf))) {
-      const window = byPlace.get(keyOf(batch))!
+      const window = byPartition.get(keyOf(batch))!
       window.found += countIn(batch, window)
     }
   }

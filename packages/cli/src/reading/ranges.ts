@@ -44,31 +44,46 @@ export async function rangesOf(
     )
   if (from.kind === 'time' && until?.kind === 'time' && from.timeMs > until.timeMs)
     throw new UsageError('The --from time must not be later than the --until time')
-  const places = await resolvePartitions(client, selected, options.signal)
+  const topicPartitions = await resolvePartitions(client, selected, options.signal)
   const resolveOffsets = async (position: Position): Promise<number[]> =>
-    await offsetsAt(client, { places, position }, options)
+    await offsetsAt(client, { topicPartitions, position }, options)
   const starts = await resolveOffsets(from)
   if (until === null)
-    return places.map((place, index) => ({ ...place, from: starts[index]!, until: Number.POSITIVE_INFINITY }))
+    return topicPartitions.map((topicPartition, index) => ({
+      ...topicPartition,
+      from: starts[index]!,
+      until: Number.POSITIVE_INFINITY,
+    }))
   const stops = await resolveOffsets(until)
   if (from.kind === 'offset' && until.kind === 'end') rejectBeyondEnd(from.offset, stops)
-  return places.map((place, index) => ({ ...place, from: starts[index]!, until: stops[index]! }))
+  return topicPartitions.map((topicPartition, index) => ({
+    ...topicPartition,
+    from: starts[index]!,
+    until: stops[index]!,
+  }))
 }
 
 async function offsetsAt(
   client: Client,
-  { places, position }: { places: readonly { topic: string; partition: number }[]; position: Position },
+  {
+    topicPartitions,
+    position,
+  }: { topicPartitions: readonly { topic: string; partition: number }[]; position: Position },
   { isolation, read, signal }: LookUpOptions,
 ): Promise<number[]> {
-  if (position.kind === 'offset') return places.map(() => position.offset)
+  if (position.kind === 'offset') return topicPartitions.map(() => position.offset)
   const queryOffsets = async (at: 'beginning' | 'end' | { timestampMs: number }): Promise<number[]> => {
-    const queries = places.map((place) => ({ ...place, at }))
+    const queries = topicPartitions.map((topicPartition) => ({ ...topicPartition, at }))
     return (await listOffsets(client, queries, { isolation, signal })).map(({ offset }) => offset)
   }
   if (position.kind === 'beginning' || position.kind === 'end') return await queryOffsets(position.kind)
   const ends = await queryOffsets('end')
   if (position.kind === 'before-end') {
-    const wanted = places.map((place, index) => ({ ...place, count: position.count, end: ends[index]! }))
+    const wanted = topicPartitions.map((topicPartition, index) => ({
+      ...topicPartition,
+      count: position.count,
+      end: ends[index]!,
+    }))
     return await startsOfLast(client, wanted, { read, signal })
   }
   // If all records are older than the timestamp, the position is the end offset.

@@ -40,11 +40,11 @@ export async function readTimesOf(
   )
   const isRead = next.map((timeMs) => timeMs === null)
   const readAll = committed.filter((_, i) => isRead[i])
-  const places = readAll.map(({ topic, partition, offset }) => ({ topic, partition, count: 1, end: offset }))
-  const starts = await startsOfLast(client, places, { read, signal })
+  const requests = readAll.map(({ topic, partition, offset }) => ({ topic, partition, count: 1, end: offset }))
+  const starts = await startsOfLast(client, requests, { read, signal })
   const last = await firstTimes(
     read,
-    places.map(({ topic, partition, end }, i) => ({ topic, partition, from: starts[i]!, until: end })),
+    requests.map(({ topic, partition, end }, i) => ({ topic, partition, from: starts[i]!, until: end })),
   )
   return next.map((nextMs) => ({ nextMs, lastMs: nextMs === null ? last.shift()! : null }))
 }

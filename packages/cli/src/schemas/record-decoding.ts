@@ -2,7 +2,7 @@
 import { printable } from '@ottla/base'
 import { fetchSchema, schemaOf } from '@ottla/client/registry'
 import { decoderOf, envelopeDecoder, type SchemaDecoder } from '@ottla/insight/records'
-import { FormatError, readMark } from '@ottla/schemas'
+import { FormatError, splitSchemaId } from '@ottla/schemas'
 import type { CommandContext } from '../context.ts'
 import type { PrintableRecord } from '../format.ts'
 import { type RegistryAccess, type RegistryOptions, registryOf } from './registry-access.ts'
@@ -38,20 +38,20 @@ export class RecordDecoder {
   }
 
   async #json(record: PrintableRecord, part: 'key' | 'value'): Promise<Buffer | null> {
-    const mark = markOf(record, part)
-    if (mark === null) {
+    const framed = framingOf(record, part)
+    if (framed === null) {
       const json = record[part] && this.#envelopeJson(record[part])
       return json === null ? null : oneLine(json)
     }
     const subject = `${record.topic}-${part}`
-    const decoder = this.#decoders.get(keyOf(mark.schema, subject)) ?? (await this.#load(mark.schema, subject))
+    const decoder = this.#decoders.get(keyOf(framed.schema, subject)) ?? (await this.#load(framed.schema, subject))
     if (typeof decoder === 'string') return this.#undecoded(record, part, decoder)
-    const { head, body } = mark
+    const { head, body } = framed
     try {
       const json = decoder.read(body.take(body.left), head === body ? undefined : head.take(head.left))
       return oneLine(json)
     } catch (error) {
-      return this.#undecoded(record, part, `it does not match the schema ${mark.schema}: ${(error as Error).message}`)
+      return this.#undecoded(record, part, `it does not match the schema ${framed.schema}: ${(error as Error).message}`)
     }
   }
 
@@ -85,12 +85,12 @@ function keyOf(path: string, subject: string): string {
 }
 
 /** Returns the schema reference of the key or value, or null if it has no schema id. */
-function markOf(record: PrintableRecord, part: 'key' | 'value'): ReturnType<typeof readMark> | null {
+function framingOf(record: PrintableRecord, part: 'key' | 'value'): ReturnType<typeof splitSchemaId> | null {
   const bytes = record[part]
   // This check avoids the cost of an exception for each record that has no schema.
   if (bytes === null || (bytes[0]! > 1 && record.headers.length === 0)) return null
   try {
-    return readMark(bytes, { part, headers: record.headers })
+    return splitSchemaId(bytes, { part, headers: record.headers })
   } catch (error) {
     if (error instanceof FormatError) return null
     throw error

@@ -34,8 +34,8 @@ export class BrokersReader implements ClusterReader {
     this.#memory = new ClusterMemory(clock)
   }
 
-  async read(place: PageLocation, shown: Shown | 'all'): Promise<Reading> {
-    switch (place.page) {
+  async read(location: PageLocation, shown: Shown | 'all'): Promise<Reading> {
+    switch (location.page) {
       case 'overview': {
         const reading = this.#readGroups(shown).then(
           () => true,
@@ -49,15 +49,15 @@ export class BrokersReader implements ClusterReader {
         await this.#readGroups(shown)
         return { page: 'groups', groups: this.#sortedGroups() }
       case 'topic':
-        return await this.#topic(place.name, shown)
+        return await this.#topic(location.name, shown)
       case 'group': {
         const access = { client: this.#client, memory: this.#memory }
-        return { page: 'group', name: place.name, group: await describe(access, place.name) }
+        return { page: 'group', name: location.name, group: await describe(access, location.name) }
       }
       case 'record':
         throw new Error('A record page must use the data of its topic page')
       default:
-        return { page: place.page, ...(await this.#cluster(place.page === 'topics' ? shown : null)) }
+        return { page: location.page, ...(await this.#cluster(location.page === 'topics' ? shown : null)) }
     }
   }
 

@@ -29,7 +29,7 @@ function groupOf(name: string): GroupSummary {
 
 /** A fake cluster with the given topics and groups. It responds immediately unless it is unavailable. */
 class FakeCluster implements ClusterReader {
-  readonly requests: { readonly place: PageLocation; readonly shown: Shown | 'all' }[] = []
+  readonly requests: { readonly location: PageLocation; readonly shown: Shown | 'all' }[] = []
   topics: readonly string[]
   groups: readonly string[]
   outage: Error | null = null
@@ -40,30 +40,30 @@ class FakeCluster implements ClusterReader {
     this.groups = groups
   }
 
-  async read(place: PageLocation, shown: Shown | 'all'): Promise<Reading> {
-    this.requests.push({ place, shown })
+  async read(location: PageLocation, shown: Shown | 'all'): Promise<Reading> {
+    this.requests.push({ location, shown })
     if (this.outage !== null) throw this.outage
     const groups = this.groups.map(groupOf)
-    if (place.page === 'groups') return { page: place.page, groups }
-    if (place.page === 'topic') {
+    if (location.page === 'groups') return { page: location.page, groups }
+    if (location.page === 'topic') {
       const records = [recordOf(1, CODES), recordOf(0, 'hello')]
-      return { page: 'topic', name: place.name, stats: statsOf(place.name), partitions: [], records }
+      return { page: 'topic', name: location.name, stats: statsOf(location.name), partitions: [], records }
     }
-    if (place.page === 'group') {
+    if (location.page === 'group') {
       const offsets = [
         { topic: 'orders', partition: 0, committed: 1, end: 8, lag: 7, memberId: CODES, verdict: 'behind' as const },
       ]
       const memberList = [{ id: CODES, clientId: CODES, host: CODES, partitions: 1 }]
-      return { page: 'group', name: place.name, group: { ...groupOf(place.name), memberList, offsets } }
+      return { page: 'group', name: location.name, group: { ...groupOf(location.name), memberList, offsets } }
     }
-    assert.ok(place.page !== 'record')
+    assert.ok(location.page !== 'record')
     const disks = [{ path: '/data', freeBytes: 1, totalBytes: 10 }]
     const broker = { id: 1, address: `h${CODES}:1`, rack: CODES, leaders: 1, replicas: 1, logBytes: 1, problem: null }
     const texts = { message: `Broker 2 ${CODES}`, advice: 'Start it.', page: null } as const
     const problem = { severity: 'error', ...texts, code: 'brokers-missing', values: {} } as const
     const problems = Array.from({ length: this.problems }, () => problem)
     const cluster = { controllerId: 1, brokers: [{ ...broker, disks }], problems }
-    return { page: place.page, ...cluster, topics: this.topics.map(statsOf), groups }
+    return { page: location.page, ...cluster, topics: this.topics.map(statsOf), groups }
   }
 }
 
@@ -120,7 +120,7 @@ async function open(cluster: FakeCluster, size: TerminalSize = { columns: 80, ro
     timers: time,
     signal: interrupt.signal,
     cluster: 'prod',
-    place: { page: 'overview' },
+    location: { page: 'overview' },
   })
   await time.run(100)
   const press = async (...keys: string[]): Promise<void> => {
@@ -167,13 +167,13 @@ test('escapes terminal control sequences in user data on every page and at every
 
 test('the overview shows cluster problems, topics, groups and brokers in this order on an 80×24 screen', async () => {
   const { terminal } = await open(new FakeCluster(['orders'], ['billing']))
-  const places = ['PROBLEM: Broker 2', 'TOPIC', 'orders', 'GROUP', 'billing', 'BROKER'].map((text) =>
+  const locations = ['PROBLEM: Broker 2', 'TOPIC', 'orders', 'GROUP', 'billing', 'BROKER'].map((text) =>
     terminal.text.indexOf(text),
   )
-  assert.ok(!places.includes(-1), terminal.text)
+  assert.ok(!locations.includes(-1), terminal.text)
   assert.deepEqual(
-    places,
-    places.toSorted((a, b) => a - b),
+    locations,
+    locations.toSorted((a, b) => a - b),
   )
   assert.equal(terminal.lines.length, 24)
 })

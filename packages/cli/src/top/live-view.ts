@@ -16,7 +16,7 @@ export interface LiveViewOptions {
   readonly timers: Timers
   readonly signal: AbortSignal
   readonly cluster: string
-  readonly place: PageLocation
+  readonly location: PageLocation
 }
 
 const READ_EVERY_MS = 2_000
@@ -44,13 +44,13 @@ class LiveView {
   #terminal: Terminal | null = null
   #tick: Timer | null = null
   /** The most recent request. */
-  #lastRequest: { readonly place: PageLocation; readonly shown: Shown } | null = null
+  #lastRequest: { readonly location: PageLocation; readonly shown: Shown } | null = null
 
   constructor(options: LiveViewOptions) {
-    const { cluster, place } = options
+    const { cluster, location } = options
     this.#options = options
     const size = { columns: 80, rows: 24 }
-    this.#screen = new Screen({ cluster, size, place })
+    this.#screen = new Screen({ cluster, size, location })
   }
 
   async run(): Promise<void> {
@@ -86,8 +86,8 @@ class LiveView {
 
   /** Whether the screen shows a page or rows whose data has not been fetched yet. */
   #needsFetch(): boolean {
-    const { place, shown } = this.#screen
-    if (this.#lastRequest === null || !isSamePage(place, this.#lastRequest.place)) return true
+    const { location, shown } = this.#screen
+    if (this.#lastRequest === null || !isSamePage(location, this.#lastRequest.location)) return true
     const { topics, groups } = this.#lastRequest.shown
     return shown.topics.some((name) => !topics.includes(name)) || shown.groups.some((name) => !groups.includes(name))
   }
@@ -95,25 +95,25 @@ class LiveView {
   async #readAndPause(): Promise<void> {
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
-    const { place, isKnown, isPaused } = this.#screen
-    const wasHere = this.#lastRequest !== null && isSamePage(place, this.#lastRequest.place)
-    if (!isPaused || !isKnown) await this.#read(place)
-    if (!isSamePage(place, this.#screen.place)) return
+    const { location, isKnown, isPaused } = this.#screen
+    const wasHere = this.#lastRequest !== null && isSamePage(location, this.#lastRequest.location)
+    if (!isPaused || !isKnown) await this.#read(location)
+    if (!isSamePage(location, this.#screen.location)) return
     const tookMs = clock.monotonicMs() - startMs
     const isFirst = !wasHere || this.#needsFetch()
-    await this.#pause(place, Math.max(isFirst ? SECOND_READING_MS : READ_EVERY_MS, SHARE_OF_TIME * tookMs))
+    await this.#pause(location, Math.max(isFirst ? SECOND_READING_MS : READ_EVERY_MS, SHARE_OF_TIME * tookMs))
   }
 
   /** Fetches the data of the page. Returns early if the user navigates to another page. */
-  async #read(place: PageLocation): Promise<void> {
+  async #read(location: PageLocation): Promise<void> {
     const { reader, clock } = this.#options
     const leaving = new AbortController()
-    const left = this.#untilPageChanges(place, leaving.signal)
+    const left = this.#untilPageChanges(location, leaving.signal)
     const { shown } = this.#screen
-    this.#lastRequest = { place, shown }
+    this.#lastRequest = { location, shown }
     this.#screen.requestSent(clock.monotonicMs())
     try {
-      const reading = await Promise.race([reader.read(place, shown), left])
+      const reading = await Promise.race([reader.read(location, shown), left])
       if (reading !== null) this.#screen.take(reading)
     } catch (error) {
       this.#screen.fail(error)
@@ -123,15 +123,15 @@ class LiveView {
     this.#draw()
   }
 
-  async #untilPageChanges(place: PageLocation, signal: AbortSignal): Promise<null> {
-    while (!signal.aborted && !this.#ending.signal.aborted && isSamePage(place, this.#screen.place)) {
+  async #untilPageChanges(location: PageLocation, signal: AbortSignal): Promise<null> {
+    while (!signal.aborted && !this.#ending.signal.aborted && isSamePage(location, this.#screen.location)) {
       await this.#viewChanged.wait({ signal }).catch(() => {})
     }
     return null
   }
 
   /** Waits until the next poll. Returns early if the view changes. */
-  async #pause(place: PageLocation, ms: number): Promise<void> {
+  async #pause(location: PageLocation, ms: number): Promise<void> {
     const { timers } = this.#options
     if (this.#ending.signal.aborted) return
     const waiting = new AbortController()
@@ -146,7 +146,7 @@ class LiveView {
     )
     const isTurned = await Promise.race([turned, slept])
     waiting.abort()
-    if (isTurned && isSamePage(place, this.#screen.place))
+    if (isTurned && isSamePage(location, this.#screen.location))
       await pause(SCROLLED_MS, { timers, signal: this.#ending.signal })
   }
 

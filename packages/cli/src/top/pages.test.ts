@@ -63,8 +63,8 @@ test('formats a duration in a single unit', () => {
 
 test('marks a record of an aborted transaction in the list and on the detail page', () => {
   const content = { as: 'text', text: 'paid', bytes: 4, cut: false } as const
-  const place = { type: 'record', partition: 0, offset: 0, timestampMs: 0 } as const
-  const record = { ...place, key: content, value: content, headers: [], transaction: 'aborted' } as const
+  const location = { type: 'record', partition: 0, offset: 0, timestampMs: 0 } as const
+  const record = { ...location, key: content, value: content, headers: [], transaction: 'aborted' } as const
   const stats = { name: 'orders', partitions: 1, bytes: 1, bytesIn: 0, recordsIn: 0 }
   const topic = { page: 'topic', name: 'orders', stats: stats, partitions: [], records: [record] } as const
   const [row] = pageOf(topic, { nowMs: 0, rows: 24 }).sections[0]!.rows

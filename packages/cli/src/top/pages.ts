@@ -196,8 +196,8 @@ function brokerSection({ brokers, controllerId }: ClusterStats): Section {
       cells: () => {
         const fullest = disks.toSorted((a, b) => a.freeBytes / a.totalBytes - b.freeBytes / b.totalBytes)[0]
         const sizes = [textOrDash(logBytes, bytesText), textOrDash(fullest?.freeBytes ?? null, bytesText)]
-        const place = id === controllerId ? `${address} (controller)` : address
-        return [String(id), place, rack ?? UNKNOWN, countText(leaders), countText(replicas), ...sizes]
+        const addressText = id === controllerId ? `${address} (controller)` : address
+        return [String(id), addressText, rack ?? UNKNOWN, countText(leaders), countText(replicas), ...sizes]
       },
       opens: null,
     })),
@@ -255,12 +255,12 @@ function groupPage(group: Group): Page {
   const rows = group.offsets
     .toSorted((a, b) => (b.lag ?? 0) - (a.lag ?? 0))
     .map(({ topic, partition, committed, end, lag: own, memberId, verdict: its }): Row => {
-      const place = `${topic} ${partition}`
+      const partitionName = `${topic} ${partition}`
       const member = memberId === null ? UNKNOWN : (clients.get(memberId) ?? memberId)
       const offsets = [committed, end, own].map((offset) => textOrDash(offset, countText))
       return {
-        key: place,
-        name: `${place} ${member}`,
+        key: partitionName,
+        name: `${partitionName} ${member}`,
         cells: () => [topic, String(partition), ...offsets, healthSpan(its), member],
         opens: { page: 'topic', name: topic },
       }

@@ -70,5 +70,5 @@ export interface Shown {
 /** The interface between the cluster reader and the screen. Tests replace it. */
 export interface ClusterReader {
   /** Rejects if the cluster does not respond, or if the topic or group does not exist. */
-  read(place: PageLocation, shown: Shown | 'all'): Promise<Reading>
+  read(location: PageLocation, shown: Shown | 'all'): Promise<Reading>
 }

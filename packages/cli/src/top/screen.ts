@@ -19,7 +19,7 @@ export interface ClockReading {
 export type KeyAction = 'end' | 'suspend' | null
 
 interface Visit {
-  readonly place: PageLocation
+  readonly location: PageLocation
   choice: Choice
   filter: string
 }
@@ -66,20 +66,20 @@ export class Screen {
   #isHelp = false
 
   /** `cluster` is the name shown on the first line. */
-  constructor({ cluster, size, place }: { cluster: string; size: TerminalSize; place: PageLocation }) {
+  constructor({ cluster, size, location }: { cluster: string; size: TerminalSize; location: PageLocation }) {
     this.#cluster = cluster
     this.size = size
-    this.#visits = [visitOf(place)]
+    this.#visits = [visitOf(location)]
   }
 
   /** The page whose data must be fetched. A record page uses the data of its topic page. */
-  get place(): PageLocation {
-    const { place } = this.#visit
-    return place.page === 'record' ? { page: 'topic', name: place.topic } : place
+  get location(): PageLocation {
+    const { location } = this.#visit
+    return location.page === 'record' ? { page: 'topic', name: location.topic } : location
   }
 
   get isKnown(): boolean {
-    return this.#readings.has(pageKey(this.place))
+    return this.#readings.has(pageKey(this.location))
   }
 
   get shown(): Shown {
@@ -152,7 +152,7 @@ export class Screen {
       this.#visit.filter = ''
       this.#visit.choice = FIRST
     } else if (others.length > 0) this.#visits = [first, ...others.slice(0, -1)]
-    else if (first.place.page !== 'overview') this.#visits = [visitOf({ page: 'overview' })]
+    else if (first.location.page !== 'overview') this.#visits = [visitOf({ page: 'overview' })]
   }
 
   #move(key: string, now: ClockReading): void {
@@ -248,18 +248,19 @@ export class Screen {
   }
 
   #page(now: ClockReading): Page | null {
-    const { place } = this.#visit
-    if (place.page === 'record') return titled(`Record of ${place.topic}`, recordPage(place, this.size.columns))
-    const reading = this.#readings.get(pageKey(this.place))
+    const { location } = this.#visit
+    if (location.page === 'record')
+      return titled(`Record of ${location.topic}`, recordPage(location, this.size.columns))
+    const reading = this.#readings.get(pageKey(this.location))
     if (reading === undefined) return null
     const fresh = pageOf(reading, { nowMs: now.wallMs, rows: this.size.rows })
     const page = this.#unresponsiveMs(now) === null ? fresh : outdated(fresh)
-    return 'name' in place ? titled(`${place.page === 'topic' ? 'Topic' : 'Group'} ${place.name}`, page) : page
+    return 'name' in location ? titled(`${location.page === 'topic' ? 'Topic' : 'Group'} ${location.name}`, page) : page
   }
 
   /** The index of the tab to which the current page belongs. */
   get #list(): number {
-    const { page } = this.#visits[0].place
+    const { page } = this.#visits[0].location
     return page === 'group' ? 2 : page === 'topic' || page === 'record' ? 1 : LISTS.indexOf(page)
   }
 
@@ -268,8 +269,8 @@ export class Screen {
   }
 }
 
-function visitOf(place: PageLocation): Visit {
-  return { place, choice: FIRST, filter: '' }
+function visitOf(location: PageLocation): Visit {
+  return { location, choice: FIRST, filter: '' }
 }
 
 function titled(title: string, page: Page): Page {

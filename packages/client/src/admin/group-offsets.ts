@@ -150,12 +150,12 @@ export async function resetGroupOffsets(
 ): Promise<ResetOffset[]> {
   checkList('resetGroupOffsets', topics)
   const described = await describeTopics(client, topics, options)
-  const places = described.flatMap(({ name: topic, partitions, error }) => {
+  const topicPartitions = described.flatMap(({ name: topic, partitions, error }) => {
     if (error !== null) throw error
     return partitions.map(({ partition }) => ({ topic, partition }))
   })
-  const found = await startOffsets(client, places, { at: to, ...options })
-  const offsets = places.map((place, i) => ({ ...place, offset: found[i]! }))
+  const found = await startOffsets(client, topicPartitions, { at: to, ...options })
+  const offsets = topicPartitions.map((topicPartition, i) => ({ ...topicPartition, offset: found[i]! }))
   const outcomes = await alterGroupOffsets(client, groupId, { offsets, ...options })
   const errors = new Map(outcomes.map((row) => [partitionKey(row), row.error]))
   return offsets.map((row) => ({ ...row, error: errors.get(partitionKey(row)) ?? null }))

@@ -169,12 +169,12 @@ export async function describeProducers(
   checkList('describeProducers', partitions)
   await client.metadata.refresh(abortOf(options))
   const leaders = await Promise.all(
-    partitions.map(async (place) => options.nodeId ?? (await leaderOf(client, place, options))),
+    partitions.map(async (topicPartition) => options.nodeId ?? (await leaderOf(client, topicPartition, options))),
   )
   const groups = Map.groupBy(partitions.keys(), (at) => leaders[at]!)
   const found = await Promise.all(
-    Array.from(groups, async ([nodeId, places]) => {
-      const requested = places.map((at) => partitions[at]!)
+    Array.from(groups, async ([nodeId, indexes]) => {
+      const requested = indexes.map((at) => partitions[at]!)
       return nodeId < 0
         ? requested.map(withoutLeader)
         : await producersAt(client, { nodeId, partitions: requested }, options)

@@ -16,8 +16,8 @@ function batch(partition = 0, offset = 0, valueBytes = 5): FetchedBatch {
   builder.append({ timestampMs: offset, key: null, value: Buffer.alloc(valueBytes) })
   const bytes = Buffer.from(builder.build())
   assignOffset(bytes, 0, offset, 0)
-  const place = { topic: 't', topicId: ZERO_UUID, partition, highWatermark: 9, position: POSITIONS[partition]! }
-  return new FetchedBatch({ ...place, bytes, fromOffset: offset, untilOffset: 9000 })
+  const range = { topic: 't', topicId: ZERO_UUID, partition, highWatermark: 9, position: POSITIONS[partition]! }
+  return new FetchedBatch({ ...range, bytes, fromOffset: offset, untilOffset: 9000 })
 }
 
 function push(buffer: FetchBuffer, batches: readonly FetchedBatch[]): void {

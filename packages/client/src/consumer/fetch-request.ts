@@ -86,8 +86,8 @@ export async function fetchFrom(
       throw error
     })
     if (response.errorCode === 0) {
-      const learn = (place: PartitionRef, hint: Omit<LeaderHint, 'by'>): boolean =>
-        client.metadata.learnLeader(place, { ...hint, by: brokerId })
+      const learn = (topicPartition: PartitionRef, hint: Omit<LeaderHint, 'by'>): boolean =>
+        client.metadata.learnLeader(topicPartition, { ...hint, by: brokerId })
       const parts = matched(requested, response, learn)
       session.onResponse(response.sessionId, parts.length)
       if (!request.isFull) confirmUnnamed(requested, parts)
@@ -181,7 +181,7 @@ function confirmUnnamed(requested: readonly RequestedPartition[], parts: readonl
 function matched(
   requested: readonly RequestedPartition[],
   response: ResponseOf<typeof Fetch>,
-  learnLeader: (place: PartitionRef, hint: Omit<LeaderHint, 'by'>) => boolean,
+  learnLeader: (topicPartition: PartitionRef, hint: Omit<LeaderHint, 'by'>) => boolean,
 ): FetchedPartition[] {
   const open = new Map<string, RequestedPartition>()
   for (const one of requested) {
@@ -195,9 +195,9 @@ function matched(
       const { position, moves, topicId, leaderEpoch } = one
       // Record the topic id only after a successful fetch, because the metadata may still contain the id of a deleted topic.
       if (row.errorCode === 0) position.topicId = topicId
-      const place = { topic: position.topic, topicId, partition: row.partitionIndex }
+      const topicPartition = { topic: position.topic, topicId, partition: row.partitionIndex }
       const hint = { leader: row.currentLeader, endpoints: response.nodeEndpoints }
-      return [{ position, moves, response: row, leaderEpoch, namesLeader: learnLeader(place, hint) }]
+      return [{ position, moves, response: row, leaderEpoch, namesLeader: learnLeader(topicPartition, hint) }]
     }),
   )
 }

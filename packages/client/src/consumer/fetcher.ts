@@ -90,8 +90,8 @@ export class Fetcher {
   /** Starts fetching the partitions. Each partition may have only one fetch position at a time. */
   add(positions: readonly PartitionPosition[]): void {
     this.#positions = [...this.#positions, ...positions]
-    const places = new Set(this.#positions.map(({ topic, partition }) => `${topic} ${partition}`))
-    assert(places.size === this.#positions.length, 'A partition must not have two fetch positions')
+    const keys = new Set(this.#positions.map(({ topic, partition }) => `${topic} ${partition}`))
+    assert(keys.size === this.#positions.length, 'A partition must not have two fetch positions')
     if (this.#changes.hasWaiters) this.#fetch()
   }
 

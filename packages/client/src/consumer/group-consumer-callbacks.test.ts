@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, nextFixture, places } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, partitionsOf } from '../testing/group-fixture.ts'
 import type { GroupPartition } from './group/membership.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -27,7 +27,7 @@ test('classic: rebalance callbacks report each partition only once if the member
   const it = await classicFixture()
   const consumer: GroupConsumer = await it.join(leavingIn('onRevoked', it.events, () => consumer))
   it.happened()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(4000)
   const callbacks = it.happened().filter((event) => event.startsWith('on'))
@@ -84,7 +84,7 @@ test('leave() waits for a running rebalance callback, unless that callback is th
     },
   })
   it.happened()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(4000)
   const leaving = consumer.leave().then(() => it.events.push('left'))

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -14,7 +14,7 @@ const STOP = new Error('enough')
 /** Creates a member that is assigned only partition 0, which has six records in two batches. */
 async function member(options: Partial<GroupConsumerOptions> = {}, fixture: () => Promise<Fixture> = classicFixture) {
   const it = await fixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join({ autoCommit: { everyMs: 1000 }, ...options })
   it.happened()
   return { ...it, consumer }
@@ -148,7 +148,7 @@ for (const isFailing of [true, false]) {
   const outcome = isFailing ? 'fails, and commits only the earlier records' : 'returns, and commits its record'
   test(`forEach: a revocation waits until the handler ${outcome}`, async () => {
     const it = await nextFixture()
-    it.script.assigned = places(0, 1)
+    it.script.assigned = partitionsOf(0, 1)
     const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
     it.happened()
     const work = deferred<void>()

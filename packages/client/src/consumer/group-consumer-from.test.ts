@@ -5,7 +5,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { metadataResponse, settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 
 type Fixture = Awaited<ReturnType<typeof classicFixture>>
 
@@ -120,7 +120,7 @@ for (const [name, open] of [
       reading.catch(() => {})
       await it.time.run(1000)
       if (way === 'revokes the partition') {
-        it.script.assigned = places()
+        it.script.assigned = partitionsOf()
         it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
         it.script.next = ({ memberEpoch }) => ({ memberEpoch, assignment: { topicPartitions: [] } })
         await it.time.run(5000)
@@ -134,7 +134,7 @@ for (const [name, open] of [
     const it = await open()
     const metadata = (partitions: number) => metadataResponse({ names: ['t'], partitions })
     it.broker.on(Metadata, () => metadata(2))
-    it.script.assigned = places(0, 1, 2)
+    it.script.assigned = partitionsOf(0, 1, 2)
     const consumer = await it.join({ from: 'end' })
     const records = consumer.records()
     const next = records.next()
@@ -180,7 +180,7 @@ for (const [name, open] of [
     const next = records.next()
     // Simulate a delay before the coordinator revokes the partitions that no longer exist.
     await it.time.run(2000)
-    it.script.assigned = places(0)
+    it.script.assigned = partitionsOf(0)
     const { value } = await settled(it.time, next, 10_000)
     assert.deepEqual([value?.partition, value?.offset], [0, 0])
     await settled(it.time, consumer.leave(), 1000)

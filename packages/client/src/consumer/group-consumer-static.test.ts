@@ -27,7 +27,8 @@ async function staticFixture() {
   return it
 }
 
-const placesOf = ({ assignment }: GroupConsumer) => assignment.map(({ partition, offset }) => `${partition}@${offset}`)
+const assignedTo = ({ assignment }: GroupConsumer) =>
+  assignment.map(({ partition, offset }) => `${partition}@${offset}`)
 
 test('classic: a static member does not leave the group, and resumes its partitions when it rejoins', async () => {
   const it = await staticFixture()
@@ -40,7 +41,7 @@ test('classic: a static member does not leave the group, and resumes its partiti
   const second = await it.join(STATIC)
   assert.deepEqual(it.happened(), ['join new as i', 'sync 0', 'assigned 0,1,2'])
   assert.equal(second.memberId, 'i-2')
-  assert.deepEqual(placesOf(second), ['0@2', '1@0', '2@0'])
+  assert.deepEqual(assignedTo(second), ['0@2', '1@0', '2@0'])
   await it.time.run(10_000)
   await settled(it.time, second.leave(), 1000)
   const names = ['JoinGroup', 'SyncGroup', 'Heartbeat', 'OffsetCommit']
@@ -73,7 +74,7 @@ test('consumer protocol: a static member leaves temporarily, and rejoins with an
   assert.deepEqual(it.happened(), ['commit 0@2 1@0 2@0 as 1', 'revoked 0,1,2', 'beat -2'])
   const second = await it.join(STATIC)
   assert.deepEqual(it.happened(), ['beat 0 with [] full', 'assigned 0,1,2', 'beat 2 with [0,1,2]'])
-  assert.deepEqual(placesOf(second), ['0@2', '1@0', '2@0'])
+  assert.deepEqual(assignedTo(second), ['0@2', '1@0', '2@0'])
   assert.notEqual(second.memberId, first.memberId)
   await settled(it.time, second.leave(), 1000)
   for (const { name, value } of it.broker.requests) {
@@ -104,7 +105,7 @@ test('consumer protocol: a static member reclaims its instance id after its join
   it.state.loses = true
   const consumer = await it.join(STATIC)
   await it.time.run(2000)
-  assert.deepEqual(placesOf(consumer), ['0@0', '1@0', '2@0'])
+  assert.deepEqual(assignedTo(consumer), ['0@0', '1@0', '2@0'])
   assert.equal(it.state.holder?.memberId, consumer.memberId)
   await settled(it.time, consumer.leave(), 1000)
 })
@@ -116,7 +117,7 @@ test('consumer protocol: a static member reclaims its instance id after it was f
   it.state.fences = true
   await it.time.run(5000)
   assert.equal(it.happened()[0], 'lost 0,1,2')
-  assert.deepEqual(placesOf(consumer), ['0@0', '1@0', '2@0'])
+  assert.deepEqual(assignedTo(consumer), ['0@0', '1@0', '2@0'])
   await settled(it.time, consumer.leave(), 1000)
 })
 

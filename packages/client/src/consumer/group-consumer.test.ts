@@ -9,7 +9,7 @@ import { LeaveGroup } from '@ottla/protocol/apis/13-leave-group.ts'
 import { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 import { encodeAssignment } from './group/consumer-protocol.ts'
 
 test('classic: a member joins, becomes group leader, resumes from the committed offset, and leaves', async () => {
@@ -69,7 +69,7 @@ test('classic, cooperative: a member commits and revokes only the removed partit
   const it = await classicFixture()
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(4000)
   assert.deepEqual(it.happened(), [
@@ -117,7 +117,7 @@ test('classic: the consumer rediscovers a moved coordinator, and fails with a de
 
 test('consumer protocol: a member revokes partitions and acknowledges the assignment before reading new partitions', async () => {
   const it = await nextFixture()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   assert.deepEqual(it.happened(), ['beat 0 with [] full', 'assigned 0,1', 'beat 1 with [0,1]'])
   const records = consumer.records()
@@ -193,7 +193,7 @@ test('a commit waits for a rebalance to end, and is rejected if the member was r
 
 test("delays revocation while a commit is retried, so that the commit cannot overwrite the next owner's offsets", async () => {
   const it = await nextFixture()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const consumer = await it.join({ autoCommit: false })
   it.happened()
   it.script.commit = () => 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -212,7 +212,7 @@ test("delays revocation while a commit is retried, so that the commit cannot ove
 
 test('delays revocation while a manual commit is queued behind an auto-commit', async () => {
   const it = await nextFixture()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   const responses: ErrorName[] = ['COORDINATOR_LOAD_IN_PROGRESS', 'NONE']
   it.script.commit = () => responses.shift() ?? 'COORDINATOR_LOAD_IN_PROGRESS'
@@ -281,7 +281,7 @@ test('exceeding the processing timeout makes the member leave the group and repo
 
 test('a reader that stops mid-batch skips no records when it resumes', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   const first = consumer.records()
   const seen = [await take(it, first), await take(it, first)]
@@ -305,7 +305,7 @@ test('a partition that is lost during onAssigned is not consumed', async () => {
   const prepared = deferred<void>()
   let calls = 0
   const consumer = await it.join({ onAssigned: async () => await (calls++ === 0 ? prepared.promise : undefined) })
-  it.script.assigned = places(1)
+  it.script.assigned = partitionsOf(1)
   it.script.heartbeat = 'UNKNOWN_MEMBER_ID'
   await it.time.run(5000)
   prepared.resolve()
@@ -321,7 +321,7 @@ test('a partition that is lost during onAssigned is not consumed', async () => {
 
 test('aborting a pending read does not make the consumer leave the group', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   const first = consumer.records()
   for (let count = 0; count < END; count++) await take(it, first)
@@ -338,7 +338,7 @@ test('aborting a pending read does not make the consumer leave the group', async
 
 test('aborting records() stops before the next record, and the next read returns the remaining records', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   const timeout = new AbortController()
   const first = consumer.records({ signal: timeout.signal })
@@ -387,7 +387,7 @@ test('classic: a member whose connection dies during SyncGroup retries on a new 
   const it = await classicFixture()
   let requestCount = 0
   it.broker.on(SyncGroup, () => {
-    return ++requestCount === 1 ? null : { errorCode: 0, assignment: encodeAssignment(places(0, 1, 2)) }
+    return ++requestCount === 1 ? null : { errorCode: 0, assignment: encodeAssignment(partitionsOf(0, 1, 2)) }
   })
   const consumer = await it.join()
   await it.time.run(45_000)

@@ -7,7 +7,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 import type { HandlerContext } from './group/handler-call.ts'
 
@@ -49,7 +49,7 @@ for (const autoCommit of [false, { everyMs: 1e6 }] as const) {
   for (const setAt of [-1, 0, 1]) {
     test(`autoCommit ${autoCommit !== false}: a commit from a timer set at offset ${setAt} excludes the record being processed`, async () => {
       const it = await classicFixture()
-      it.script.assigned = places(0)
+      it.script.assigned = partitionsOf(0)
       const consumer = await it.join({ autoCommit })
       const commitLater = (): void => void it.time.sleep(100).then(async () => await consumer.commit())
       if (setAt < 0) commitLater()
@@ -170,7 +170,7 @@ async function longRun() {
     const row = { partitionIndex: 0, errorCode: 0, highWatermark: 10_010, abortedTransactions: null, records }
     return { responses: [{ topicId: topics[0]!.topicId, partitions: [row] }] }
   })
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join({ autoCommit: { everyMs: 1e6 } })
   it.happened()
   return { it, consumer }
@@ -200,7 +200,7 @@ test('a commit includes the current record if called by its handler, but not by 
 
 test("with concurrency by key, calling leave() in a handler waits for the partition's other handlers and commits their records", async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   const reading = consumer.forEach(
     async ({ offset }) => {

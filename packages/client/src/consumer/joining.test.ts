@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { END, nextFixture, places, take } from '../testing/group-fixture.ts'
+import { END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 
 /** Creates a member that has joined, and has no partitions until `assign` is called. */
 async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; topics?: string[] }) {
@@ -17,7 +17,7 @@ async function unassigned({ endOffset, topics = ['t'] }: { endOffset: number; to
     }
     return { topics: topics.map(({ name, partitions }) => ({ name, partitions: partitions.map(rowOf) })) }
   })
-  it.script.assigned = places()
+  it.script.assigned = partitionsOf()
   const consumer = await it.join({ topics, from: 'end', autoCommit: false })
   const assign = (...partitions: number[]): void => {
     it.script.next = () => ({ assignment: { topicPartitions: [{ topicId: TOPIC_ID, partitions }] } })
@@ -99,7 +99,7 @@ test('a subscribe that is retried after a failure starts at the end of the new t
     it.broker.hangUp()
     return null
   })
-  it.script.assigned = places()
+  it.script.assigned = partitionsOf()
   const consumer = await it.join({ topics: [], from: 'end' })
   isReachable = false
   await assert.rejects(settled(it.time, consumer.subscribe(['t']), 40_000), { name: /Unreachable|Closed/ })

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, places } from '../testing/group-fixture.ts'
+import { classicFixture, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
 const CALLERS = ['the body', 'the code that started the loop', 'a timer of the previous iteration'] as const
@@ -18,7 +18,7 @@ for (const loop of ['records', 'batches'] as const) {
         // A connection discovers the broker's API versions when it opens.
         it.broker.hangUp()
         await time.run(1000)
-        it.script.assigned = places(0, 1)
+        it.script.assigned = partitionsOf(0, 1)
         const producer = new Producer(it.client, { transactionalId: 'copy' })
         const collected: string[] = []
         const onRevoked = (): Promise<void> =>

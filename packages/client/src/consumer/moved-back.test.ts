@@ -6,7 +6,7 @@ import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { fakeCluster, metadataResponse, settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, partitionsOf } from '../testing/group-fixture.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
@@ -23,7 +23,7 @@ function records(offset: number, count: number): Buffer {
 /** Serves one batch with the offsets 0 to 5. A fetch beyond the end is rejected. */
 async function truncatedFixture() {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   it.committed.set(0, 99)
   const log = records(0, END)
   it.broker.on(Fetch, async ({ topics, maxWaitMs }) => {

@@ -158,9 +158,13 @@ test('does not fetch from a broker that lost leadership while the reader was con
   w.network.cut('client', 'broker')
   const next = w.read(undefined).next(500)
   await w.time.settle()
-  const place = { topic: 't', partition: 0, topicId: TOPIC_ID }
+  const topicPartition = { topic: 't', partition: 0, topicId: TOPIC_ID }
   assert.ok(
-    w.client.metadata.learnLeader(place, { leader: { leaderId: NEAR, leaderEpoch: 1 }, endpoints: [], by: LEADER }),
+    w.client.metadata.learnLeader(topicPartition, {
+      leader: { leaderId: NEAR, leaderEpoch: 1 },
+      endpoints: [],
+      by: LEADER,
+    }),
   )
   w.network.heal('client', 'broker')
   assert.equal(await next, 0)

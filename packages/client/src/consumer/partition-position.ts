@@ -93,12 +93,12 @@ export class PartitionPosition {
   /** Whether the partition was removed. If so, responses that arrive later are dropped. */
   isRemoved = false
 
-  constructor(place: { topic: string; partition: number; offset: number; untilOffset: number }) {
-    assert(place.offset >= 0, 'A position must start at a non-negative offset')
-    this.topic = place.topic
-    this.partition = place.partition
-    this.offset = place.offset
-    this.untilOffset = place.untilOffset
+  constructor(start: { topic: string; partition: number; offset: number; untilOffset: number }) {
+    assert(start.offset >= 0, 'A position must start at a non-negative offset')
+    this.topic = start.topic
+    this.partition = start.partition
+    this.offset = start.offset
+    this.untilOffset = start.untilOffset
   }
 
   get isFinished(): boolean {
@@ -198,8 +198,8 @@ export class PartitionPosition {
     if (lastOffset < this.offset) return
     const { topic, topicId, partition, offset: fromOffset, untilOffset, highWatermark } = this
     if (aborted.shows(kind)) {
-      const place = { topic, topicId, partition, fromOffset, untilOffset, highWatermark }
-      batches.push(new FetchedBatch({ ...place, bytes, isAborted: kind === 'aborted', position: this }))
+      const range = { topic, topicId, partition, fromOffset, untilOffset, highWatermark }
+      batches.push(new FetchedBatch({ ...range, bytes, isAborted: kind === 'aborted', position: this }))
     }
     this.lastEpoch = batchLeaderEpoch(bytes, 0)
     this.offset = lastOffset + 1

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { deferred } from '@ottla/base'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, partitionsOf, take } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumer } from './group-consumer.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
@@ -28,13 +28,13 @@ test('a paused partition delivers nothing until it is resumed, not even prefetch
   const it = await member()
   const reading = it.consumer.forEach((record) => {
     it.note(record)
-    if (record.partition === 0 && record.offset === 1) it.consumer.pause(places(0))
+    if (record.partition === 0 && record.offset === 1) it.consumer.pause(partitionsOf(0))
   })
   await it.time.run(2000)
   assert.deepEqual(it.seen, [[0, 1], ALL, ALL])
-  assert.deepEqual(it.consumer.paused, places(0))
+  assert.deepEqual(it.consumer.paused, partitionsOf(0))
   assert.equal(it.committed.get(0), 2)
-  it.consumer.resume(places(0))
+  it.consumer.resume(partitionsOf(0))
   await it.time.run(1000)
   assert.deepEqual(it.seen[0], ALL)
   await it.end(reading)
@@ -57,7 +57,7 @@ test('pause and resume without arguments apply to all partitions, including thos
 
 test('a paused partition that is revoked and reassigned is no longer paused', async () => {
   const it = await member({ assignors: ['range'] })
-  it.consumer.pause(places(0, 1))
+  it.consumer.pause(partitionsOf(0, 1))
   const reading = it.consumer.forEach(it.note)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(5000)
@@ -67,7 +67,7 @@ test('a paused partition that is revoked and reassigned is no longer paused', as
 })
 
 test('the processing timeout is suspended only while all partitions are paused', async () => {
-  for (const paused of [undefined, places(0)]) {
+  for (const paused of [undefined, partitionsOf(0)]) {
     const it = await member({ processingTimeoutMs: 8000 })
     const database = deferred<void>()
     const reading = it.consumer.forEach(async (record) => {
@@ -92,7 +92,7 @@ test('batches of paused partitions are evicted from a full buffer, and are fetch
   const it = await member({ bufferBytesMax: 1 })
   const records = it.consumer.records()
   assert.equal(await take(it, records), '0:0')
-  it.consumer.pause(places(0, 1))
+  it.consumer.pause(partitionsOf(0, 1))
   const seen = []
   for (let count = 0; count < END; count++) seen.push(await take(it, records))
   assert.deepEqual(seen, ['2:0', '2:1', '2:2', '2:3', '2:4', '2:5'])
@@ -124,7 +124,7 @@ for (const [to, next] of [
     let count = 0
     const reading = it.consumer.forEach(async (record) => {
       it.note(record)
-      if (record.partition === 0 && record.offset === 1 && ++count === 1) await it.consumer.seek(to, places(0))
+      if (record.partition === 0 && record.offset === 1 && ++count === 1) await it.consumer.seek(to, partitionsOf(0))
     })
     await it.time.run(3000)
     assert.deepEqual(it.seen, [[0, 1, ...ALL.slice(next)], ALL, ALL])
@@ -143,7 +143,7 @@ test('seeking back replays committed records, including from forEachBatch and fr
   await it.time.run(3000)
   assert.deepEqual(seen, ['0:0', '0:3', '1:3', '2:3'])
   seen.length = 0
-  await settled(it.time, it.consumer.seek(0, places(1)), 100)
+  await settled(it.time, it.consumer.seek(0, partitionsOf(1)), 100)
   await it.time.run(3000)
   assert.deepEqual(seen[0], '1:0')
   assert.equal(it.committed.get(1), END)
@@ -163,10 +163,13 @@ test('onAssigned can choose the start position', async () => {
 
 test('seek rejects an unassigned partition and an invalid offset', async () => {
   const it = await member()
-  assert.throws(() => it.consumer.pause(places(7)), /Cannot pause "t-7": the partition is not assigned to this member/)
-  await assert.rejects(it.consumer.seek(0, places(7)), /Cannot seek in "t-7"/)
+  assert.throws(
+    () => it.consumer.pause(partitionsOf(7)),
+    /Cannot pause "t-7": the partition is not assigned to this member/,
+  )
+  await assert.rejects(it.consumer.seek(0, partitionsOf(7)), /Cannot seek in "t-7"/)
   for (const offset of [-1, 1.5, Number.NaN]) await assert.rejects(it.consumer.seek(offset), RangeError)
-  it.consumer.resume(places(7))
+  it.consumer.resume(partitionsOf(7))
   await settled(it.time, it.consumer.leave(), 1000)
 })
 

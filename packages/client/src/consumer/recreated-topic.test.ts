@@ -9,7 +9,7 @@ import { OffsetCommit } from '@ottla/protocol/apis/08-offset-commit.ts'
 import { OffsetFetch } from '@ottla/protocol/apis/09-offset-fetch.ts'
 import { assignOffset, BatchBuilder } from '@ottla/protocol/records'
 import { FakeBroker, fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { classicFixture, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 import { Fetcher } from './fetcher.ts'
 import { PartitionPosition } from './partition-position.ts'
 
@@ -110,7 +110,7 @@ test('a new reader starts at its offset, even if the client has cached a deleted
 
 test('an offset of a deleted topic is not committed for the recreated topic', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   // The coordinator sees the new topic before the consumer does.
   const stored: number[] = []
   it.broker.on(OffsetCommit, ({ topics }) => {
@@ -157,7 +157,7 @@ test('ignores an offset committed for a deleted topic of the same name', async (
     if (isKnown && rows.every(({ records }) => records === null)) await it.time.sleep(maxWaitMs)
     return { responses: [{ topicId, partitions: rows }] }
   })
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   const records = consumer.records()
   const { value } = await settled(it.time, records.next(), 10 * REFRESH_MS)
@@ -168,7 +168,7 @@ test('ignores an offset committed for a deleted topic of the same name', async (
 
 test('offsets are committed with their topic id even if another offset in the same commit has no topic id', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const sent: string[] = []
   it.broker.on(OffsetCommit, ({ topics }) => {
     const { name, topicId, partitions } = topics[0]!

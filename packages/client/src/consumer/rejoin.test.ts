@@ -6,7 +6,7 @@ import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { metadataResponse, settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places, take } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf, take } from '../testing/group-fixture.ts'
 import { decodeSubscription } from './group/consumer-protocol.ts'
 import { GroupConsumer } from './group-consumer.ts'
 
@@ -25,7 +25,7 @@ for (const [name, open] of [
 ] as const) {
   test(`${name}: after a processing timeout, the next forEach rejoins the group and redelivers the interrupted record`, async () => {
     const it = await open()
-    it.script.assigned = places(0)
+    it.script.assigned = partitionsOf(0)
     const consumer = await it.join({ processingTimeoutMs: 8000 })
     const { memberId } = consumer
     await slowOnce(it as Fixture, consumer)
@@ -45,7 +45,7 @@ for (const [name, open] of [
 
 test('a fatal member error is reported once, and the next forEach rejoins the group', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join()
   it.script.heartbeat = 'GROUP_AUTHORIZATION_FAILED'
   await it.time.run(10_000)
@@ -75,7 +75,7 @@ test('a static member does not rejoin after another member takes over its instan
 
 test('an application can resume consuming after exceeding the processing timeout, even in a manual loop', async () => {
   const it = await classicFixture()
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const consumer = await it.join({ processingTimeoutMs: 8000 })
   await it.time.run(20_000)
   assert.deepEqual(it.happened().slice(-2), ['lost 0', 'leave m'])

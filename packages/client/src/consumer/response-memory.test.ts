@@ -20,8 +20,8 @@ function batchAt(offset: number): Buffer {
 }
 
 function fetched(response: Buffer, at: number, end: number): FetchedBatch {
-  const place = { topic: 't', topicId: ZERO_UUID, partition: 0, highWatermark: 9, fromOffset: 0, untilOffset: 9 }
-  return new FetchedBatch({ ...place, bytes: response.subarray(at, end) })
+  const range = { topic: 't', topicId: ZERO_UUID, partition: 0, highWatermark: 9, fromOffset: 0, untilOffset: 9 }
+  return new FetchedBatch({ ...range, bytes: response.subarray(at, end) })
 }
 
 test('reuses a response buffer after its batches are consumed, unless a whole batch was exposed to the application', () => {

@@ -316,11 +316,11 @@ export class ShareConsumer {
       metadata.leader(topic, partition)?.leaderId ?? -1
     // Nothing is fetched before the first assignment, because the group has no share-partition state until then.
     const topics = this.#assigned.length === 0 ? [] : [...new Set(this.#options.topics)]
-    const places = topics.flatMap((topic) => {
+    const topicPartitions = topics.flatMap((topic) => {
       const { topicId = '', partitions = [] } = metadata.topic(topic) ?? {}
       return partitions.map((_, partition) => ({ topicId, topic, partition }))
     })
-    this.#partitions = Map.groupBy(places, leaderOf)
+    this.#partitions = Map.groupBy(topicPartitions, leaderOf)
     const isKnown = (one: SharedPartition): boolean => leaderOf(one) >= 0
     if (this.#partitions.delete(-1) || !this.#assigned.every(isKnown)) this.#refresh()
     for (const nodeId of this.#partitions.keys()) if (!this.#sessions.has(nodeId)) this.#begin(nodeId)
@@ -364,7 +364,7 @@ export class ShareConsumer {
   }
 
   #reportFailed(failed: readonly HeldRecord[], error: Error): void {
-    const records = failed.map(({ place: { topic, partition }, offset }) => ({ topic, partition, offset }))
+    const records = failed.map(({ topicPartition: { topic, partition }, offset }) => ({ topic, partition, offset }))
     this.#client.events.emit({ type: 'commit-failed', group: this.#options.group, error, records })
   }
 

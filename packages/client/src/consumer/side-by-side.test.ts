@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Deferred, deferred } from '@ottla/base'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, nextFixture, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, nextFixture, partitionsOf } from '../testing/group-fixture.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
 import type { GroupConsumerOptions } from './group-consumer-options.ts'
 
@@ -258,7 +258,7 @@ test('a rebalance revokes each partition only after its running handler has fini
   const gate = it.keepAt('2:3')
   const reading = it.consumer.forEach(it.handle, { concurrency: 3 })
   await it.time.run(100)
-  it.script.assigned = places(2)
+  it.script.assigned = partitionsOf(2)
   it.script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await it.time.run(5000)
   gate.resolve()

@@ -17,8 +17,8 @@ function batchOf(valueBytes: readonly number[], codec: 'none' | 'lz4', offset = 
   const response = Buffer.concat([Buffer.alloc(100), builder.build(), Buffer.alloc(2_000_000)])
   const bytes = response.subarray(100)
   assignOffset(bytes, 0, offset, 0)
-  const place = { topic: 't', topicId: ZERO_UUID, partition: 0, highWatermark: 9 }
-  return new FetchedBatch({ ...place, bytes, fromOffset: offset + 1, untilOffset: offset + valueBytes.length - 1 })
+  const range = { topic: 't', topicId: ZERO_UUID, partition: 0, highWatermark: 9 }
+  return new FetchedBatch({ ...range, bytes, fromOffset: offset + 1, untilOffset: offset + valueBytes.length - 1 })
 }
 
 function singly(batch: FetchedBatch): ConsumerRecord[] {

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { nextTurn } from '@ottla/base/time'
 import { Producer } from '../producer/producer.ts'
 import { settled } from '../testing/fake-broker.ts'
-import { classicFixture, END, places } from '../testing/group-fixture.ts'
+import { classicFixture, END, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import type { HandlerContext } from './group/handler-call.ts'
@@ -18,7 +18,7 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), o
   // A connection discovers the broker's API versions when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
-  it.script.assigned = places(0, 1)
+  it.script.assigned = partitionsOf(0, 1)
   const producer = new Producer(it.client, { transactionalId: 'copy' })
   const collected: string[] = []
   const flush = async (): Promise<void> =>
@@ -38,7 +38,7 @@ async function collecting(onRevoked = (flush: () => Promise<void>) => flush(), o
 for (const isBusy of [false, true]) {
   test(`onRevoked commits the buffered records while the handler of another partition is ${isBusy ? 'running' : 'idle'}`, async () => {
     const { time, script, consumer, collected, id } = await collecting()
-    consumer.pause(places(1))
+    consumer.pause(partitionsOf(1))
     const reading = consumer.forEach(async ({ partition, offset }) => {
       if (isBusy && partition === 1 && offset === 2) await time.sleep(10_000)
       collected.push(`${partition}:${offset}`)
@@ -46,7 +46,7 @@ for (const isBusy of [false, true]) {
     await time.run(1000)
     consumer.resume()
     await time.run(1000)
-    script.assigned = places(1)
+    script.assigned = partitionsOf(1)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(5000)
     assert.deepEqual(Object.fromEntries(id.offsets), { 'g 0': END, 'g 1': isBusy ? 2 : END })
@@ -64,7 +64,7 @@ test('sendOffsets rejects a revoked partition outside onRevoked, and after the t
   })
   const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
   await time.run(1000)
-  script.assigned = places(1)
+  script.assigned = partitionsOf(1)
   script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await time.run(4000)
   await assert.rejects(settled(time, flush(), 100), /lost "t-0"/)
@@ -77,7 +77,7 @@ test('sendOffsets rejects a revoked partition outside onRevoked, and after the t
 
 test('a retried commit excludes records processed after the original call', async () => {
   const { time, served, consumer, collected, flush, id } = await collecting()
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
   await time.run(1000)
   let rejections = 0
@@ -129,7 +129,7 @@ for (const cause of ['a rebalance', 'leave'] as const) {
 
 test('when leaving the group, onRevoked does not commit records that onLost has discarded', async () => {
   const { time, consumer, collected, id } = await collecting(undefined, () => void collected.splice(END))
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
     if (partition === 1 && offset === 2) await time.sleep(15_000)
     collected.push(`${partition}:${offset}`)
@@ -143,7 +143,7 @@ test('when leaving the group, onRevoked does not commit records that onLost has 
 
 test('onRevoked does not commit the record that the loop body is still processing', async () => {
   const { time, script, consumer, collected, id } = await collecting()
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const reading = (async () => {
     for await (const { partition, offset } of consumer.records()) {
       if (partition === 1 && offset === 2) await time.sleep(10_000)
@@ -153,7 +153,7 @@ test('onRevoked does not commit the record that the loop body is still processin
   await time.run(1000)
   consumer.resume()
   await time.run(1000)
-  script.assigned = places(1)
+  script.assigned = partitionsOf(1)
   script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await time.run(5000)
   assert.deepEqual([id.committed.length, Object.fromEntries(id.offsets)], [END + 2, { 'g 0': END, 'g 1': 2 }])
@@ -168,7 +168,7 @@ test('a seek between two commit attempts does not make the transaction commit it
   served.script.before = (api) => {
     if (api !== 'TxnOffsetCommit') return null
     served.script.before = () => null
-    void consumer.seek(END, places(0))
+    void consumer.seek(END, partitionsOf(0))
     return 'ILLEGAL_GENERATION'
   }
   await assert.rejects(settled(time, flush(), 10_000), /position in "t-0" was reset/)
@@ -180,8 +180,8 @@ test('detects a revocation even after a seek past the partition’s uncommitted 
   const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
   const reading = consumer.forEach(({ partition, offset }) => void collected.push(`${partition}:${offset}`))
   await time.run(1000)
-  await settled(time, consumer.seek(END, places(0)), 100)
-  script.assigned = places(1)
+  await settled(time, consumer.seek(END, partitionsOf(0)), 100)
+  script.assigned = partitionsOf(1)
   script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await time.run(5000)
   await assert.rejects(settled(time, flush(), 1000), /lost "t-0"/)
@@ -191,11 +191,11 @@ test('detects a revocation even after a seek past the partition’s uncommitted 
 
 test('the context of a finished handler does not commit records that were delivered after a seek', async () => {
   const { time, consumer, producer, id } = await collecting(async () => {})
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const contexts: HandlerContext[] = []
   const reading = consumer.forEach((_, context) => void contexts.push(context))
   await time.run(1000)
-  await settled(time, consumer.seek(3, places(0)), 100)
+  await settled(time, consumer.seek(3, partitionsOf(0)), 100)
   await time.run(2000)
   const committing = producer.transaction((transaction) => transaction.sendOffsets(contexts[0]!))
   await assert.rejects(settled(time, committing, 1000), /position in "t-0" was reset/)
@@ -206,7 +206,7 @@ test('the context of a finished handler does not commit records that were delive
 for (const loop of ['records', 'batches'] as const) {
   test(`onRevoked commits the records that were already processed when a loop over ${loop} yields to the event loop`, async (t) => {
     const { time, consumer, collected, id } = await collecting()
-    consumer.pause(places(1))
+    consumer.pause(partitionsOf(1))
     t.mock.method(EventLoopShare.prototype, 'next', () => (collected.length > 0 ? time.sleep(3000) : null))
     const reading = (async () => {
       for await (const item of consumer[loop]())
@@ -226,7 +226,7 @@ test('onRevoked commits the record of an async handler that has just returned', 
   for (const { awaits, microtasks } of cases) {
     const { time, script, consumer, collected, flush, id } = await collecting()
     await settled(time, flush(), 1000)
-    consumer.pause(places(1))
+    consumer.pause(partitionsOf(1))
     const reading = consumer.forEach(async ({ partition, offset }) => {
       if (partition === 0) await time.sleep(8000)
       else if (awaits === 'turn' && offset === 0) await nextTurn(time)
@@ -236,7 +236,7 @@ test('onRevoked commits the record of an async handler that has just returned', 
     })
     await time.run(1000)
     consumer.resume()
-    script.assigned = places(1)
+    script.assigned = partitionsOf(1)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(8000)
     assert.equal(id.offsets.get('g 0'), 1)
@@ -251,7 +251,7 @@ test('a slow handler’s context does not commit records that onLost has discard
     lost.resolve()
     await time.sleep(3000)
   })
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   let outcome: unknown
   const reading = consumer.forEach(async ({ offset }, context) => {
     if (offset < 2) return
@@ -266,7 +266,7 @@ test('a slow handler’s context does not commit records that onLost has discard
 
 test('onRevoked commits the record of a handler that awaits leave()', async () => {
   const { time, consumer, id, collected } = await collecting()
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
     collected.push(`${partition}:${offset}`)
     if (offset === 2) await consumer.leave()
@@ -278,7 +278,7 @@ test('onRevoked commits the record of a handler that awaits leave()', async () =
 
 test('when leaving the group, consumer.commit() in onRevoked omits the records that onLost has discarded', async () => {
   const { time, consumer, committed } = await collecting(() => consumer.commit())
-  consumer.pause(places(1))
+  consumer.pause(partitionsOf(1))
   const reading = consumer.forEach(async ({ partition, offset }) => {
     if (partition === 1 && offset === 2) await time.sleep(15_000)
   })
@@ -293,7 +293,7 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
   for (const slowOffset of [0, 2]) {
     test(`output is not committed twice if records are redelivered after ${cause} expires at offset ${slowOffset}`, async () => {
       const { time, script, consumer, collected, flush, id } = await collecting(async () => {})
-      consumer.pause(places(1))
+      consumer.pause(partitionsOf(1))
       const delaysMs = [cause === 'the session timeout' ? 10_000 : 30_000]
       const read = () =>
         consumer.forEach(async ({ partition, offset }) => {
@@ -302,7 +302,7 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
         })
       const reading = read().catch(read)
       await time.run(1000)
-      script.assigned = places(0)
+      script.assigned = partitionsOf(0)
       if (cause === 'the session timeout') script.heartbeat = 'UNKNOWN_MEMBER_ID'
       await time.run(40_000)
       assert.equal(collected.length, slowOffset + 1 + END)
@@ -322,7 +322,7 @@ for (const cause of ['the session timeout', 'the processing timeout'] as const) 
 for (const way of ['a handler', 'a loop'] as const) {
   test(`onRevoked commits the last record that ${way} processed before calling leave()`, async () => {
     const { time, consumer, id, collected } = await collecting()
-    consumer.pause(places(1))
+    consumer.pause(partitionsOf(1))
     const loop = async (): Promise<void> => {
       for await (const { offset } of consumer.records()) if (collected.push(`0:${offset}`) === 2) break
       await consumer.leave()
@@ -378,7 +378,7 @@ for (const cause of ['lost', 'revoked', 'lost before a rejoin'] as const) {
       return settled(time, sending, 1000)
     }
     await commit(1, 1)
-    script.assigned = places(1)
+    script.assigned = partitionsOf(1)
     if (cause === 'lost before a rejoin') await time.run(30_000)
     else script.heartbeat = cause === 'lost' ? 'UNKNOWN_MEMBER_ID' : 'REBALANCE_IN_PROGRESS'
     const reading = consumer.forEach(() => {})
@@ -395,7 +395,7 @@ for (const cause of ['lost', 'revoked', 'lost before a rejoin'] as const) {
     else await assert.rejects(commit(3, 4), /lost "t-0"/)
     assert.deepEqual(Object.fromEntries(committed), { 0: cause === 'revoked' ? 3 : END, 1: 4 })
 
-    script.assigned = places(0, 1)
+    script.assigned = partitionsOf(0, 1)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(5000)
     await commit(4)
@@ -439,7 +439,7 @@ test('after a partition is revoked, does not resend its already committed explic
     })
   const first = send([2, 2], 8000)
   await time.run(1000)
-  script.assigned = places(1)
+  script.assigned = partitionsOf(1)
   script.heartbeat = 'REBALANCE_IN_PROGRESS'
   await settled(time, first, 10_000)
   id.offsets.set('g 0', END)

@@ -8,7 +8,7 @@ import type { TxnOffsetCommit } from '@ottla/protocol/apis/28-txn-offset-commit.
 import { BatchBuilder, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { Producer } from '../producer/producer.ts'
 import { settled, TOPIC_ID } from '../testing/fake-broker.ts'
-import { classicFixture, nextFixture, places } from '../testing/group-fixture.ts'
+import { classicFixture, nextFixture, partitionsOf } from '../testing/group-fixture.ts'
 import { serveTransactions } from '../testing/transaction-fixture.ts'
 
 async function fixture(protocol: 'classic' | 'consumer') {
@@ -17,7 +17,7 @@ async function fixture(protocol: 'classic' | 'consumer') {
   // A connection discovers the broker's API versions when it opens.
   it.broker.hangUp()
   await it.time.run(1000)
-  it.script.assigned = places(0)
+  it.script.assigned = partitionsOf(0)
   const producer = new Producer(it.client, { transactionalId: 'copy' })
   return { ...it, served, producer, id: served.id }
 }
@@ -61,7 +61,7 @@ for (const protocol of ['classic', 'consumer'] as const) {
 
 test("a handler's transaction does not commit a record that another handler is still processing", async () => {
   const { time, join, producer, id, served, script } = await fixture('classic')
-  script.assigned = places(0, 1, 2)
+  script.assigned = partitionsOf(0, 1, 2)
   const consumer = await join({ autoCommit: false })
   const early: string[] = []
   served.script.after = (api) => {
@@ -194,7 +194,7 @@ function serveMarker({ broker, time }: Pick<Awaited<ReturnType<typeof fixture>>,
 
 test('a retried commit omits a partition that another member now owns', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
-  script.assigned = places(0, 1)
+  script.assigned = partitionsOf(0, 1)
   serveMarker({ broker, time })
   let rejections = 0
   served.script.before = (api) => {
@@ -227,7 +227,7 @@ test('a retried commit omits a partition that another member now owns', async ()
 
 test('a deleted topic does not block transactions that commit offsets for other topics', async () => {
   const { time, join, producer, id, served, broker, script } = await fixture('consumer')
-  script.assigned = places(0, 1)
+  script.assigned = partitionsOf(0, 1)
   serveMarker({ broker, time })
   served.script.before = (api) => {
     if (api !== 'TxnOffsetCommit') return null
@@ -280,7 +280,7 @@ test('records of a partition that another member now owns are not committed', as
 
 test('does not commit records that were consumed before their partition was reassigned to another member', async () => {
   const { time, join, producer, id, script } = await fixture('classic')
-  script.assigned = places(0, 1)
+  script.assigned = partitionsOf(0, 1)
   const consumer = await join({ autoCommit: false })
   const read = consumer.batches()
   const copying = producer.transaction(async (tx) => {
@@ -291,7 +291,7 @@ test('does not commit records that were consumed before their partition was reas
       for (const { value } of batch!.records()) void tx.send('t', { partition: 2, value })
     }
     // The partition that is no longer being processed is revoked.
-    script.assigned = places([...seen][1]!)
+    script.assigned = partitionsOf([...seen][1]!)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     await time.run(10_000)
     await tx.sendOffsets(consumer)

@@ -415,7 +415,7 @@ test('a custom partitioner can choose a partition or fall back to the default pa
       return key === 'far' ? 7 : key === 'last' ? partitionCount - 1 : null
     },
   })
-  const send = (key: string, place = {}) => settled(time, producer.send('t', { key, value: key, ...place }), 1000)
+  const send = (key: string, target = {}) => settled(time, producer.send('t', { key, value: key, ...target }), 1000)
   assert.equal((await send('last')).partition, 2)
   assert.equal((await send('last', { partition: 1 })).partition, 1)
   assert.equal((await send('a')).partition, partitionForKey(Buffer.from('a'), 3))

@@ -307,9 +307,9 @@ export class Sender {
       response === undefined ? 'the partition is missing from the response' : reason,
     )
     if (failure.retriable && !isBusy(failure)) this.#leaders.refresh()
-    const place = { topic: queue.topic, topicId, partition: queue.partition }
+    const topicPartition = { topic: queue.topic, topicId, partition: queue.partition }
     const hint = response && { ...from, leader: response.currentLeader }
-    const hasNewLeader = hint !== undefined && this.#client.metadata.learnLeader(place, hint)
+    const hasNewLeader = hint !== undefined && this.#client.metadata.learnLeader(topicPartition, hint)
     this.#onFailure(sent, failure, { atOnce: hasNewLeader })
   }
 

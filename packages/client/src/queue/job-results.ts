@@ -88,7 +88,7 @@ export class JobResults {
     this.#failures = this.#viewOf<Failure>(deadTopic, (failures, letter) => {
       const key = jobHeader(letter.headers, 'resultKey')
       const message = shortened(deadLetterHeader(letter, 'message') ?? '', MESSAGE_LENGTH_MAX)
-      if (key !== null) failures.set(key, { ...placeOf(letter), message })
+      if (key !== null) failures.set(key, { ...metadataOf(letter), message })
       return key
     })
     this.#reports = this.#viewOf<Report>(resultsTopicOf(queue), (reports, record) => {
@@ -97,7 +97,7 @@ export class JobResults {
       if (reports.get(key)?.isCompleted) return key
       const isCompleted = isCompletion(record)
       const isSmall = (record.value?.length ?? 0) <= KEPT_BYTES_MAX
-      reports.set(key, { ...placeOf(record), isCompleted, record: isSmall ? compact(record) : null })
+      reports.set(key, { ...metadataOf(record), isCompleted, record: isSmall ? compact(record) : null })
       return key
     })
   }
@@ -172,7 +172,7 @@ function isCompletion({ headers }: ConsumerRecord): boolean {
   return headers.some(({ key, value }) => key === STATE_HEADER && String(value) === 'completed')
 }
 
-function placeOf({ topic, partition, offset, timestampMs }: ConsumerRecord): RecordPosition {
+function metadataOf({ topic, partition, offset, timestampMs }: ConsumerRecord): RecordPosition {
   return { topic, partition, offset, timestampMs }
 }
 
@@ -181,7 +181,7 @@ function compact(record: ConsumerRecord): ConsumerRecord {
   const own = (bytes: Buffer | null): Buffer | null => bytes && Buffer.from(bytes)
   const others = record.headers.filter(({ key }) => key !== STATE_HEADER && key !== JOB_HEADER)
   const headers = others.map(({ key, value }) => ({ key, value: own(value) }))
-  return { ...placeOf(record), key: null, value: own(record.value), headers }
+  return { ...metadataOf(record), key: null, value: own(record.value), headers }
 }
 
 async function readAgain(client: Client, { topic, partition, offset }: RecordPosition): Promise<ConsumerRecord> {

@@ -114,12 +114,12 @@ export class Tail<State> {
   }
 
   /** Resolves when all records below the offset have been applied, with the offset that the tail has reached. */
-  async reach(place: { partition: number; offset: number }, signal?: AbortSignal): Promise<number> {
-    while (this.#offsets[place.partition]! < place.offset) {
+  async reach(target: { partition: number; offset: number }, signal?: AbortSignal): Promise<number> {
+    while (this.#offsets[target.partition]! < target.offset) {
       this.ended.throwIfAborted()
       await this.#progress.wait({ signal })
     }
-    return this.#offsets[place.partition]!
+    return this.#offsets[target.partition]!
   }
 
   end(reason: unknown): void {

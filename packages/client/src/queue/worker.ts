@@ -282,8 +282,8 @@ export class Worker<Value> {
   ): Promise<void> {
     const { connection, queue } = this.#parts
     const { partition, offset } = originOf(record)
-    const place = `${record.topic}-${partition}@${offset}`
-    const [key, job] = [jobHeader(record.headers, 'resultKey') ?? place, jobHeader(record.headers, 'id') ?? place]
+    const recordId = `${record.topic}-${partition}@${offset}`
+    const [key, job] = [jobHeader(record.headers, 'resultKey') ?? recordId, jobHeader(record.headers, 'id') ?? recordId]
     await storeReport(connection, { ...report, queue, key, job })
   }
 

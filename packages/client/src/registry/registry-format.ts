@@ -13,11 +13,11 @@ import {
   isInstance,
   type KindOptions,
   type RegisteredSchema,
-  readMark,
   type SchemaKind,
   type SchemaType,
   type SchemaWriter,
   schemaHeader,
+  splitSchemaId,
   tagOf,
   withId,
 } from '@ottla/schemas'
@@ -123,21 +123,21 @@ export class RegistryFormat implements AsyncFormat<unknown> {
   }
 
   async decode(bytes: Buffer, part: RecordPart): Promise<unknown> {
-    const { schema, head, body } = readMark(bytes, part)
+    const { schema, head, body } = splitSchemaId(bytes, part)
     const key = `${schema} ${part.part} ${part.topic}`
     const decode = this.#readers.known(key) ?? (await this.#readers.find(key))
     return decode(head, body)
   }
 
-  #written({ id, guid, place, encode }: Writer, value: unknown, { part, headers }: NewRecordPart): Buffer {
+  #written({ id, guid, messageIndexes, encode }: Writer, value: unknown, { part, headers }: NewRecordPart): Buffer {
     const bytes = encode(value)
     // A forwarded record may still have its old schema id header, which is removed here.
     const name = schemaHeader(part)
     for (let i = headers.length - 1; i >= 0; i--) if (headers[i]!.key === name) headers.splice(i, 1)
-    if (this.#parts.options.idIn !== 'headers') return withId(id, place, bytes)
+    if (this.#parts.options.idIn !== 'headers') return withId(id, messageIndexes, bytes)
     if (guid === null)
       throw new SchemaRegistryError("The registry does not assign GUIDs to schemas: use idIn: 'value'", 'refused')
-    headers.push({ key: name, value: guidHeader(guid, place) })
+    headers.push({ key: name, value: guidHeader(guid, messageIndexes) })
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
@@ -145,10 +145,10 @@ export class RegistryFormat implements AsyncFormat<unknown> {
    * Returns the application's schema. A schema given by id is resolved per subject. A schema given as text is shared by all subjects of a
    * context, which determines the schemas that it references.
    */
-  #ownOf(place: Omit<SubjectOf, 'recordName'>, use: Use): Promise<OwnSchema> {
+  #ownOf(lookup: Omit<SubjectOf, 'recordName'>, use: Use): Promise<OwnSchema> {
     const { schema, options } = this.#parts
-    if (typeof schema === 'number') return this.#own.find(`${use} ${this.#lookupSubject(place, null)}`)
-    const context = options.references?.length ? contextPrefixOf(this.#lookupSubject(place, null)) : ''
+    if (typeof schema === 'number') return this.#own.find(`${use} ${this.#lookupSubject(lookup, null)}`)
+    const context = options.references?.length ? contextPrefixOf(this.#lookupSubject(lookup, null)) : ''
     return this.#own.find(`text ${context}`)
   }
 
@@ -221,7 +221,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
       return { ...kind.writer({ ...schema, text }), id, guid }
     }
     const { subject, ...ids } = await this.#registered(named, schema.text)
-    if (writer.placeDependsOnText) return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
+    if (writer.indexesDependOnText) return { ...kind.writer(await this.#fetchedById(`ids/${ids.id}`, subject)), ...ids }
     if (schema.references.length === 0) return { ...writer, ...ids }
     const stored = await this.#stored(ids.id, subject)
     return { ...(stored === null ? writer : kind.writer(stored)), ...ids }

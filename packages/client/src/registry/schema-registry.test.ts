@@ -41,8 +41,8 @@ function open(options: Partial<SchemaRegistryOptions> = {}) {
 
 function received({ key = null, value, headers = [] }: ProducerRecord): ConsumerRecord {
   const bytes = (part: typeof key): Buffer | null => (part === null ? null : Buffer.from(part as Buffer))
-  const place = { topic: 'orders', partition: 0, offset: 7, timestampMs: 0 }
-  return { ...place, key: bytes(key), value: bytes(value), headers: headers as ConsumerRecord['headers'] }
+  const position = { topic: 'orders', partition: 0, offset: 7, timestampMs: 0 }
+  return { ...position, key: bytes(key), value: bytes(value), headers: headers as ConsumerRecord['headers'] }
 }
 
 async function decoded<T>(topic: TypedTopic<T, Promise<T>>, record: ProducerRecord): Promise<T | null> {

@@ -36,7 +36,7 @@ function log(fetchOffset: number): Buffer {
   return Buffer.concat(batches.slice(Math.floor(fetchOffset / 3)))
 }
 
-export const places = (...partitions: number[]): GroupPartition[] =>
+export const partitionsOf = (...partitions: number[]): GroupPartition[] =>
   partitions.map((partition) => ({ topic: 't', partition }))
 
 type Cluster = Awaited<ReturnType<typeof fakeCluster>>
@@ -101,7 +101,7 @@ export async function fixture() {
   const script = {
     heartbeat: 'NONE' as ErrorName,
     commit: (): ErrorName => 'NONE',
-    assigned: places(0, 1, 2),
+    assigned: partitionsOf(0, 1, 2),
     generation: 0,
     next: (
       _request: RequestOf<typeof ConsumerGroupHeartbeat>,

@@ -13,7 +13,7 @@ import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import type { ForEachOptions } from '../consumer/group-consumer-options.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
 import { TOPIC_ID } from './fake-broker.ts'
-import { classicFixture, nextFixture, places } from './group-fixture.ts'
+import { classicFixture, nextFixture, partitionsOf } from './group-fixture.ts'
 
 const PARTITIONS = [0, 1, 2]
 const BATCH_RECORDS = 3
@@ -311,7 +311,7 @@ export class HandlingModel {
     stay.next = offset
     stay.ahead.clear()
     stay.seeks++
-    await consumer.seek(offset, places(partition))
+    await consumer.seek(offset, partitionsOf(partition))
   }
 
   /** Temporarily reassigns some partitions to another member, which processes some of their records. */
@@ -333,7 +333,7 @@ export class HandlingModel {
   #assign(partitions: readonly number[]): void {
     const { script } = this.#fixture
     this.#note(`the group assigns ${partitions}`)
-    script.assigned = places(...partitions)
+    script.assigned = partitionsOf(...partitions)
     script.heartbeat = 'REBALANCE_IN_PROGRESS'
     this.#memberEpoch++
     script.next = (request) => {

@@ -8,8 +8,8 @@ import { type Column, table } from './table.ts'
 import { usePageTitle } from './title.ts'
 
 export function AccessPage(): JSX.Element {
-  const { t, place, cluster } = useConsole()
-  const tab = place.query.get('tab') ?? 'acls'
+  const { t, route, cluster } = useConsole()
+  const tab = route.query.get('tab') ?? 'acls'
   usePageTitle(t.access)
   const items = [
     { id: 'acls', title: t.acls, href: 'access' },

@@ -22,7 +22,7 @@ const CLUSTER_EVERY_MS = 5_000
 const MESSAGE_MS = 4_000
 
 export function App(): JSX.Element {
-  const [place, go] = usePlace()
+  const [route, go] = useRoute()
   const [preferences, change] = usePreferences()
   const [message, setMessage] = useState('')
   const responses = useMemo(() => new Map<string, unknown>(), [])
@@ -31,7 +31,7 @@ export function App(): JSX.Element {
   const format = useMemo(() => new Format({ language, isUtc }), [language, isUtc])
   const notify = useCallback((text: string) => setMessage(text), [])
   useEffect(() => (message === '' ? undefined : after(MESSAGE_MS, () => setMessage(''))), [message])
-  const state = { t, format, place, cluster: null, isOld: false, go, notify, responses }
+  const state = { t, format, route, cluster: null, isOld: false, go, notify, responses }
   return h(
     ConsoleContext.Provider,
     { value: state },
@@ -48,8 +48,8 @@ interface FrameProps {
 
 function Frame({ state, preferences, change }: FrameProps): JSX.Element {
   const { data: cluster, failure, atMs } = useData<ClusterOverview>('cluster', CLUSTER_EVERY_MS)
-  const { t, place } = state
-  const section = place.path[0] ?? 'overview'
+  const { t, route } = state
+  const section = route.path[0] ?? 'overview'
   return h(
     ConsoleContext.Provider,
     { value: { ...state, cluster, isOld: failure !== null } },
@@ -74,7 +74,7 @@ function Frame({ state, preferences, change }: FrameProps): JSX.Element {
               cluster !== null && cluster.brokers.length > 1 ? [' ', t.otherBrokers] : null,
             ),
           ),
-      h(Page, { key: place.path.join('/') }),
+      h(Page, { key: route.path.join('/') }),
     ),
   )
 }
@@ -114,8 +114,8 @@ function Menu({ section }: { section: string }): JSX.Element {
 }
 
 function Page(): JSX.Element {
-  const { t, place } = useConsole()
-  const [section, name] = place.path
+  const { t, route } = useConsole()
+  const [section, name] = route.path
   if (section === undefined) return h(OverviewPage, {})
   if (section === 'topics') return name === undefined ? h(TopicsPage, {}) : h(TopicPage, { name })
   if (section === 'groups') return name === undefined ? h(GroupsPage, {}) : h(GroupPage, { name })
@@ -131,21 +131,21 @@ function focusContent(event: Event): void {
 }
 
 /** Tracks the current URL. Links within the console open without a page reload. */
-function usePlace(): [Route, ConsoleState['go']] {
-  const [place, setPlace] = useState(currentPlace)
+function useRoute(): [Route, ConsoleState['go']] {
+  const [route, setRoute] = useState(currentRoute)
   const go = useCallback((address: string, { replace = false }: { replace?: boolean } = {}) => {
     const from = location.pathname
     const url = new URL(address, document.baseURI)
     if (replace) history.replaceState(null, '', url)
     else history.pushState(null, '', url)
-    setPlace(currentPlace())
+    setRoute(currentRoute())
     if (url.pathname === from) return
     window.scrollTo(0, 0)
     // Move the keyboard focus to the new page, because the link that had the focus no longer exists.
     document.getElementById('content')?.focus({ preventScroll: true })
   }, [])
   useEffect(() => {
-    const moved = (): void => setPlace(currentPlace())
+    const moved = (): void => setRoute(currentRoute())
     const clicked = (event: MouseEvent): void => {
       const link = (event.target as Element).closest?.('a')
       const isPlain = event.button === 0 && !event.ctrlKey && !event.metaKey && !event.shiftKey && !event.altKey
@@ -162,10 +162,10 @@ function usePlace(): [Route, ConsoleState['go']] {
       document.removeEventListener('click', clicked)
     }
   }, [go])
-  return [place, go]
+  return [route, go]
 }
 
-function currentPlace(): Route {
+function currentRoute(): Route {
   const root = new URL(document.baseURI).pathname
   const path = location.pathname.slice(root.length).split('/')
   return { path: path.filter((part) => part !== '').map(decoded), query: new URLSearchParams(location.search) }

@@ -14,7 +14,7 @@ export interface Route {
 export interface ConsoleState {
   readonly t: Texts
   readonly format: Format
-  readonly place: Route
+  readonly route: Route
   readonly cluster: ClusterOverview | null
   /** Whether the last request for the cluster state failed, so that `cluster` may be stale. */
   readonly isOld: boolean

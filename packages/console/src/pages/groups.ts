@@ -22,10 +22,10 @@ const LEVELS = {
 const RANKS = { ahead: 5, stopped: 4, stuck: 3, behind: 2, 'catching-up': 1, fine: 0 } as const
 
 export function GroupsPage(): JSX.Element {
-  const { t, format, place, go } = useConsole()
+  const { t, format, route, go } = useConsole()
   const { data: groups, failure, reload } = useData<readonly GroupSummary[]>('groups', GROUPS_EVERY_MS)
   const [stats, setVisible] = useStats<GroupSummary>('group-figures')
-  const filter = place.query.get('filter') ?? ''
+  const filter = route.query.get('filter') ?? ''
   usePageTitle(t.groups)
   const rows = useMemo(() => {
     const found = (groups ?? []).filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase()))

@@ -23,8 +23,8 @@ export function JobReports({ queue }: { queue: string }): JSX.Element | null {
       try {
         setRows(await latestReports(topic, leaving.signal))
       } catch (error) {
-        const isRefused = error instanceof HttpError && error.status >= 400 && error.status < 500
-        if (isRefused) return setRows([])
+        const isRejected = error instanceof HttpError && error.status >= 400 && error.status < 500
+        if (isRejected) return setRows([])
       }
       if (!leaving.signal.aborted) cancel = whenVisible(EVERY_MS, load)
     }

@@ -8,7 +8,7 @@ import { ContentLine, ContentView } from './content-view.ts'
 import { useData } from './data.ts'
 import type { FieldActions } from './json-tree.ts'
 import { Copy, Failure, Icon } from './parts.ts'
-import { placeName, type RecordPlace } from './record-query.ts'
+import { positionName, type RecordPosition } from './record-query.ts'
 import { canSendAgain, SendRecordDialog } from './send-record.ts'
 import { isOutdated } from './whole-records.ts'
 
@@ -17,7 +17,7 @@ const BYTES_AT_ONCE_MAX = 256 * 1024
 
 export interface RecordDetailProps {
   readonly topic: string
-  readonly place: RecordPlace
+  readonly position: RecordPosition
   /** The record as shown in the list, possibly truncated. */
   readonly row: RecordRow | null
   readonly onClose: () => void
@@ -25,17 +25,17 @@ export interface RecordDetailProps {
   readonly addColumn: (path: string) => void
 }
 
-export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: RecordDetailProps): JSX.Element {
+export function RecordDetail({ topic, position, row, onClose, onSent, addColumn }: RecordDetailProps): JSX.Element {
   const { t, format } = useConsole()
   const [isWanted, setWanted] = useState(false)
   const [isSending, setSending] = useState(false)
   const heading = useRef<HTMLHeadingElement>(null)
   const isPart = row === null || isOutdated(row)
   const isLarge = row !== null && row.value.bytes + row.key.bytes > BYTES_AT_ONCE_MAX
-  const path = apiPath('topics', topic, 'records', place.partition, place.offset)
+  const path = apiPath('topics', topic, 'records', position.partition, position.offset)
   const { data, failure, reload } = useData<RecordRow>(isPart && (!isLarge || isWanted) ? path : null)
   const record = data ?? row
-  const name = placeName(place)
+  const name = positionName(position)
   const actions = { findSame: (field: string) => addressOf(['topics', topic], { field }), addColumn }
   useEffect(() => {
     if (name !== '') heading.current?.focus({ preventScroll: true })
@@ -46,7 +46,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
     setSending(true)
   }
   const link = (): string => {
-    const query = { from: `offset:${place.offset}`, partition: String(place.partition), record: name }
+    const query = { from: `offset:${position.offset}`, partition: String(position.partition), record: name }
     return new URL(addressOf(['topics', topic], query), document.baseURI).href
   }
   return h(
@@ -60,7 +60,7 @@ export function RecordDetail({ topic, place, row, onClose, onSent, addColumn }: 
         { type: 'button', class: 'quiet only-icon phone-only', onClick: onClose },
         h(Icon, { name: 'back', label: t.back }),
       ),
-      h('h2', { ref: heading, tabIndex: -1 }, t.partitionAndOffset(place.partition, format.count(place.offset))),
+      h('h2', { ref: heading, tabIndex: -1 }, t.partitionAndOffset(position.partition, format.count(position.offset))),
       h(Copy, { text: link, title: t.copyLink, icon: 'link' }),
       record !== null && (canSendAgain(record) || (isLarge && !isWanted && isWholeElsewhere(record)))
         ? h(ChangeButton, { title: t.sendAgain, onClick: sendAgain })

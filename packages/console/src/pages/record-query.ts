@@ -32,17 +32,17 @@ export function queryEntries({ from, partition, part, text }: RecordQuery): Reco
   }
 }
 
-export interface RecordPlace {
+export interface RecordPosition {
   readonly partition: number
   readonly offset: number
 }
 
 /** Returns the partition and offset in the form `2-4411`, which identifies the open record in the URL. */
-export function placeName({ partition, offset }: RecordPlace): string {
+export function positionName({ partition, offset }: RecordPosition): string {
   return `${partition}-${offset}`
 }
 
-export function placeOfName(name: string | null): RecordPlace | null {
+export function positionOfName(name: string | null): RecordPosition | null {
   const [, partition, offset] = /^(\d+)-(\d+)$/.exec(name ?? '') ?? []
   return partition === undefined ? null : { partition: Number(partition), offset: Number(offset) }
 }

@@ -5,7 +5,7 @@ import { fetchLines, fetchRecords, HttpError, noResponseError } from './api-clie
 import { after } from './browser.ts'
 import { apiPath } from './console-context.ts'
 import { useHidden, whenVisible } from './data.ts'
-import { placeName } from './record-query.ts'
+import { positionName } from './record-query.ts'
 
 export interface SearchState {
   readonly rows: readonly RecordRow[]
@@ -122,8 +122,8 @@ function withLines(last: SearchState, lines: readonly RecordLine[], before: Sear
 /** Appends rows without duplicates. A stopped search resumes from its last progress line, so the records after that line arrive twice. */
 function joined(shown: readonly RecordRow[], rows: readonly RecordRow[], before: SearchState): readonly RecordRow[] {
   if (before.end?.reason !== 'stopped') return [...shown, ...rows]
-  const known = new Set(shown.map(placeName))
-  return [...shown, ...rows.filter((row) => !known.has(placeName(row)))]
+  const known = new Set(shown.map(positionName))
+  return [...shown, ...rows.filter((row) => !known.has(positionName(row)))]
 }
 
 export interface LiveView {
@@ -260,8 +260,8 @@ async function follow(path: string, { came, signal, opened }: Followed): Promise
 /** Merges the live view with the first page of results, and removes duplicates. */
 export function newestRows(live: readonly RecordRow[], found: readonly RecordRow[]): readonly RecordRow[] {
   if (live.length === 0) return found
-  const known = new Set(live.map(placeName))
-  return [...live, ...found.filter((row) => !known.has(placeName(row)))].slice(0, LIVE_ROWS_MAX)
+  const known = new Set(live.map(positionName))
+  return [...live, ...found.filter((row) => !known.has(positionName(row)))].slice(0, LIVE_ROWS_MAX)
 }
 
 function asFailure(error: unknown): HttpError {

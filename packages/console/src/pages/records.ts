@@ -14,7 +14,7 @@ import { Failure, Icon } from './parts.ts'
 import { unresponsiveBrokers } from './problem-text.ts'
 import { RecordBar } from './record-bar.ts'
 import { RecordDetail } from './record-detail.ts'
-import { placeName, placeOfName, queryEntries, type RecordQuery, recordQueryOf } from './record-query.ts'
+import { positionName, positionOfName, queryEntries, type RecordQuery, recordQueryOf } from './record-query.ts'
 import { type LiveView, newestRows, type RecordSearch, useLiveView, useRecordSearch } from './record-search.ts'
 import { originOf, SendAllDialog } from './send-all.ts'
 import { type Column, table } from './table.ts'
@@ -31,16 +31,16 @@ interface RecordsTabProps {
 }
 
 export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Element {
-  const { t, place, go, format } = useConsole()
-  const query = recordQueryOf(place.query)
+  const { t, route, go, format } = useConsole()
+  const query = recordQueryOf(route.query)
   const queryString = new URLSearchParams(queryEntries(query)).toString()
-  const isLive = place.query.get('live') === 'true'
+  const isLive = route.query.get('live') === 'true'
   const [fields, setFields] = useFieldColumns(name)
   const columnQuery = useMemo(() => new URLSearchParams(fields.map((path) => ['column', path])).toString(), [fields])
   const search = useRecordSearch(name, { query: queryString, columnQuery })
   const live = useLiveView(name, isLive ? `${queryString}&${columnQuery}` : null)
   const rows = useMemo(() => newestRows(live.rows, search.rows), [live.rows, search.rows])
-  const open = placeOfName(place.query.get('record'))
+  const open = positionOfName(route.query.get('record'))
   const show = (next: RecordQuery, isNowLive = isLive): void => {
     go(addressOf(['topics', name], { ...queryEntries(next), live: isNowLive ? 'true' : '' }))
   }
@@ -51,7 +51,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     },
     [name, queryString, isLive],
   )
-  const hrefOf = useCallback((row: RecordRow) => addressWith(placeName(row)), [addressWith])
+  const hrefOf = useCallback((row: RecordRow) => addressWith(positionName(row)), [addressWith])
   const close = useCallback(() => go(addressWith('')), [go, addressWith])
   const isSplit = open !== null
   const columns = useMemo(
@@ -72,7 +72,7 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
     if (shownSent.current !== sent) again()
     shownSent.current = sent
   }, [sent, again])
-  useFocusBack(open === null ? null : placeName(open))
+  useFocusBack(open === null ? null : positionName(open))
   useCloseByEscape(open === null ? null : close)
   useEffect(() => {
     if (rows.length > 0) endFirstSteps()
@@ -95,13 +95,13 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
           class: 'record-list',
           columns,
           rows,
-          rowKey: placeName,
+          rowKey: positionName,
           href: hrefOf,
           linkLabel: ({ timestampMs, partition, offset, key }) =>
             [format.time(timestampMs), t.partitionAndOffset(partition, format.count(offset)), key.text]
               .filter(Boolean)
               .join(' · '),
-          selected: open === null ? null : placeName(open),
+          selected: open === null ? null : positionName(open),
           empty: search.isRunning || search.failure !== null ? '' : query.text === '' ? t.noRecords : t.noneFound,
         }),
         isLive ? null : h(GoOn, { search }),
@@ -109,10 +109,10 @@ export function RecordsTab({ name, partitions, sent }: RecordsTabProps): JSX.Ele
       open === null
         ? null
         : h(RecordDetail, {
-            key: placeName(open),
+            key: positionName(open),
             topic: name,
-            place: open,
-            row: rows.find((row) => placeName(row) === placeName(open)) ?? null,
+            position: open,
+            row: rows.find((row) => positionName(row) === positionName(open)) ?? null,
             onClose: close,
             onSent: again,
             addColumn: (path) => setFields([...fields.filter((one) => one !== path), path]),

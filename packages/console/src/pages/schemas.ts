@@ -19,9 +19,9 @@ const TYPE_NAMES = new Map([
 ])
 
 export function SubjectsPage(): JSX.Element {
-  const { t, format, place, go } = useConsole()
+  const { t, format, route, go } = useConsole()
   const { data: subjects, failure, reload } = useData<readonly SubjectEntry[]>('subjects', SUBJECTS_EVERY_MS)
-  const filter = place.query.get('filter') ?? ''
+  const filter = route.query.get('filter') ?? ''
   usePageTitle(t.schemas)
   const rows = useMemo(
     () => (subjects ?? []).filter(({ name }) => name.toLowerCase().includes(filter.toLowerCase())),
@@ -77,10 +77,10 @@ export function SubjectPage({ name }: { name: string }): JSX.Element {
 
 /** By default, the latest version is compared with the one before it. `compare=0` shows a version without a diff. */
 function Versions({ subject }: { subject: SubjectDetail }): JSX.Element {
-  const { t, place, go } = useConsole()
+  const { t, route, go } = useConsole()
   const { name, versions } = subject
-  const version = Number(place.query.get('version') ?? versions.at(-1))
-  const compare = Number(place.query.get('compare') ?? versions.findLast((one) => one < version) ?? 0)
+  const version = Number(route.query.get('version') ?? versions.at(-1))
+  const compare = Number(route.query.get('compare') ?? versions.findLast((one) => one < version) ?? 0)
   const shown = useData<SchemaVersion>(apiPath('subjects', name, 'versions', version))
   const base = useData<SchemaVersion>(compare === 0 ? null : apiPath('subjects', name, 'versions', compare))
   const select = (

@@ -55,9 +55,9 @@ export function SendRecordDialog({ topic, record, onClose, onSent }: SendRecordD
       : { headers: headers.map((header) => ({ name: header.name, value: bytesOfContent(header.value) })) }),
   }
   const run = async (): Promise<string> => {
-    const place = await fetchJson<RecordPlace>(apiPath('topics', target, 'records'), { method: 'POST', body })
+    const position = await fetchJson<RecordPlace>(apiPath('topics', target, 'records'), { method: 'POST', body })
     onSent?.()
-    return t.recordSent(place.partition, format.count(place.offset))
+    return t.recordSent(position.partition, format.count(position.offset))
   }
   const isReady =
     target !== '' && [key, value].every(({ form, text }) => form !== 'hex' || /^(?:\s*[0-9a-f]{2})*\s*$/i.test(text))

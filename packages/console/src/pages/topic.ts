@@ -21,10 +21,10 @@ const TOPIC_EVERY_MS = 5_000
 const OLDEST_EVERY_MS = 60_000
 
 export function TopicPage({ name }: { name: string }): JSX.Element {
-  const { t, place } = useConsole()
+  const { t, route } = useConsole()
   const { data: topic, failure, reload } = useData<Topic>(apiPath('topics', name), TOPIC_EVERY_MS)
   const [open, setOpen] = useState<'send' | 'delete' | 'old' | null>(null)
-  const tab = place.query.get('tab') ?? 'records'
+  const tab = route.query.get('tab') ?? 'records'
   usePageTitle(name)
   const tabs = [
     { id: 'records', title: t.records, href: addressOf(['topics', name]) },

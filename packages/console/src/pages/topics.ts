@@ -17,9 +17,9 @@ const MANY_TOPICS = 1_000
 const MANY_TOPICS_EVERY_MS = 60_000
 
 export function TopicsPage(): JSX.Element {
-  const { t, place, go, format, cluster } = useConsole()
-  const withInternal = place.query.get('internal') === 'true'
-  const filter = place.query.get('filter') ?? ''
+  const { t, route, go, format, cluster } = useConsole()
+  const withInternal = route.query.get('internal') === 'true'
+  const filter = route.query.get('filter') ?? ''
   const {
     data: topics,
     failure,

@@ -51,10 +51,10 @@ export async function oldestRecordMs({ client, memory }: Access, topic: string):
     listOffsets(client, queries('beginning')),
     listOffsets(client, queries('end')),
   ])
-  const places = starts
+  const positions = starts
     .map(({ partition, offset }, i) => ({ topic, partition, offset, end: ends[i]!.offset }))
     .filter(({ offset, end }) => offset < end)
-  const times = (await memory.recordTimes.timesOf(client, places)).filter((time) => typeof time === 'number')
+  const times = (await memory.recordTimes.timesOf(client, positions)).filter((time) => typeof time === 'number')
   return times.length === 0 ? null : Math.min(...times)
 }
 

@@ -82,8 +82,11 @@ export class JobLocks {
       const response = await this.#open(session, { lane, recordsMax: 1, waitMs: waiting?.waitMs ?? 0 })
       const rows = response.responses.flatMap(({ partitions }) => partitions)
       const acquired = rows.flatMap((row) => {
-        const place = { topic: queue, topicId, partition: row.partitionIndex }
-        return Array.from(acquiredOffsets(place, row), (one) => ({ ...one, partition: place.partition }))
+        const topicPartition = { topic: queue, topicId, partition: row.partitionIndex }
+        return Array.from(acquiredOffsets(topicPartition, row), (one) => ({
+          ...one,
+          partition: topicPartition.partition,
+        }))
       })
       if (acquired.length === 0) return noJob(rows, queue)
       const undo: AcknowledgeType = this.#isOttla ? 'unprocessed' : 'release'

@@ -54,7 +54,7 @@ export async function authorizeRead(client: Client, topic: string): Promise<void
 export interface FetchCall {
   readonly topic: TopicMetadata
   readonly leaderId: number
-  readonly places: readonly PartitionOffset[]
+  readonly positions: readonly PartitionOffset[]
   readonly lane: Lane
   readonly waitMs: number
 }
@@ -62,9 +62,9 @@ export interface FetchCall {
 /** Fetches committed records, without a fetch session. */
 export async function fetchFrom(
   client: Client,
-  { topic, leaderId, places, lane, waitMs }: FetchCall,
+  { topic, leaderId, positions, lane, waitMs }: FetchCall,
 ): Promise<readonly FetchedPartition[]> {
-  const partitions = places.map(({ partition, offset }) => ({
+  const partitions = positions.map(({ partition, offset }) => ({
     partition,
     fetchOffset: offset,
     currentLeaderEpoch: topic.partitions[partition]!.leaderEpoch,

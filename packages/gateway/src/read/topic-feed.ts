@@ -38,7 +38,7 @@ const PAUSE_MS_PER_READER = 0.2
 export interface Subscriber {
   readonly client: Client
   readonly jsonOf: (record: ConsumerRecord) => string | Promise<string>
-  isAt(place: PartitionOffset): boolean
+  isAt(position: PartitionOffset): boolean
   /** Makes the reader check its authorization before it reads its next record. */
   expireAuthorization(): void
   /** Terminates the reader with an error. The reader then unsubscribes. */
@@ -140,23 +140,23 @@ export class TopicFeed {
     const { client } = owner
     if (loop === 'tail') this.#updateIfOld(client)
     if (leaderId < 0) throw new ProtocolError('LEADER_NOT_AVAILABLE')
-    const places = this.#fetchPositionsOf(loop, leaderId)
-    if (places.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
+    const positions = this.#fetchPositionsOf(loop, leaderId)
+    if (positions.length === 0 || this.#subscribers.size === 0) return this.changes.notifyAll()
     this.#parts.onFetch()
     // Let the broker wait even for offsets below the tail, because it may have to load those records from an object store.
-    const waits = loop === 'tail' || places.some(({ partition, offset }) => offset < this.#tailOf(partition))
+    const waits = loop === 'tail' || positions.some(({ partition, offset }) => offset < this.#tailOf(partition))
     // The tail loop wakes the readers that are beyond the known tail offset. Waking them here would cause a busy loop of requests.
-    const areAboveTail = places.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
+    const areAboveTail = positions.every(({ partition, offset }) => offset > (this.#stateOf(partition).tail ?? offset))
     const how = { lane: this.#laneOf(loop, client), waitMs: waits ? FETCH_WAIT_MS : 0 }
-    const fetched = await fetchFrom(client, { topic: this.topic, leaderId, places, ...how })
+    const fetched = await fetchFrom(client, { topic: this.topic, leaderId, positions, ...how })
     const rows = new Map(fetched.map((row) => [row.partitionIndex, row]))
     const budget = { length: RESPONSE_LENGTH_MAX }
     let [hasChanged, failure] = [loop === 'tail', null as unknown]
-    for (const place of places) {
-      const row = rows.get(place.partition)
+    for (const position of positions) {
+      const row = rows.get(position.partition)
       if (row === undefined || budget.length <= 0) continue
       try {
-        hasChanged = (await this.#take(row, { owner, place, budget })) || hasChanged
+        hasChanged = (await this.#take(row, { owner, position, budget })) || hasChanged
       } catch (error) {
         failure ??= error
       }
@@ -172,15 +172,15 @@ export class TopicFeed {
 
   /** Returns the positions to fetch. The partition order rotates for fairness, because the first partitions may fill the response. */
   #fetchPositionsOf(loop: Loop, leaderId: number): PartitionOffset[] {
-    const places: PartitionOffset[] = []
+    const positions: PartitionOffset[] = []
     for (const [partition, { tail, requested, chunks }] of this.#partitions) {
       if (this.topic.partitions[partition]!.leaderId !== leaderId) continue
       const offset = loop === 'tail' ? tail : this.#nextRequested(requested, chunks)
-      if (offset !== null) places.push({ partition, offset })
+      if (offset !== null) positions.push({ partition, offset })
       if (loop === 'history' && requested.size > 0) this.#run(loop, leaderId)
     }
-    const first = this.#turn++ % Math.max(1, places.length)
-    return [...places.slice(first), ...places.slice(0, first)]
+    const first = this.#turn++ % Math.max(1, positions.length)
+    return [...positions.slice(first), ...positions.slice(0, first)]
   }
 
   #nextRequested(requested: Set<number>, chunks: PartitionChunks): number | null {
@@ -194,25 +194,25 @@ export class TopicFeed {
   /** Returns whether a new chunk was added to the cache. */
   async #take(
     row: FetchedPartition,
-    { owner, place, budget }: { owner: Subscriber; place: PartitionOffset; budget: { length: number } },
+    { owner, position, budget }: { owner: Subscriber; position: PartitionOffset; budget: { length: number } },
   ): Promise<boolean> {
     const error = errorName(row.errorCode)
     if (error !== 'NONE' && error !== 'OFFSET_OUT_OF_RANGE')
-      throw new ProtocolError(error, `Cannot read "${this.topic.name}-${place.partition}": ${error}`)
+      throw new ProtocolError(error, `Cannot read "${this.topic.name}-${position.partition}": ${error}`)
     const chunk =
       error === 'NONE'
-        ? await chunkOf(row, { ...place, topic: this.topic.name, jsonOf: owner.jsonOf, budget }).catch((cause) =>
-            this.#failAt(place, cause),
+        ? await chunkOf(row, { ...position, topic: this.topic.name, jsonOf: owner.jsonOf, budget }).catch((cause) =>
+            this.#failAt(position, cause),
           )
-        : await this.#deletedAt(owner.client, place)
+        : await this.#deletedAt(owner.client, position)
     if (chunk === undefined || this.#subscribers.size === 0) return false
-    const state = this.#stateOf(place.partition)
+    const state = this.#stateOf(position.partition)
     this.#parts.cache.add(state.chunks, chunk)
     const hasRecords = chunk.until > chunk.from
     // The tail position advances after a chunk from the tail loop, and also after a chunk fetched for a lagging reader, if that chunk
     // reaches the tail position.
     const reached =
-      state.tail === place.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
+      state.tail === position.offset ? chunk.until : Math.max(row.lastStableOffset, hasRecords ? chunk.until : -1)
     if (reached >= 0) state.tail = Math.max(state.tail ?? 0, reached)
     return hasRecords
   }
@@ -269,10 +269,10 @@ export class TopicFeed {
    * Fails the readers positioned at an unreadable record. The tail loop stops fetching that offset, because each such fetch would return
    * immediately.
    */
-  #failAt(place: PartitionOffset, error: unknown): undefined {
-    const state = this.#stateOf(place.partition)
-    if (state.tail === place.offset) state.tail = null
-    this.#failWhere((one) => one.isAt(place), error)
+  #failAt(position: PartitionOffset, error: unknown): undefined {
+    const state = this.#stateOf(position.partition)
+    if (state.tail === position.offset) state.tail = null
+    this.#failWhere((one) => one.isAt(position), error)
   }
 
   #failWhere(isAffected: (subscriber: Subscriber) => boolean, error: unknown): undefined {

@@ -69,7 +69,7 @@ export class TopicReader implements Subscriber {
   async read(take: Take): Promise<void> {
     await this.#check()
     if (this.#drain(take) || this.isFinished) return
-    for (const place of this.#unread()) this.#feed.request(place)
+    for (const position of this.#unread()) this.#feed.request(position)
     await this.#feed.changes.wait({ signal: this.#options.signal })
     await this.#check()
     this.#drain(take)

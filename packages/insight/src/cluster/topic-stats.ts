@@ -79,9 +79,9 @@ async function statsOf(
     ),
   )
   const stats = new Map(topics.map(({ name }) => [name, new Map<number, PartitionStats>()]))
-  for (const place of led) {
-    const { topic, partition, leader } = place
-    const [start, end] = [starts.get(place), ends.get(place)]
+  for (const topicPartition of led) {
+    const { topic, partition, leader } = topicPartition
+    const [start, end] = [starts.get(topicPartition), ends.get(topicPartition)]
     const bytes = sizes.get(`${leader} ${partition} ${topic}`) ?? null
     if (start !== undefined && end !== undefined) stats.get(topic)!.set(partition, { start, end, bytes })
   }

@@ -88,8 +88,8 @@ export class CommitHistory {
     const commits = this.#groups.get(group) ?? new Map<string, Commit[]>()
     this.#groups.delete(group)
     this.#groups.set(group, commits)
-    const place = `${partition} ${topic}`
-    commits.set(place, thinned([...(commits.get(place) ?? []), { atMs, offset }]))
+    const partitionName = `${partition} ${topic}`
+    commits.set(partitionName, thinned([...(commits.get(partitionName) ?? []), { atMs, offset }]))
     dropOldest(this.#groups, GROUPS_MAX)
   }
 }

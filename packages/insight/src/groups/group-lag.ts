@@ -120,10 +120,10 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
   const recent = waiting.map(({ group, topic, partition }) => {
     return (history?.get(group)?.get(`${partition} ${topic}`) ?? []).slice(-RECENT_COMMITS)
   })
-  const places = waiting.flatMap(({ topic, partition, endOffset }, i) =>
+  const queries = waiting.flatMap(({ topic, partition, endOffset }, i) =>
     recent[i]!.map(({ atMs }) => ({ topic, partition, endOffset, atMs: atMs + 1 })),
   )
-  const ends = (await memory.pastEnds.endsOf(client, places)).values()
+  const ends = (await memory.pastEnds.endsOf(client, queries)).values()
   const past = recent.map((commits) =>
     commits.map((commit) => ({ ...commit, lag: Math.max(0, ends.next().value! - commit.offset) })),
   )
@@ -151,10 +151,10 @@ async function withHealth({ client, memory }: GroupAccess, rows: readonly Commit
   )
   return rows.map((row) => {
     const { group, topic, partition, offset: committed, endOffset, lag } = row
-    const place = { group, topic, partition, committed }
-    if (lag === null) return { ...place, end: null, lag, waitingMs: null, verdict: null, shrinking: null }
+    const fields = { group, topic, partition, committed }
+    if (lag === null) return { ...fields, end: null, lag, waitingMs: null, verdict: null, shrinking: null }
     return {
-      ...place,
+      ...fields,
       end: endOffset,
       lag: Math.max(0, lag),
       ...(judgements.get(row) ?? CAUGHT_UP),

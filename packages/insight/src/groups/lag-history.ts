@@ -17,8 +17,8 @@ export async function lagHistory({ client, memory }: Access, group: string, minu
   const offsets = (await listGroupOffsets(client, group)).filter(({ endOffset }) => endOffset >= 0)
   const pastMs = pastTimes({ nowMs, minutes, partitions: offsets.length })
   const commits = (await memory.commits.commitsOf(client, [group]))?.get(group)
-  const places = offsets.flatMap((row) => pastMs.map((atMs) => ({ ...row, atMs })))
-  const ends = await memory.pastEnds.endsOf(client, places)
+  const lookups = offsets.flatMap((row) => pastMs.map((atMs) => ({ ...row, atMs })))
+  const ends = await memory.pastEnds.endsOf(client, lookups)
   const partitions = offsets.map(({ topic, partition, offset, lag }, i) => {
     const known = commits?.get(`${partition} ${topic}`) ?? []
     const past = pastMs.map((atMs, at) => {

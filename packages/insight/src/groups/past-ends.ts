@@ -18,10 +18,10 @@ const CACHED_MAX = 200_000
 export class PastEnds {
   readonly #ends = new Map<string, number>()
 
-  /** Returns the historical end offsets, in the same order as `places`. */
-  async endsOf(client: Client, places: readonly PartitionAtTime[]): Promise<number[]> {
+  /** Returns the historical end offsets, in the same order as `lookups`. */
+  async endsOf(client: Client, lookups: readonly PartitionAtTime[]): Promise<number[]> {
     const unknown = new Map(
-      places.filter((place) => !this.#ends.has(keyOf(place))).map((place) => [keyOf(place), place]),
+      lookups.filter((lookup) => !this.#ends.has(keyOf(lookup))).map((lookup) => [keyOf(lookup), lookup]),
     )
     const queries = [...unknown.values()].map(({ topic, partition, atMs }) => {
       return { topic, partition, at: { timestampMs: atMs } }
@@ -31,7 +31,7 @@ export class PastEnds {
     const found = new Map(
       [...unknown].map(([key, { endOffset }], i) => [key, results[i]!.offset < 0 ? endOffset : results[i]!.offset]),
     )
-    const ends = places.map((place) => this.#ends.get(keyOf(place)) ?? found.get(keyOf(place))!)
+    const ends = lookups.map((lookup) => this.#ends.get(keyOf(lookup)) ?? found.get(keyOf(lookup))!)
     for (const [key, offset] of found) this.#ends.set(key, offset)
     dropOldest(this.#ends, CACHED_MAX)
     return ends

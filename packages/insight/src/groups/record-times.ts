@@ -34,46 +34,53 @@ export class RecordTimes {
   }
 
   /**
-   * Returns the timestamp of the next record at each position, in the order of `places`. Transaction markers and aborted records are
+   * Returns the timestamp of the next record at each position, in the order of `positions`. Transaction markers and aborted records are
    * skipped although they occupy offsets, so a group that has committed the offset after the last real record has consumed everything.
    */
-  async timesOf(client: Client, places: readonly GroupPosition[]): Promise<RecordTime[]> {
-    const unknown = new Map(places.filter((place) => this.#known(place) === null).map((place) => [keyOf(place), place]))
+  async timesOf(client: Client, positions: readonly GroupPosition[]): Promise<RecordTime[]> {
+    const unknown = new Map(
+      positions.filter((position) => this.#known(position) === null).map((position) => [keyOf(position), position]),
+    )
     // Several rounds may be needed, because groups may be at different offsets and each round reads a partition from only one offset.
     while (unknown.size > 0) {
       const round = new Map<string, GroupPosition>()
-      for (const [key, place] of unknown) {
-        const partition = `${place.partition} ${place.topic}`
+      for (const [key, position] of unknown) {
+        const partition = `${position.partition} ${position.topic}`
         if (round.has(partition)) continue
-        round.set(partition, place)
+        round.set(partition, position)
         unknown.delete(key)
       }
       await this.#readable.read([...round.values()], async (some) => await this.#load(client, some))
     }
-    return places.map((place) => this.#known(place))
+    return positions.map((position) => this.#known(position))
   }
 
-  #known(place: GroupPosition): RecordTime {
-    const key = keyOf(place)
-    return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= place.end ? 'none' : null)
+  #known(position: GroupPosition): RecordTime {
+    const key = keyOf(position)
+    return this.#times.get(key) ?? ((this.#empty.get(key) ?? -1) >= position.end ? 'none' : null)
   }
 
   /** Loads the timestamps. Aborted records are known only below the last stable offset, so all later records are treated as pending. */
-  async #load(client: Client, places: readonly GroupPosition[]): Promise<void> {
-    const queries = places.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
+  async #load(client: Client, positions: readonly GroupPosition[]): Promise<void> {
+    const queries = positions.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
     const stable = await listOffsets(client, queries, { isolation: 'read_committed' })
-    const parts = places.map((place, i) => ({ place, stableEnd: Math.min(stable[i]!.offset, place.end) }))
+    const parts = positions.map((position, i) => ({ position, stableEnd: Math.min(stable[i]!.offset, position.end) }))
     await this.#read(
       client,
-      parts.map(({ place, stableEnd }) => ({ place, from: place.offset, until: stableEnd })),
+      parts.map(({ position, stableEnd }) => ({ position, from: position.offset, until: stableEnd })),
       'read_committed',
     )
     await this.#read(
       client,
-      parts.map(({ place, stableEnd }) => ({ place, from: Math.max(place.offset, stableEnd), until: place.end })),
+      parts.map(({ position, stableEnd }) => ({
+        position,
+        from: Math.max(position.offset, stableEnd),
+        until: position.end,
+      })),
       'read_uncommitted',
     )
-    for (const place of places) if (!this.#times.has(keyOf(place))) keep(this.#empty, keyOf(place), place.end)
+    for (const position of positions)
+      if (!this.#times.has(keyOf(position))) keep(this.#empty, keyOf(position), position.end)
   }
 
   /**
@@ -83,7 +90,7 @@ export class RecordTimes {
   async #read(client: Client, parts: readonly Part[], isolation: Isolation): Promise<void> {
     let all = parts
     for (let size = 1; ; size *= WINDOW_GROWTH) {
-      const open = all.filter(({ place, from, until }) => from < until && !this.#times.has(keyOf(place)))
+      const open = all.filter(({ position, from, until }) => from < until && !this.#times.has(keyOf(position)))
       if (open.length === 0) return
       const windows = open.map((part) => ({ ...part, until: Math.min(part.until, part.from + size) }))
       await this.#readWindows(client, windows, isolation)
@@ -92,16 +99,21 @@ export class RecordTimes {
   }
 
   async #readWindows(client: Client, open: readonly Part[], isolation: Isolation): Promise<void> {
-    const waiting = new Map(open.map(({ place }) => [`${place.partition} ${place.topic}`, place]))
-    const assignments = open.map(({ place: { topic, partition }, from, until }) => ({ topic, partition, from, until }))
+    const waiting = new Map(open.map(({ position }) => [`${position.partition} ${position.topic}`, position]))
+    const assignments = open.map(({ position: { topic, partition }, from, until }) => ({
+      topic,
+      partition,
+      from,
+      until,
+    }))
     const bounds = { fetchBytesMax: FETCH_BYTES_MAX, partitionBytesMax: PARTITION_BYTES_MAX, isolation }
     await using consumer = await AssignedConsumer.open(client, { assignments, onOutOfRange: 'beginning', ...bounds })
     for await (const batch of withReadTimeout(consumer)) {
       const partition = `${batch.partition} ${batch.topic}`
-      const place = waiting.get(partition)
-      const first = place === undefined ? undefined : batch.records()[0]
-      if (place !== undefined && first !== undefined) {
-        keep(this.#times, keyOf(place), first.timestampMs)
+      const position = waiting.get(partition)
+      const first = position === undefined ? undefined : batch.records()[0]
+      if (position !== undefined && first !== undefined) {
+        keep(this.#times, keyOf(position), first.timestampMs)
         waiting.delete(partition)
       }
       if (waiting.size === 0) return
@@ -110,7 +122,7 @@ export class RecordTimes {
 }
 
 interface Part {
-  readonly place: GroupPosition
+  readonly position: GroupPosition
   readonly from: number
   readonly until: number
 }

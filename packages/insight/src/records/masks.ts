@@ -188,10 +188,10 @@ export class Masks {
     }
   }
 
-  #hides(place: PathState): boolean {
-    const { path, isShown } = place
-    place.isHidden ??= this.#isNamed(path) || (this.#shown.length > 0 && !isShown && !this.#isOpen(path))
-    return place.isHidden
+  #hides(state: PathState): boolean {
+    const { path, isShown } = state
+    state.isHidden ??= this.#isNamed(path) || (this.#shown.length > 0 && !isShown && !this.#isOpen(path))
+    return state.isHidden
   }
 
   /** A fast pre-check of whether a field name may be masked. It rules out most names. */
@@ -215,23 +215,23 @@ export class Masks {
     return this.#shown.some((matches) => matches(path))
   }
 
-  #value(tokens: Tokens, place: PathState): string | null {
+  #value(tokens: Tokens, state: PathState): string | null {
     const token = tokens.next()
     const plain = token?.trim()
     if (token === null || plain === undefined || NO_VALUE.includes(plain)) return null
     const space = token.slice(0, token.length - plain.length)
     if (plain !== '{' && plain !== '[') {
-      if (this.#hides(place)) return `${space}${MASK}`
+      if (this.#hides(state)) return `${space}${MASK}`
       tokens.shown++
-      return `${space}${this.#inString(plain, place)}`
+      return `${space}${this.#inString(plain, state)}`
     }
-    const isShown = place.isShown || (!place.isRoot && this.#isOpen(place.path))
+    const isShown = state.isShown || (!state.isRoot && this.#isOpen(state.path))
     const before = tokens.shown
-    const inside = this.#inside(tokens, place, { isShown, isObject: plain === '{' })
+    const inside = this.#inside(tokens, state, { isShown, isObject: plain === '{' })
     if (inside === null) return null
     // Field names can be as sensitive as values, so they are shown only if a value nested under them is shown.
     const isEmpty = this.#shown.length > 0 && !isShown && tokens.shown === before
-    return !place.isRoot && (this.#isNamed(place.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
+    return !state.isRoot && (this.#isNamed(state.path) || isEmpty) ? `${space}${MASK}` : `${token}${inside}`
   }
 
   #inString(token: string, { path }: PathState): string {
@@ -245,7 +245,7 @@ export class Masks {
   /** Returns the content between the brackets of the value at this position, including the closing bracket. */
   #inside(
     tokens: Tokens,
-    place: PathState,
+    state: PathState,
     { isShown, isObject }: { readonly isShown: boolean; readonly isObject: boolean },
   ): string | null {
     const closing = isObject ? '}' : ']'
@@ -261,8 +261,8 @@ export class Masks {
       // The text is not treated as JSON if a name is not double-quoted, as in Python's output, because no rule could match such a name.
       if (isObject && (name === null || colon?.trim() !== ':')) return null
       tokens.containsMaskedNames = false
-      const own = place.within(name, { isShown, namesMax: this.#namesMax })
-      const isName = this.#isHiddenName(tokens.peek(), place) && !this.#hides(own)
+      const own = state.within(name, { isShown, namesMax: this.#namesMax })
+      const isName = this.#isHiddenName(tokens.peek(), state) && !this.#hides(own)
       const value = isName ? tokens.next() : this.#value(tokens, own)
       after = tokens.next() ?? ''
       if (value === null || (after.trim() !== closing && after.trim() !== ',')) return null

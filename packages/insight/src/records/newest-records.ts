@@ -20,7 +20,7 @@ const TIME_MS_MAX = 5_000
 export class NewestRecords {
   readonly #client: Client
   readonly #topic: string
-  #place = ''
+  #planKey = ''
   #rows: readonly RecordRow[] = []
 
   constructor(client: Client, topic: string) {
@@ -31,14 +31,14 @@ export class NewestRecords {
   /** Returns the records, newest first. */
   async read({ partitions, limit, signal }: Wanted): Promise<readonly RecordRow[]> {
     const plan = await planOf(this.#client, this.#topic, { partitions, from: 'newest' })
-    const place = JSON.stringify([limit, plan])
-    if (place === this.#place) return this.#rows
+    const planKey = JSON.stringify([limit, plan])
+    if (planKey === this.#planKey) return this.#rows
     const wanted = { topic: this.#topic, plan, filter: new RecordFilter({}), limit }
     // No schemas or masks are used, because the console's settings belong to its broker, and this code reads as an ordinary client.
     const options = { ...wanted, reader: new RecordReader(new Schemas(null), null), timeMsMax: TIME_MS_MAX, signal }
     const rows: RecordRow[] = []
     for await (const line of new Search(this.#client, options).lines()) if (line.type === 'record') rows.push(line)
-    this.#place = place
+    this.#planKey = planKey
     this.#rows = rows
     return rows
   }

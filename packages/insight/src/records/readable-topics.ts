@@ -18,10 +18,10 @@ export class ReadableTopics {
 
   /** Calls `read` with the authorized partitions, in one or more parts. */
   async read<T extends { readonly topic: string }>(
-    places: readonly T[],
+    topicPartitions: readonly T[],
     read: (some: readonly T[]) => Promise<void>,
   ): Promise<void> {
-    const open = places.filter(({ topic }) => !this.#isDenied(topic))
+    const open = topicPartitions.filter(({ topic }) => !this.#isDenied(topic))
     if (open.length === 0) return
     try {
       await read(open)

@@ -52,7 +52,7 @@ interface Shown extends Origin {
 }
 
 /** The schema of a key or value, and the position of its payload. */
-interface SchemaMark {
+interface SchemaIdAndBody {
   /** The schema's path in the registry, as returned by `readSchema`. */
   readonly path: string
   /** The numeric schema id. Absent if the record identifies its schema by GUID. */
@@ -134,7 +134,7 @@ export class RecordReader {
   }
 
   #loading(bytes: Buffer | null, { topic, part, headers }: Shown): Promise<void> | null {
-    const path = bytes === null ? undefined : markOf(bytes, part, headers)?.path
+    const path = bytes === null ? undefined : framingOf(bytes, part, headers)?.path
     if (path === undefined) return null
     const subject = `${topic}-${part}`
     return this.#schemas.known(path, subject) === undefined ? this.#schemas.load(path, subject) : null
@@ -224,15 +224,15 @@ export class RecordReader {
 
   /** Decodes the bytes. Returns null if they are shown without decoding. */
   #decoded(bytes: Buffer, { topic, part, headers }: Shown): Decoded | Undecoded | null {
-    const mark = markOf(bytes, part, headers)
-    if (mark === null) {
+    const framed = framingOf(bytes, part, headers)
+    if (framed === null) {
       const envelope = this.#envelopeJson(bytes)
       if (envelope !== null) return { as: 'json', text: envelope }
       const text = messagePackJson(bytes)
       return text === null ? null : { as: 'message-pack', text }
     }
-    const { path, payload, head } = mark
-    const idField = mark.schemaId === undefined ? {} : { schemaId: mark.schemaId }
+    const { path, payload, head } = framed
+    const idField = framed.schemaId === undefined ? {} : { schemaId: framed.schemaId }
     // JSON is readable without its schema. The schema takes precedence, because a short Avro record can also be valid JSON.
     const asJson = (): Decoded | null =>
       isObject(payload) ? { as: 'json', text: payload.toString(), ...idField } : null
@@ -275,7 +275,7 @@ function schemaHeaders(record: FilteredRecord): Headers {
 }
 
 /** Returns the schema reference of a key or value, or null if the record specifies no schema. */
-function markOf(bytes: Buffer, part: Part, headers: Headers): SchemaMark | null {
+function framingOf(bytes: Buffer, part: Part, headers: Headers): SchemaIdAndBody | null {
   const header = headers.length === 0 ? null : headers.findLast(({ key }) => key === schemaHeader(part))?.value
   if (header != null) {
     try {

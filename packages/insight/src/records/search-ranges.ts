@@ -34,9 +34,9 @@ export function cursorLengthMax(partitions: number): number {
 export function planOfCursor(text: string): SearchPlan {
   if (!/^[no](_[0-9a-z]{1,6}(\.[0-9a-z]{1,11}){2})+$/.test(text))
     throw new RangeError(`"${text}" is not a valid search cursor`)
-  const [order, ...places] = text.split('_')
-  const ranges = places.map((place) => {
-    const [partition, start, end] = place.split('.').map((part) => Number.parseInt(part, 36))
+  const [order, ...rangeTexts] = text.split('_')
+  const ranges = rangeTexts.map((rangeText) => {
+    const [partition, start, end] = rangeText.split('.').map((part) => Number.parseInt(part, 36))
     return { partition: partition!, start: start!, end: end! }
   })
   if (new Set(ranges.map(({ partition }) => partition)).size < ranges.length)

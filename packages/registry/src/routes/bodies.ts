@@ -26,7 +26,7 @@ export function schemaRequestOf(body: Body): SchemaRequest {
   const fields = new Fields(body, 'INVALID_SCHEMA')
   const text = fields.get('schema', isString, 'a string. Encode a JSON schema as a string')
   for (const name of ['schemaTagsToAdd', 'schemaTagsToRemove', 'propagateSchemaTags'])
-    fields.refuse(name, 'Write the tags into the schema, or into its metadata')
+    fields.reject(name, 'Write the tags into the schema, or into its metadata')
   // Some clients send 0 for a number that is not set, or -1 for an id.
   const positive = (name: string): number | null =>
     Math.max(0, fields.get(name, isInteger, 'a 32-bit integer') ?? 0) || null
@@ -44,8 +44,8 @@ export function schemaRequestOf(body: Body): SchemaRequest {
 
 export function configUpdateOf(body: Body): ConfigUpdate {
   const fields = new Fields(body, 'INVALID_COMPATIBILITY')
-  fields.refuse('aliasForDeks', 'This registry stores no encryption keys')
-  fields.refuse('validateRules', 'This registry stores rules without interpreting them')
+  fields.reject('aliasForDeks', 'This registry stores no encryption keys')
+  fields.reject('validateRules', 'This registry stores rules without interpreting them')
   const given = {
     compatibilityLevel:
       fields.oneOf('compatibility', COMPATIBILITY_LEVELS) ?? fields.oneOf('compatibilityLevel', COMPATIBILITY_LEVELS),
@@ -138,7 +138,7 @@ class Fields {
   }
 
   /** Throws if an unsupported field has a value other than its default. */
-  refuse(name: string, reason: string): void {
+  reject(name: string, reason: string): void {
     const value = this.#object[name]
     if (!value || (Array.isArray(value) && value.length === 0)) return
     throw new RegistryError(this.#kind, `The field "${name}" is not supported. ${reason}`)

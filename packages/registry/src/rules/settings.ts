@@ -56,28 +56,31 @@ function targetOf(subject: string, alias: string | undefined): string {
 /** An alias never changes which schema a reference resolves to, nor which schema an id denotes within a context. */
 function checkAlias(state: RegistryState, subject: string, target: string): void {
   if (target === subject) return
-  const refusal = (reason: string): RegistryError =>
+  const invalidAlias = (reason: string): RegistryError =>
     new RegistryError(
       'OPERATION_NOT_PERMITTED',
       `${describeScope(subject)} cannot be an alias of '${target}': ${reason}`,
     )
-  if (isContextScope(subject)) throw refusal('only a subject can be an alias')
+  if (isContextScope(subject)) throw invalidAlias('only a subject can be an alias')
   checkSubject(target)
-  if (contextOf(target) !== contextOf(subject)) throw refusal('an alias and its target must be in the same context')
+  if (contextOf(target) !== contextOf(subject))
+    throw invalidAlias('an alias and its target must be in the same context')
   const next = resolveAlias(state, target)
-  if (next !== target) throw refusal(`the target is itself an alias of '${next}'`)
+  if (next !== target) throw invalidAlias(`the target is itself an alias of '${next}'`)
   const previous = state.configuredScopes().find((one) => one !== subject && resolveAlias(state, one) === subject)
-  if (previous !== undefined) throw refusal(`it is the target of the alias '${previous}'. Change that alias first`)
+  if (previous !== undefined) throw invalidAlias(`it is the target of the alias '${previous}'. Change that alias first`)
   const namesake = state.subjects().find((one) => unqualifiedNameOf(one) === subject)
   if (namesake !== undefined)
-    throw refusal(
+    throw invalidAlias(
       `schema id lookups for the alias would resolve to subject '${namesake}'. Use another name for the alias`,
     )
   // Clients fetch a reference by subject, so they would get the target's version.
   for (const one of state.versionsOf(subject)) {
     const [referrer] = state.referrersOf(one)
     if (referrer !== undefined)
-      throw refusal(`schema ${referrer.schema.id} refers to its version ${one.version}. Use another name for the alias`)
+      throw invalidAlias(
+        `schema ${referrer.schema.id} refers to its version ${one.version}. Use another name for the alias`,
+      )
   }
 }
 

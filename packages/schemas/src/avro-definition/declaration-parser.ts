@@ -64,18 +64,18 @@ export class DeclarationParser {
     return { root, fields: this.#fields }
   }
 
-  #type(json: JsonValue | undefined, place: Enclosing): TypeUse {
+  #type(json: JsonValue | undefined, scope: Enclosing): TypeUse {
     this.#budget.spend()
-    if (typeof json === 'string') return this.#use(json, place)
-    if (Array.isArray(json)) return this.#union(json, place)
+    if (typeof json === 'string') return this.#use(json, scope)
+    if (Array.isArray(json)) return this.#union(json, scope)
     if (!isObject(json))
-      throw invalidAvro(place.path, 'a type must be a name in quotes (such as "null"), an object or an array')
-    const kind = requiredText(json, 'type', place.path)
+      throw invalidAvro(scope.path, 'a type must be a name in quotes (such as "null"), an object or an array')
+    const kind = requiredText(json, 'type', scope.path)
     if (isPrimitive(kind)) return { kind, properties: propertiesOf(json, TYPE_KEYS) }
-    if (kind === 'array' || kind === 'map') return this.#collection(kind, json, place)
-    if (['record', 'error', 'enum', 'fixed'].includes(kind)) return this.#declare(json, place)
+    if (kind === 'array' || kind === 'map') return this.#collection(kind, json, scope)
+    if (['record', 'error', 'enum', 'fixed'].includes(kind)) return this.#declare(json, scope)
     // Confluent's registry accepts `{"type": "Name"}` for a named type, and ignores the other attributes.
-    return this.#use(kind, place)
+    return this.#use(kind, scope)
   }
 
   #use(text: string, { path, namespace }: Enclosing): TypeUse {
@@ -88,19 +88,19 @@ export class DeclarationParser {
     return reference
   }
 
-  #union(json: readonly JsonValue[], place: Enclosing): TypeUse {
-    const branches = json.map((branch) => this.#type(branch, place))
+  #union(json: readonly JsonValue[], scope: Enclosing): TypeUse {
+    const branches = json.map((branch) => this.#type(branch, scope))
     if (branches.some(({ kind }) => kind === 'union'))
-      throw invalidAvro(place.path, 'a union must not contain a union. Move the inner branches into the outer union')
+      throw invalidAvro(scope.path, 'a union must not contain a union. Move the inner branches into the outer union')
     const names = branches.map((branch) => ('name' in branch ? branch.name.full : branch.kind))
-    checkDistinct(names, 'union branch', place.path)
+    checkDistinct(names, 'union branch', scope.path)
     return { kind: 'union', branches }
   }
 
-  #collection(kind: Collection['kind'], json: JsonObject, place: Enclosing): Collection {
+  #collection(kind: Collection['kind'], json: JsonObject, scope: Enclosing): Collection {
     const key = kind === 'array' ? 'items' : 'values'
-    if (!json.has(key)) throw invalidAvro(place.path, `the ${kind} needs "${key}" with the type of its ${key}`)
-    return { kind, element: this.#type(json.get(key), place), properties: propertiesOf(json, TYPE_KEYS) }
+    if (!json.has(key)) throw invalidAvro(scope.path, `the ${kind} needs "${key}" with the type of its ${key}`)
+    return { kind, element: this.#type(json.get(key), scope), properties: propertiesOf(json, TYPE_KEYS) }
   }
 
   #declare(json: JsonObject, around: Enclosing): Named {

@@ -8,7 +8,7 @@ import {
   compiled,
   type Decode,
   type KindOptions,
-  NO_PLACE,
+  NO_MESSAGE_INDEXES,
   type SchemaKind,
   type SchemaWriter,
 } from '../schema-kind.ts'
@@ -35,7 +35,7 @@ export class AvroKind implements SchemaKind {
       write(to, value)
       return to.take()
     }
-    return { recordName: 'name' in type ? type.name : null, place: NO_PLACE, encode }
+    return { recordName: 'name' in type ? type.name : null, messageIndexes: NO_MESSAGE_INDEXES, encode }
   }
 
   reader(written: RegisteredSchema): Decode {

@@ -26,14 +26,14 @@ interface Named {
 }
 
 /** Returns, for each writer field, the index of the matching reader field, or −1 if there is none. */
-export function fieldPlaces(written: RecordType, wanted: RecordType): number[] {
-  const places = written.fields.map(({ name }) => wanted.fields.findIndex((field) => field.name === name))
-  for (const [place, { aliases }] of wanted.fields.entries()) {
-    if (places.includes(place)) continue
-    const index = written.fields.findIndex(({ name }, i) => places[i]! < 0 && aliases.includes(name))
-    if (index >= 0) places[index] = place
+export function fieldPositions(written: RecordType, wanted: RecordType): number[] {
+  const positions = written.fields.map(({ name }) => wanted.fields.findIndex((field) => field.name === name))
+  for (const [position, { aliases }] of wanted.fields.entries()) {
+    if (positions.includes(position)) continue
+    const index = written.fields.findIndex(({ name }, i) => positions[i]! < 0 && aliases.includes(name))
+    if (index >= 0) positions[index] = position
   }
-  return places
+  return positions
 }
 
 /** Returns the reader branch for a writer type, preferring one of the same name, or −1 if none matches. */

@@ -17,7 +17,7 @@ import {
   checkLogical,
   checkNames,
   checkRecordIsWanted,
-  fieldPlaces,
+  fieldPositions,
   hasSeveralRecords,
   PROMOTIONS,
 } from './avro-match.ts'
@@ -150,13 +150,13 @@ class Compiler<T> {
   #record(written: RecordType, wanted: RecordType): Read<T> {
     if (written.isDecimal && wanted.isDecimal) return this.#variableDecimal()
     const make = this.#make.record(wanted.fields.map(({ name }) => name))
-    const places = fieldPlaces(written, wanted)
+    const positions = fieldPositions(written, wanted)
     const steps = written.fields.map(({ type }, index): Read<T | undefined> => {
-      const field = wanted.fields[places[index]!]
+      const field = wanted.fields[positions[index]!]
       return field === undefined ? avroSkipper(type) : this.#forField(field).read(type, field.type)
     })
-    const missing = wanted.fields.flatMap((field, place) =>
-      places.includes(place) ? [] : [{ place, read: this.#default(field, wanted) }],
+    const missing = wanted.fields.flatMap((field, position) =>
+      positions.includes(position) ? [] : [{ position, read: this.#default(field, wanted) }],
     )
     const { length } = wanted.fields
     return (from) => {
@@ -164,10 +164,10 @@ class Compiler<T> {
       const values = new Array<T>(length)
       for (let i = 0; i < steps.length; i++) {
         const value = steps[i]!(from)
-        const place = places[i]!
-        if (place >= 0) values[place] = value as T
+        const position = positions[i]!
+        if (position >= 0) values[position] = value as T
       }
-      for (const { place, read } of missing) values[place] = read()
+      for (const { position, read } of missing) values[position] = read()
       from.leave()
       return make(values)
     }

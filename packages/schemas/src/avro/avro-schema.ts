@@ -257,11 +257,11 @@ function logicalOf(kind: string, schema: Json): Logical | null {
   if (typeof logicalType !== 'string') return null
   if (logicalType === 'uuid') return kind === 'string' || kind === 'fixed16' ? { as: 'uuid' } : null
   if (logicalType === 'decimal' && /^(bytes|fixed)/.test(kind)) {
-    const places = Number(scale)
-    const isUsable = Number.isInteger(places) && places >= 0 && places <= SCALE_MAX
+    const decimals = Number(scale)
+    const isUsable = Number.isInteger(decimals) && decimals >= 0 && decimals <= SCALE_MAX
     if (!isUsable) return null
     const form = typeof hasPrefix === 'boolean' ? { hasPrefix } : {}
-    return { as: 'decimal', scale: places, precision: Number(precision) || Number.POSITIVE_INFINITY, ...form }
+    return { as: 'decimal', scale: decimals, precision: Number(precision) || Number.POSITIVE_INFINITY, ...form }
   }
   if (logicalType === 'date') return kind === 'int' ? { as: 'time', time: { of: 'date', digits: 0 } } : null
   const [, name, unit] = /^(timestamp|local-timestamp|time)-(millis|micros|nanos)$/.exec(logicalType) ?? []

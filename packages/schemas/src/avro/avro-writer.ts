@@ -300,11 +300,11 @@ function fits(write: Write, value: unknown): boolean {
 }
 
 function symbolWriter({ name, symbols }: EnumType): Write {
-  const places = new Map(symbols.map((symbol, index) => [symbol, index]))
+  const positions = new Map(symbols.map((symbol, index) => [symbol, index]))
   return (to, value) => {
-    const place = places.get(value as string)
-    if (place === undefined) throw wrongType(`one of ${symbols.join(', ')} (${name})`, value)
-    to.zigzag(place)
+    const position = positions.get(value as string)
+    if (position === undefined) throw wrongType(`one of ${symbols.join(', ')} (${name})`, value)
+    to.zigzag(position)
   }
 }
 

@@ -32,7 +32,7 @@ class AssertionReader {
   readonly #keywords: JsonObject
   readonly #readChild: ReadChild
   /** The location of each child, which is part of the signature. */
-  readonly #places: JsonValue[] = []
+  readonly #childPointers: JsonValue[] = []
 
   constructor(schema: Subschema, keywords: JsonObject, readChild: ReadChild) {
     this.#schema = schema
@@ -53,7 +53,7 @@ class AssertionReader {
       ...this.#combinators(),
     })
     const plain = new Map([...keywords].filter(([keyword]) => PLAIN_ASSERTIONS.has(keyword)))
-    if (plain.size + this.#places.length > 0) this.#schema.signature = valueKey([plain, this.#places])
+    if (plain.size + this.#childPointers.length > 0) this.#schema.signature = valueKey([plain, this.#childPointers])
   }
 
   #values(): Pick<Subschema, 'kinds' | 'values'> {
@@ -152,9 +152,9 @@ class AssertionReader {
     return new Map(entries)
   }
 
-  #child(json: JsonValue, place: string[]): Subschema {
-    const child = this.#readChild(json, place.reduce(childPath, this.#schema.path))
-    this.#places.push(place)
+  #child(json: JsonValue, childPointer: string[]): Subschema {
+    const child = this.#readChild(json, childPointer.reduce(childPath, this.#schema.path))
+    this.#childPointers.push(childPointer)
     this.#schema.children.push(child)
     return child
   }

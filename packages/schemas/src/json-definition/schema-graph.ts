@@ -57,7 +57,7 @@ export class SchemaGraph {
     const keywords = validKeywords(json, path, resource.draft)
     const schema = newSubschema(path)
     this.#subschemas.set(json, schema)
-    readAssertions(schema, keywords, (child, place) => this.#read(child, place, resource))
+    readAssertions(schema, keywords, (child, pathOfChild) => this.#read(child, pathOfChild, resource))
     this.#noteNames(schema, keywords, resource)
     for (const keyword of ['definitions', '$defs']) {
       for (const [name, child] of (keywords.get(keyword) as JsonObject | undefined) ?? [])
@@ -80,15 +80,15 @@ export class SchemaGraph {
 
   #resolve({ from, keyword, target, resource }: Link): Subschema {
     const lookup = this.#index.find(target, resource)
-    if (lookup.kind === 'found') return this.#read(lookup.place.json, lookup.place.path, lookup.place.resource)
+    if (lookup.kind === 'found') return this.#read(lookup.located.json, lookup.located.path, lookup.located.resource)
     const invalid = (problem: string): Error => invalidJsonSchema(from.path, `"${keyword}" points to ${problem}`)
     if (lookup.kind === 'missing')
       throw invalid(`${quoted(target)}, which is not a schema. Define a schema at that location`)
     if (lookup.kind === 'ambiguous') {
       // A compatibility check would ignore all of these schemas but one, and validators differ in which one they use.
-      const places = lookup.paths.map((path) => quoted(path)).join(' and ')
+      const pathList = lookup.paths.map((path) => quoted(path)).join(' and ')
       const advice = 'Give each schema its own "$id" or anchor, or refer to the same version in both'
-      throw invalid(`${quoted(target)}, which identifies different schemas at ${places}. ${advice}`)
+      throw invalid(`${quoted(target)}, which identifies different schemas at ${pathList}. ${advice}`)
     }
     if (META_SCHEMA.test(target)) return newSubschema(from.path, { signature: target, opaque: keyword })
     const advice = `The registry does not fetch schemas: register it, and add a reference named ${quoted(lookup.address)}`

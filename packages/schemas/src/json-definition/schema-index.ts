@@ -46,10 +46,10 @@ export class SchemaIndex {
   add(json: JsonValue, { name, path, draft }: { name: string; path: string; draft: Draft }): LocatedSchema {
     const uri = uriOfReference(name)
     const hasId = idOf(json, declaredDraft(json) ?? draft) !== ''
-    const place = this.#open(json, path, { uris: hasId ? [uri, DEFAULT_BASE] : [uri], draft })
-    claim(this.#claims, uri, place)
-    this.#scan(place)
-    return place
+    const located = this.#open(json, path, { uris: hasId ? [uri, DEFAULT_BASE] : [uri], draft })
+    claim(this.#claims, uri, located)
+    this.#scan(located)
+    return located
   }
 
   /**
@@ -65,34 +65,34 @@ export class SchemaIndex {
     const document = address === '' ? this.#choose(base.anchors.get('')!) : this.#findResource(address, base)
     if (document.kind !== 'found') return document
     const fragment = fragmentOf(target)
-    if (fragment.startsWith('/')) return follow(fragment, document.place)
-    return this.#choose(document.place.resource.anchors.get(fragment) ?? [])
+    if (fragment.startsWith('/')) return follow(fragment, document.located)
+    return this.#choose(document.located.resource.anchors.get(fragment) ?? [])
   }
 
   /** A schema reference is usually named after the literal value of the `$ref`, regardless of the base URI. */
   #findResource(address: string, base: Resource): Lookup {
-    const places: LocatedSchema[] = []
+    const candidates: LocatedSchema[] = []
     for (const uri of this.#absolute(address, base)) {
       const claims = this.#claims.get(uri) ?? this.#claims.get(uriOfReference(address))
       if (claims === undefined) continue
       const lookup = this.#choose(claims)
       if (lookup.kind !== 'found') return lookup
-      if (lookup.place !== places[0]) places.unshift(lookup.place)
+      if (lookup.located !== candidates[0]) candidates.unshift(lookup.located)
     }
-    return places.length === 0 ? { kind: 'unknown', address } : this.#choose(places)
+    return candidates.length === 0 ? { kind: 'unknown', address } : this.#choose(candidates)
   }
 
   /** Selects one of the schemas that claim a URI. Equal schemas are deduplicated, so that they are compared only once. */
   #choose(claims: LocatedSchema[]): Lookup {
-    const place = claims.at(-1)
-    if (place === undefined) return { kind: 'missing' }
+    const located = claims.at(-1)
+    if (located === undefined) return { kind: 'missing' }
     if (claims.length > 1 && !this.#isAmbiguityAllowed) {
-      const meaning = this.#meaningOf(place)
+      const meaning = this.#meaningOf(located)
       const other = claims.find((one) => this.#meaningOf(one) !== meaning)
-      if (other !== undefined) return { kind: 'ambiguous', paths: [other.path, place.path] }
+      if (other !== undefined) return { kind: 'ambiguous', paths: [other.path, located.path] }
       claims.splice(0, claims.length - 1)
     }
-    return { kind: 'found', place }
+    return { kind: 'found', located }
   }
 
   /** The same text has another meaning under another base URI or draft. */
@@ -105,24 +105,24 @@ export class SchemaIndex {
   #open(json: JsonValue, path: string, around: Pick<Resource, 'uris' | 'draft'>): LocatedSchema {
     const draft = declaredDraft(json) ?? around.draft
     const uris = this.#absolute(withoutFragment(idOf(json, draft)), around)
-    const place: LocatedSchema = { json, path, resource: { uris, draft, anchors: new Map() } }
-    claim(place.resource.anchors, '', place)
-    for (const uri of uris) claim(this.#claims, uri, place)
-    return place
+    const located: LocatedSchema = { json, path, resource: { uris, draft, anchors: new Map() } }
+    claim(located.resource.anchors, '', located)
+    for (const uri of uris) claim(this.#claims, uri, located)
+    return located
   }
 
   /** Like ajv, also scans unknown keywords, such as OpenAPI's `components`, because a pointer can lead into them. */
-  #scan(place: LocatedSchema): void {
-    const { json, path, resource } = place
+  #scan(located: LocatedSchema): void {
+    const { json, path, resource } = located
     if (!isObject(json)) return
     this.#resources.set(json, resource)
-    for (const anchor of anchorsOf(json, resource.draft)) claim(resource.anchors, anchor, place)
+    for (const anchor of anchorsOf(json, resource.draft)) claim(resource.anchors, anchor, located)
     for (const [keyword, value] of json) {
       if (DATA_KEYWORDS.has(keyword)) continue
       if (Array.isArray(value) || (isObject(value) && MAP_KEYWORDS.has(keyword))) {
         const parent = childPath(path, keyword)
         for (const [key, child] of value.entries()) this.#scanChild(child, `${key}`, { path: parent, resource })
-      } else this.#scanChild(value, keyword, place)
+      } else this.#scanChild(value, keyword, located)
     }
   }
 
@@ -141,15 +141,15 @@ export class SchemaIndex {
 
 /** `unknown`: no document has the address. `missing`: the document has no schema at the fragment. */
 export type Lookup =
-  | { readonly kind: 'found'; readonly place: LocatedSchema }
+  | { readonly kind: 'found'; readonly located: LocatedSchema }
   | { readonly kind: 'unknown'; readonly address: string }
   | { readonly kind: 'missing' }
   | { readonly kind: 'ambiguous'; readonly paths: readonly [string, string] }
 
-function claim(claims: Map<string, LocatedSchema[]>, key: string, place: LocatedSchema): void {
+function claim(claims: Map<string, LocatedSchema[]>, key: string, located: LocatedSchema): void {
   const known = claims.get(key)
-  if (known === undefined) claims.set(key, [place])
-  else if (known.at(-1) !== place) known.push(place)
+  if (known === undefined) claims.set(key, [located])
+  else if (known.at(-1) !== located) known.push(located)
 }
 
 function follow(pointer: string, { json: document, path, resource }: LocatedSchema): Lookup {
@@ -160,7 +160,7 @@ function follow(pointer: string, { json: document, path, resource }: LocatedSche
     else json = isObject(json) ? json.get(key) : undefined
   }
   if (!isSchema(json)) return { kind: 'missing' }
-  return { kind: 'found', place: { json: json!, path: path + shortened(pointer), resource } }
+  return { kind: 'found', located: { json: json!, path: path + shortened(pointer), resource } }
 }
 
 export function declaredDraft(json: JsonValue): Draft | undefined {

@@ -12,7 +12,7 @@ import {
   compiled,
   type Decode,
   type KindOptions,
-  NO_PLACE,
+  NO_MESSAGE_INDEXES,
   type SchemaKind,
   type SchemaWriter,
 } from '../schema-kind.ts'
@@ -53,7 +53,7 @@ export class JsonKind implements SchemaKind {
       validator.check(JSON.parse(text))
       return Buffer.from(text)
     }
-    return { recordName: validator.title, place: NO_PLACE, encode }
+    return { recordName: validator.title, messageIndexes: NO_MESSAGE_INDEXES, encode }
   }
 
   /** The writer schema is needed only for `connectTypes`. */

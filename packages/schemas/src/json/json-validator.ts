@@ -79,8 +79,8 @@ export class JsonValidator {
     throw new ValueError(reason, path.map(String))
   }
 
-  #compileAll(place: LocatedSchema): Check {
-    const check = this.#enter(place, null)
+  #compileAll(located: LocatedSchema): Check {
+    const check = this.#enter(located, null)
     // A subschema stays in the queue until it is compiled, so that no value is validated without it after an error.
     for (const compile of this.#pending) {
       compile()
@@ -156,16 +156,16 @@ export class JsonValidator {
       const advice = lookup.kind === 'unknown' ? '. Register that schema, and name it in "references"' : ''
       throw new FormatError(`"${keyword}" points to ${quoted(target)}, which is not a known schema${advice}`)
     }
-    const direct = this.#enter(lookup.place, from)
+    const direct = this.#enter(lookup.located, from)
     const name = fragmentOf(target)
     const isAnchor = ({ json }: LocatedSchema): boolean =>
       isObject(json) &&
       (keyword === '$dynamicRef' ? json.get('$dynamicAnchor') === name : json.get('$recursiveAnchor') === true)
-    if (keyword === '$ref' || !isAnchor(lookup.place)) return direct
+    if (keyword === '$ref' || !isAnchor(lookup.located)) return direct
     const byResource = new Map<Resource, Check | null>()
     const anchoredIn = (resource: Resource): Check | null => {
-      const place = resource.anchors.get(name)?.findLast(isAnchor)
-      return place === undefined ? null : this.#compileAll(place)
+      const located = resource.anchors.get(name)?.findLast(isAnchor)
+      return located === undefined ? null : this.#compileAll(located)
     }
     return (value, evaluated) => {
       for (const resource of this.#dynamicScope) {

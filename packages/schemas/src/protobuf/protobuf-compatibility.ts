@@ -81,7 +81,7 @@ class Comparison {
     for (const [number, field] of readerFields) {
       const written = writerFields.get(number)
       if (written !== undefined) {
-        if (this.#compareTypes(field, { written, place: field })) this.#compareLabels(field, written)
+        if (this.#compareTypes(field, { written, reported: field })) this.#compareLabels(field, written)
       } else if (isRequired(field)) {
         this.#error('REQUIRED_FIELD_ADDED', [
           field,
@@ -122,16 +122,16 @@ class Comparison {
     ])
   }
 
-  /** Returns true if the types match. When comparing the keys or values of a map, `place` is the map field. */
-  #compareTypes(field: Field, { written, place }: { written: Field; place: Field }): boolean {
+  /** Returns true if the types match. When comparing the keys or values of a map, `reported` is the map field. */
+  #compareTypes(field: Field, { written, reported }: { written: Field; reported: Field }): boolean {
     const [reader, writer] = [
       this.#reader.symbols.messageOf(field.proto),
       this.#writer.symbols.messageOf(written.proto),
     ]
     const mismatch = (rule: string, advice: string): false => {
-      const part = place === field ? 'type' : `${field.proto.name} type`
+      const part = reported === field ? 'type' : `${field.proto.name} type`
       const types = `${typeText(field, reader)} in the reader, but ${typeText(written, writer)} in the writer`
-      this.#error(rule, [place, `has the ${part} ${types}. ${advice}, ${NEW_NUMBER}`])
+      this.#error(rule, [reported, `has the ${part} ${types}. ${advice}, ${NEW_NUMBER}`])
       return false
     }
     if (kindOf(field, reader) !== kindOf(written, writer)) return mismatch('FIELD_KIND_CHANGED', 'Keep the type')
@@ -142,10 +142,10 @@ class Comparison {
         mismatch('FIELD_SCALAR_KIND_CHANGED', `Use ${group.map(keywordOf).join(' or ')}`)
       )
     }
-    if (reader.proto.options?.mapEntry && place === field) {
+    if (reader.proto.options?.mapEntry && reported === field) {
       const entry = fieldsOf(writer)
       return [...fieldsOf(reader)].every(
-        ([number, part]) => !entry.has(number) || this.#compareTypes(part, { written: entry.get(number)!, place }),
+        ([number, part]) => !entry.has(number) || this.#compareTypes(part, { written: entry.get(number)!, reported }),
       )
     }
     if (localName(reader) !== localName(writer)) return mismatch('FIELD_NAMED_TYPE_CHANGED', 'Keep the type')

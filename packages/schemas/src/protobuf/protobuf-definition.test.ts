@@ -152,14 +152,14 @@ test('the client computes the same message indexes as protoc for a schema printe
   const schema = { type: 'PROTOBUF', text: parse(parse(ORDER).format('serialized')).text, references: [] }
   const line = { price: { currencyCode: 'EUR', units: 3, nanos: 0 } }
   const cases = [
-    { message: 'Order.Line', place: [4, 0, 2], value: line },
-    { message: 'Order', place: [0], value: { cash: 'x', linesBySite: { a: line }, orderId: 7 } },
+    { message: 'Order.Line', messageIndexes: [4, 0, 2], value: line },
+    { message: 'Order', messageIndexes: [0], value: { cash: 'x', linesBySite: { a: line }, orderId: 7 } },
   ]
-  for (const { message, place, value } of cases) {
+  for (const { message, messageIndexes, value } of cases) {
     const kind = new ProtobufKind({ wanted: null, longs: 'number', message })
     const writer = kind.writer(schema)
-    assert.deepEqual([...writer.place], place)
-    const from = new ByteReader(Buffer.concat([writer.place, writer.encode(value)]))
+    assert.deepEqual([...writer.messageIndexes], messageIndexes)
+    const from = new ByteReader(Buffer.concat([writer.messageIndexes, writer.encode(value)]))
     assert.deepEqual(kind.reader(schema)(from, from), value)
   }
 })

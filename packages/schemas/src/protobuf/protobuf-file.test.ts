@@ -13,9 +13,9 @@ const P3 = 'syntax = "proto3";'
 function codec(text: string, options: Partial<KindOptions> = {}) {
   const schema = { type: 'PROTOBUF', text, references: [] }
   const kind = new ProtobufKind({ wanted: null, longs: 'number', message: null, ...options })
-  const { place, encode } = kind.writer(schema)
+  const { messageIndexes, encode } = kind.writer(schema)
   const moved = (value: object) => {
-    const from = new ByteReader(Buffer.concat([place, encode(value)]))
+    const from = new ByteReader(Buffer.concat([messageIndexes, encode(value)]))
     return kind.reader(schema)(from, from) as Record<string, unknown>
   }
   return { moved, hex: (value: object) => Buffer.from(encode(value)).toString('hex') }

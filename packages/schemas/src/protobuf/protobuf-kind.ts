@@ -28,12 +28,12 @@ export class ProtobufKind implements SchemaKind {
   }
 
   writer(schema: RegisteredSchema): SchemaWriter {
-    const { type, place } = this.#own(schema)
+    const { type, messageIndexes } = this.#own(schema)
     const writer = new MessageWriter(this.#input)
     return {
       recordName: type.fullName.replace(/^\./, ''),
-      place: placeBytes(place),
-      placeDependsOnText: isNestedInTypeWithMap(type),
+      messageIndexes: encodeIndexes(messageIndexes),
+      indexesDependOnText: isNestedInTypeWithMap(type),
       encode: (value) => writer.write(type, value),
     }
   }
@@ -67,9 +67,9 @@ function isNestedInTypeWithMap({ parent }: protobuf.Type): boolean {
 }
 
 /** Encodes the message indexes. The indexes for the first message in a file are encoded as a single 0. */
-function placeBytes(place: readonly number[]): Buffer {
-  if (place.length === 1 && place[0] === 0) return Buffer.alloc(1)
+function encodeIndexes(messageIndexes: readonly number[]): Buffer {
+  if (messageIndexes.length === 1 && messageIndexes[0] === 0) return Buffer.alloc(1)
   const to = new ByteWriter()
-  for (const number of [place.length, ...place]) to.zigzag(number)
+  for (const number of [messageIndexes.length, ...messageIndexes]) to.zigzag(number)
   return to.take()
 }

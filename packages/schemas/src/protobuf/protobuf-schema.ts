@@ -70,7 +70,7 @@ function messagesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
 }
 
 /** Reads the message indexes: the path to a message in its schema. A single 0 denotes the first message. */
-function readPlace(from: ByteReader): readonly number[] {
+function readIndexes(from: ByteReader): readonly number[] {
   const count = from.expect(Math.abs(Number(from.zigzag())))
   return count === 0 ? [0] : Array.from({ length: count }, () => Number(from.zigzag()))
 }
@@ -80,7 +80,7 @@ function readPlace(from: ByteReader): readonly number[] {
  * `@kafkajs/confluent-schema-registry` writes the first message without indexes, so that message is assumed if a field tag comes first.
  */
 export function readMessageType(schema: ProtobufSchema, head: ByteReader, body: ByteReader): protobuf.Type {
-  return messageAt(schema, head === body && lacksIndexes(schema, head) ? [0] : readPlace(head))
+  return messageAt(schema, head === body && lacksIndexes(schema, head) ? [0] : readIndexes(head))
 }
 
 /**
@@ -103,16 +103,16 @@ function lacksIndexes({ messages }: ProtobufSchema, from: ByteReader): boolean {
   return false
 }
 
-export function messageAt({ messages }: ProtobufSchema, place: readonly number[]): protobuf.Type {
+export function messageAt({ messages }: ProtobufSchema, messageIndexes: readonly number[]): protobuf.Type {
   let type: protobuf.Type | undefined
-  for (const index of place) type = (type === undefined ? messages : messagesOf(type))[index]
-  if (type === undefined) throw new FormatError(`the schema has no message at index ${place.join('.')}`)
+  for (const index of messageIndexes) type = (type === undefined ? messages : messagesOf(type))[index]
+  if (type === undefined) throw new FormatError(`the schema has no message at index ${messageIndexes.join('.')}`)
   return type
 }
 
 export interface NamedMessage {
   readonly type: protobuf.Type
-  readonly place: readonly number[]
+  readonly messageIndexes: readonly number[]
 }
 
 /**
@@ -120,9 +120,10 @@ export interface NamedMessage {
  * messages takes precedence over a partial match. Throws FormatError if there is no such message.
  */
 export function namedMessage({ messages }: ProtobufSchema, name: string | null): NamedMessage {
-  const all = messages.flatMap((type, index) => withNested({ type, place: [index] }))
+  const all = messages.flatMap((type, index) => withNested({ type, messageIndexes: [index] }))
   const matches = all.filter(({ type }) => name === null || `.${type.fullName}`.endsWith(`.${name}`))
-  const found = matches.find(({ place }) => place.length <= (name ?? '').split('.').length) ?? matches[0]
+  const found =
+    matches.find(({ messageIndexes }) => messageIndexes.length <= (name ?? '').split('.').length) ?? matches[0]
   if (found !== undefined) return found
   const names = all.map(({ type }) => type.fullName.slice(1)).join(', ')
   throw new FormatError(
@@ -131,6 +132,9 @@ export function namedMessage({ messages }: ProtobufSchema, name: string | null):
 }
 
 function withNested(message: NamedMessage): NamedMessage[] {
-  const nested = messagesOf(message.type).map((type, index) => ({ type, place: [...message.place, index] }))
+  const nested = messagesOf(message.type).map((type, index) => ({
+    type,
+    messageIndexes: [...message.messageIndexes, index],
+  }))
   return [message, ...nested.flatMap(withNested)]
 }

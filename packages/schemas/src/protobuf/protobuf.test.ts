@@ -20,8 +20,8 @@ const SCHEMA = `syntax = "proto3"; package shop; import "google/protobuf/timesta
 function moved(value: object, { text = SCHEMA, longs = 'number' as Longs } = {}): unknown {
   const schema: RegisteredSchema = { type: 'PROTOBUF', text, references: [] }
   const kind = new ProtobufKind({ wanted: null, longs, message: null })
-  const { place, encode } = kind.writer(schema)
-  const from = new ByteReader(Buffer.concat([place, encode(value)]))
+  const { messageIndexes, encode } = kind.writer(schema)
+  const from = new ByteReader(Buffer.concat([messageIndexes, encode(value)]))
   return kind.reader(schema)(from, from)
 }
 
@@ -136,8 +136,8 @@ function resolved(value: object, fields: readonly [string, string], syntax = 'pr
     return { type: 'PROTOBUF', text: `syntax = "${syntax}"; message A { ${own} }`, references: [] }
   })
   const kind = new ProtobufKind({ wanted: wanted!, longs: 'number', message: null })
-  const { place, encode } = kind.writer(written!)
-  const from = new ByteReader(Buffer.concat([place, encode(value)]))
+  const { messageIndexes, encode } = kind.writer(written!)
+  const from = new ByteReader(Buffer.concat([messageIndexes, encode(value)]))
   return kind.reader(written!)(from, from)
 }
 

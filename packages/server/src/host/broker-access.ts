@@ -137,12 +137,14 @@ async function certificatesOf(
 export function addressesOf(
   options: StartOptions,
   { bootstrap, port }: ServingAddresses,
-  place: number,
+  listenerIndex: number,
 ): Pick<ClusterAddress, 'bootstrap' | 'shortcuts'> {
   if (port === null) {
     const addresses = bootstrap.split(',').map((first, i) => {
-      if (place === 0) return first
-      const { advertisedHost, advertisedPort } = configFor(optionsOfBroker(options, i + 1)).config.listeners[place]!
+      if (listenerIndex === 0) return first
+      const { advertisedHost, advertisedPort } = configFor(optionsOfBroker(options, i + 1)).config.listeners[
+        listenerIndex
+      ]!
       return `${bracketed(advertisedHost)}:${advertisedPort}`
     })
     return { bootstrap: addresses.join(','), shortcuts: [] }
@@ -154,6 +156,6 @@ export function addressesOf(
     host: bindHost === '' || bindHost === '0.0.0.0' || bindHost === '::' ? LOOPBACK : bindHost,
     port: portAt(i),
   }))
-  const { advertisedHost, advertisedPort } = listeners[place]!
+  const { advertisedHost, advertisedPort } = listeners[listenerIndex]!
   return { bootstrap: `${bracketed(advertisedHost)}:${advertisedPort || port}`, shortcuts }
 }

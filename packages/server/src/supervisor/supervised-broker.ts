@@ -55,7 +55,7 @@ export class SupervisedBroker implements AsyncDisposable {
   readonly #ended: Promise<void>
   #child: ChildProcess | null = null
   /** The addresses that the first process reported when it became ready. */
-  #place: BrokerReady | null = null
+  #addresses: BrokerReady | null = null
   /** Whether the broker in the current or most recent process became ready. */
   #hasServed = false
   #failedStarts = 0
@@ -115,8 +115,8 @@ export class SupervisedBroker implements AsyncDisposable {
       this.#hasServed = false
       const why = await this.#run()
       if (!this.#hasServed) this.#failedStarts++
-      if (this.#place === null) this.#ready.reject(new BrokerProcessError(why))
-      if (this.#place === null || signal.aborted) return
+      if (this.#addresses === null) this.#ready.reject(new BrokerProcessError(why))
+      if (this.#addresses === null || signal.aborted) return
       if (!this.#hasServed) onFailedStart(why)
       const isSteady = clock.monotonicMs() - startedMs >= STEADY_MS
       failures = isSteady ? 0 : failures + 1
@@ -169,11 +169,11 @@ export class SupervisedBroker implements AsyncDisposable {
     this.#child?.channel.post(message)
   }
 
-  #serves(place: BrokerReady): void {
+  #serves(addresses: BrokerReady): void {
     this.#hasServed = true
     this.#failedStarts = 0
-    this.#place ??= place
-    this.#ready.resolve(place)
+    this.#addresses ??= addresses
+    this.#ready.resolve(addresses)
   }
 
   #startMessage(): ToBroker {
@@ -195,8 +195,8 @@ export class SupervisedBroker implements AsyncDisposable {
    */
   #startOptions(): StartOptions {
     const { options } = this.#options
-    if (this.#place === null) return options
-    const { port, bootstrap, httpPort } = this.#place
+    if (this.#addresses === null) return options
+    const { port, bootstrap, httpPort } = this.#addresses
     const http = options.http === undefined ? {} : { http: { ...options.http, port: httpPort! } }
     // With several listeners, TLS or SASL, the ports are in the settings.
     if (options.settings?.['listeners'] !== undefined) return { ...options, ...http }

@@ -21,7 +21,7 @@ export interface CommittedLog extends FinalLog {
   readonly open: readonly Seen[]
 }
 
-export function committedIn(bytes: Buffer, place: TopicPartition): CommittedLog {
+export function committedIn(bytes: Buffer, topicPartition: TopicPartition): CommittedLog {
   const committed: Seen[] = []
   const open = new Map<number, Seen[]>()
   for (const batch of batchesIn(bytes)) {
@@ -29,11 +29,11 @@ export function committedIn(bytes: Buffer, place: TopicPartition): CommittedLog 
     const records = open.get(producerId) ?? []
     const attributes = batchAttributes(batch, 0)
     if (!isTransactional(attributes)) {
-      committed.push(...recordsOf(batch, place))
+      committed.push(...recordsOf(batch, topicPartition))
       continue
     }
     if (!isControl(attributes)) {
-      open.set(producerId, [...records, ...recordsOf(batch, place)])
+      open.set(producerId, [...records, ...recordsOf(batch, topicPartition)])
       continue
     }
     // An empty control batch means that compaction has removed the marker. The batch still ends the transaction, and aborts no records.
@@ -43,7 +43,7 @@ export function committedIn(bytes: Buffer, place: TopicPartition): CommittedLog 
     open.delete(producerId)
   }
   const byOffset = (left: Seen, right: Seen): number => left.offset - right.offset
-  return { ...place, records: committed.sort(byOffset), open: [...open.values()].flat() }
+  return { ...topicPartition, records: committed.sort(byOffset), open: [...open.values()].flat() }
 }
 
 function recordsOf(batch: Buffer, { topic, partition }: TopicPartition): Seen[] {

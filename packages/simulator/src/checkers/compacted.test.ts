@@ -4,12 +4,12 @@ import type { Reading, Sent } from '../workloads/produce-and-read.ts'
 import type { FinalLog, Seen } from '../workloads/workload.ts'
 import { checkCompacted } from './compacted.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 /** Returns record `n` of a single producer, with the given key, acknowledged at its offset. */
 function sent(number: number, key: string, offset: number | null = number): Sent {
   const value = `v${number}`
-  return { ...PLACE, producer: 'p', number, value, key, acks: 'all', offset, error: null }
+  return { ...TOPIC_PARTITION, producer: 'p', number, value, key, acks: 'all', offset, error: null }
 }
 
 function seen(offset: number, key: string, value = `v${offset}`): Seen {
@@ -17,11 +17,11 @@ function seen(offset: number, key: string, value = `v${offset}`): Seen {
 }
 
 function reading(records: readonly Seen[], position: number): Reading {
-  return { ...PLACE, consumer: 'c', records: [...records], error: null, position: () => position }
+  return { ...TOPIC_PARTITION, consumer: 'c', records: [...records], error: null, position: () => position }
 }
 
 function kinds(records: readonly Seen[], all: readonly Sent[], ...readings: readonly Reading[]): string[] {
-  const log: FinalLog = { ...PLACE, records }
+  const log: FinalLog = { ...TOPIC_PARTITION, records }
   return checkCompacted(log, { sent: all, readings }).map((anomaly) => anomaly.split(':')[0]!)
 }
 

@@ -4,12 +4,12 @@ import { GroupHistory, type GroupSession } from '../workloads/group-history.ts'
 import type { FinalLog } from '../workloads/workload.ts'
 import { checkGroup } from './groups.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 const seen = (...offsets: readonly number[]) => offsets.map((offset) => ({ offset, value: `v${offset}` }))
-const LOG: FinalLog = { ...PLACE, records: seen(0, 1, 2, 3) }
+const LOG: FinalLog = { ...TOPIC_PARTITION, records: seen(0, 1, 2, 3) }
 
 function session(member: string, offsets: readonly number[], fields: Partial<GroupSession> = {}): GroupSession {
-  return { ...PLACE, member, assignedMs: 0, endedMs: null, records: seen(...offsets), commits: [], ...fields }
+  return { ...TOPIC_PARTITION, member, assignedMs: 0, endedMs: null, records: seen(...offsets), commits: [], ...fields }
 }
 
 function kinds(...sessions: readonly GroupSession[]): string[] {

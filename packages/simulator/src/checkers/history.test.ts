@@ -4,15 +4,15 @@ import type { Reading, Sent } from '../workloads/produce-and-read.ts'
 import type { FinalLog, Seen } from '../workloads/workload.ts'
 import { checkConsumed, checkProduced, checkSeen, checkWritten } from './history.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 function logOf(...values: readonly string[]): FinalLog {
-  return { ...PLACE, records: values.map((value, offset) => ({ offset, value })) }
+  return { ...TOPIC_PARTITION, records: values.map((value, offset) => ({ offset, value })) }
 }
 
 function sent(value: string, offset: number | null, fields: Partial<Sent> = {}): Sent {
   return {
-    ...PLACE,
+    ...TOPIC_PARTITION,
     producer: value[0]!,
     number: Number(value.slice(1)),
     value,
@@ -25,7 +25,7 @@ function sent(value: string, offset: number | null, fields: Partial<Sent> = {}):
 }
 
 function reading(records: readonly Seen[], error: Error | null = null): Reading {
-  return { ...PLACE, consumer: 'c', records: [...records], error, position: () => records.length }
+  return { ...TOPIC_PARTITION, consumer: 'c', records: [...records], error, position: () => records.length }
 }
 
 function kinds(anomalies: readonly string[]): string[] {

@@ -13,11 +13,11 @@ export function checkProduced(log: FinalLog, sent: readonly Sent[]): string[] {
   const byValue = new Map<string, number[]>()
   for (const { offset, value } of log.records) byValue.set(value, [...(byValue.get(value) ?? []), offset])
   const here = sent.filter(({ topic, partition }) => topic === log.topic && partition === log.partition)
-  const place = `${log.topic}-${log.partition}`
+  const partitionName = `${log.topic}-${log.partition}`
   const anomalies = here
     .filter(({ acks }) => acks === 'all')
     .flatMap((one) => {
-      const name = `"${one.value.slice(0, 20).trimEnd()}" of ${place}`
+      const name = `"${one.value.slice(0, 20).trimEnd()}" of ${partitionName}`
       const offsets = byValue.get(one.value) ?? []
       if (offsets.length > 1) return [`duplicate: ${name} is stored at offsets ${offsets.join(' and ')}`]
       if (one.offset === null) return []

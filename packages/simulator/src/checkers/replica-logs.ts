@@ -15,8 +15,8 @@ export interface ReplicaLog {
 const LOG_DIRECTORIES = [DATA_DIRECTORY, SECOND_DIRECTORY]
 
 /** Returns the directory of the partition, or undefined if the broker has no replica of it. */
-export function partitionDirectory(disk: Disk, place: TopicPartition): string | undefined {
-  return LOG_DIRECTORIES.map((path) => `${path}/${nameOf(place)}`).find((path) => disk.exists(path))
+export function partitionDirectory(disk: Disk, topicPartition: TopicPartition): string | undefined {
+  return LOG_DIRECTORIES.map((path) => `${path}/${nameOf(topicPartition)}`).find((path) => disk.exists(path))
 }
 
 /** The names of the partition directories, excluding those that are being deleted. */
@@ -25,8 +25,8 @@ export function partitionDirectoryNames(disk: Disk): string[] {
   return entries.filter(({ name, isDirectory }) => isDirectory && /-\d+$/.test(name)).map(({ name }) => name)
 }
 
-export function replicaLog(disk: Disk, brokerId: number, place: TopicPartition): ReplicaLog {
-  const directory = partitionDirectory(disk, place)
+export function replicaLog(disk: Disk, brokerId: number, topicPartition: TopicPartition): ReplicaLog {
+  const directory = partitionDirectory(disk, topicPartition)
   const paths = directory === undefined ? [] : logPaths(disk, directory)
   return { brokerId, bytes: Buffer.concat(paths.map((path) => disk.readFile(path))) }
 }
@@ -35,24 +35,24 @@ export function replicaLog(disk: Disk, brokerId: number, place: TopicPartition):
  * The offsets of the records in the segments that a running broker serves. While compacted segments are being renamed, the segments that
  * they replace are already excluded.
  */
-export function storedOffsets(disk: Disk, place: TopicPartition): Set<number> {
-  const directory = partitionDirectory(disk, place)
+export function storedOffsets(disk: Disk, topicPartition: TopicPartition): Set<number> {
+  const directory = partitionDirectory(disk, topicPartition)
   const names = directory === undefined ? [] : disk.list(directory).map(({ name }) => name)
   const offsets = new Set<number>()
   for (const name of names.filter((name) => /\.log(\.swap)?$/.test(name))) {
     const log = { brokerId: -1, bytes: disk.readFile(`${directory}/${name}`) }
-    for (const { offset } of recordsIn(log, { ...place, isWhole: false }).records) offsets.add(offset)
+    for (const { offset } of recordsIn(log, { ...topicPartition, isWhole: false }).records) offsets.add(offset)
   }
   return offsets
 }
 
 /** Returns the records that the broker saved to separate files before it truncated its log. */
-export function savedRecords(disk: Disk, place: TopicPartition): Seen[] {
+export function savedRecords(disk: Disk, topicPartition: TopicPartition): Seen[] {
   const directories = LOG_DIRECTORIES.flatMap((path) =>
-    LOSS_REASONS.map((reason) => `${path}/${TRUNCATED_NAME}/${reason}/${nameOf(place)}`),
+    LOSS_REASONS.map((reason) => `${path}/${TRUNCATED_NAME}/${reason}/${nameOf(topicPartition)}`),
   )
   const paths = directories.filter((path) => disk.exists(path)).flatMap((path) => logPaths(disk, path))
-  return paths.flatMap((path) => recordsIn({ brokerId: -1, bytes: disk.readFile(path) }, place).records)
+  return paths.flatMap((path) => recordsIn({ brokerId: -1, bytes: disk.readFile(path) }, topicPartition).records)
 }
 
 /**

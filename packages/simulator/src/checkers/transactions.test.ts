@@ -9,9 +9,9 @@ import { checkTransactions, lastCommitted } from './transactions.ts'
 const [LEFT, RIGHT] = [0, 1].map((partition) => ({ topic: 't', partition })) as [TopicPartition, TopicPartition]
 type TopicPartition = { topic: string; partition: number }
 
-function logOf(place: TopicPartition, values: readonly string[], open: readonly string[] = []): CommittedLog {
+function logOf(topicPartition: TopicPartition, values: readonly string[], open: readonly string[] = []): CommittedLog {
   const seen = (value: string, offset: number) => ({ offset, value })
-  return { ...place, records: values.map(seen), open: open.map(seen) }
+  return { ...topicPartition, records: values.map(seen), open: open.map(seen) }
 }
 
 function recorded(number: number, outcome: RecordedTransaction['outcome'], hasOffsets = true): RecordedTransaction {

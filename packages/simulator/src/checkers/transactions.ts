@@ -15,13 +15,13 @@ export function checkTransactions(
   transactions: readonly RecordedTransaction[],
   readings: readonly Reading[],
 ): string[] {
-  const places = new Map<string, string[]>()
+  const topicPartitions = new Map<string, string[]>()
   for (const log of logs) {
     for (const { value, offset } of log.records) {
-      places.set(value, [...(places.get(value) ?? []), `${nameOf(log)} at ${offset}`])
+      topicPartitions.set(value, [...(topicPartitions.get(value) ?? []), `${nameOf(log)} at ${offset}`])
     }
   }
-  const wrong = transactions.flatMap((transaction) => wrongIn(transaction, places))
+  const wrong = transactions.flatMap((transaction) => wrongIn(transaction, topicPartitions))
   const read = logs.flatMap((log) => readings.filter(isAt(log)).flatMap((reading) => wrongRead(log, reading)))
   return [...logs.flatMap(hanging), ...wrong.slice(0, REPORTED_MAX), ...read]
 }
@@ -39,18 +39,21 @@ export function lastCommitted(
   return committed.at(-1)?.number ?? 0
 }
 
-function hanging({ open, ...place }: CommittedLog): string[] {
+function hanging({ open, ...topicPartition }: CommittedLog): string[] {
   return open.length === 0
     ? []
-    : [`hanging: ${nameOf(place)} has a transaction without a marker at offset ${open[0]!.offset}`]
+    : [`hanging: ${nameOf(topicPartition)} has a transaction without a marker at offset ${open[0]!.offset}`]
 }
 
-function wrongIn({ records, outcome, ...one }: RecordedTransaction, places: ReadonlyMap<string, string[]>): string[] {
+function wrongIn(
+  { records, outcome, ...one }: RecordedTransaction,
+  topicPartitions: ReadonlyMap<string, string[]>,
+): string[] {
   const name = `transaction ${one.number} of ${one.transactionalId}`
-  const doubled = records.map(({ value }) => places.get(value) ?? []).find((found) => found.length > 1)
+  const doubled = records.map(({ value }) => topicPartitions.get(value) ?? []).find((found) => found.length > 1)
   if (doubled !== undefined) return [`duplicate: a record of ${name} is in ${doubled.join(' and ')}`]
-  const seen = records.filter(({ value }) => places.has(value))
-  const first = seen[0] === undefined ? '' : places.get(seen[0].value)![0]!
+  const seen = records.filter(({ value }) => topicPartitions.has(value))
+  const first = seen[0] === undefined ? '' : topicPartitions.get(seen[0].value)![0]!
   if ((outcome === 'open' || outcome === 'aborted') && seen.length > 0) {
     return [`aborted read: ${name} is ${outcome}, but has committed records in ${first}`]
   }
@@ -62,8 +65,11 @@ function wrongIn({ records, outcome, ...one }: RecordedTransaction, places: Read
     : []
 }
 
-function wrongRead({ records, ...place }: CommittedLog, { consumer, error, records: read }: Reading): string[] {
-  const name = `${consumer} of ${nameOf(place)}`
+function wrongRead(
+  { records, ...topicPartition }: CommittedLog,
+  { consumer, error, records: read }: Reading,
+): string[] {
+  const name = `${consumer} of ${nameOf(topicPartition)}`
   if (error !== null) return [`ended: ${name}: ${error.message}`]
   const values = new Map(records.map(({ offset, value }) => [offset, value]))
   const extra = read.find(({ offset, value }) => values.get(offset) !== value)

@@ -116,7 +116,7 @@ class ConsumerRun {
     ).flat()
     const send = async (to: Pick<Producer, 'send'>): Promise<void> => {
       const stored = await Promise.all(records.map((record) => to.send(INPUT, record)))
-      for (const [index, place] of stored.entries()) this.#ledger.written({ ...place, key: records[index]!.key })
+      for (const [index, position] of stored.entries()) this.#ledger.written({ ...position, key: records[index]!.key })
     }
     await (this.#trial.has('markers') ? this.#producer.transaction(send) : send(this.#producer))
   }

@@ -68,39 +68,42 @@ export class Ledger {
   }
 
   /** Checks that the record is the next expected record for its partition or, with `isKeyed`, for its key. */
-  delivered(place: PartitionOffset, { pass, isKeyed }: { readonly pass: Pass; readonly isKeyed: boolean }): void {
-    const { partition, offset } = place
-    const { key } = this.#entry(place)
+  delivered(position: PartitionOffset, { pass, isKeyed }: { readonly pass: Pass; readonly isKeyed: boolean }): void {
+    const { partition, offset } = position
+    const { key } = this.#entry(position)
     pass.fromOffset ??= offset
     const isDuplicate = offset < pass.fromOffset || pass.processed.has(offset) || pass.running.has(offset)
-    this.expect(!isDuplicate, `delivered again: ${nameOf(place)}`)
+    this.expect(!isDuplicate, `delivered again: ${nameOf(position)}`)
     for (const [earlier, entry] of this.#entries[partition]!) {
       if (earlier >= offset || (isKeyed && (key === null || entry.key !== key))) continue
       const isDone =
         earlier < pass.fromOffset ? entry.state !== 'new' : pass.processed.has(earlier) || pass.maybe.has(earlier)
-      this.expect(isDone, `${isKeyed ? 'key out of order' : 'skipped'}: ${nameOf(place)} came before ${earlier}`)
+      this.expect(isDone, `${isKeyed ? 'key out of order' : 'skipped'}: ${nameOf(position)} came before ${earlier}`)
     }
   }
 
-  processed(place: PartitionOffset, { pass, hasOutput }: { readonly pass: Pass; readonly hasOutput: boolean }): void {
-    const entry = this.#entry(place)
+  processed(
+    position: PartitionOffset,
+    { pass, hasOutput }: { readonly pass: Pass; readonly hasOutput: boolean },
+  ): void {
+    const entry = this.#entry(position)
     entry.state = 'processed'
     entry.mayLackOutput ||= !hasOutput
-    pass.processed.add(place.offset)
+    pass.processed.add(position.offset)
   }
 
   /** Records that the transaction containing this record is about to commit. */
-  committing(place: PartitionOffset, pass: Pass): void {
-    const entry = this.#entry(place)
+  committing(position: PartitionOffset, pass: Pass): void {
+    const entry = this.#entry(position)
     if (entry.state === 'new') entry.state = 'maybe'
-    pass.maybe.add(place.offset)
+    pass.maybe.add(position.offset)
   }
 
-  committed(place: PartitionOffset): void {
-    const { partition, offset } = place
-    this.expect(offset <= this.firstNew(partition), `committed too early: ${nameOf(place)}`)
+  committed(position: PartitionOffset): void {
+    const { partition, offset } = position
+    this.expect(offset <= this.firstNew(partition), `committed too early: ${nameOf(position)}`)
     const before = this.#committed.get(partition) ?? 0
-    this.expect(this.#setup.seeks || offset >= before, `commit moved back: from ${before} to ${nameOf(place)}`)
+    this.expect(this.#setup.seeks || offset >= before, `commit moved back: from ${before} to ${nameOf(position)}`)
     this.#committed.set(partition, offset)
   }
 
@@ -140,8 +143,8 @@ export class Ledger {
     }
   }
 
-  #isDue(place: PartitionOffset): boolean {
-    return this.#entry(place).state === 'maybe' && place.offset >= (this.#committed.get(place.partition) ?? 0)
+  #isDue(position: PartitionOffset): boolean {
+    return this.#entry(position).state === 'maybe' && position.offset >= (this.#committed.get(position.partition) ?? 0)
   }
 
   #offsets(partition: number, isWanted: (offset: number, entry: Entry) => boolean): number[] {

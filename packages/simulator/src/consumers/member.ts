@@ -25,10 +25,10 @@ export class Member {
   static async join(options: ApplicationOptions): Promise<Member> {
     const { setup, client, trial, host, random } = options
     const passes = new Map<number, Pass>()
-    const end = (how: string, places: readonly GroupPartition[]): void => {
-      trial.log(`${host}: ${how} ${places.map(({ partition }) => partition)}`)
+    const end = (how: string, topicPartitions: readonly GroupPartition[]): void => {
+      trial.log(`${host}: ${how} ${topicPartitions.map(({ partition }) => partition)}`)
       trial.count(`partitions ${how}`)
-      for (const { partition } of places) passes.delete(partition)
+      for (const { partition } of topicPartitions) passes.delete(partition)
     }
     const consumer = await GroupConsumer.join(client, {
       ...setup.protocol,
@@ -41,12 +41,12 @@ export class Member {
       heartbeatIntervalMs: 500,
       rebalanceTimeoutMs: 10_000,
       ...(setup.hasSmallBuffer ? { bufferBytesMax: 200 } : {}),
-      onAssigned: (places) => {
-        trial.log(`${host}: assigned ${places.map(({ partition }) => partition)}`)
-        for (const { partition } of places) if (!passes.has(partition)) passes.set(partition, new Pass(null))
+      onAssigned: (topicPartitions) => {
+        trial.log(`${host}: assigned ${topicPartitions.map(({ partition }) => partition)}`)
+        for (const { partition } of topicPartitions) if (!passes.has(partition)) passes.set(partition, new Pass(null))
       },
-      onRevoked: (places) => end('revoked', places),
-      onLost: (places) => end('lost', places),
+      onRevoked: (topicPartitions) => end('revoked', topicPartitions),
+      onLost: (topicPartitions) => end('lost', topicPartitions),
     })
     return new Member(options, { consumer, passes })
   }

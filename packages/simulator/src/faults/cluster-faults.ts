@@ -1,7 +1,7 @@
 /** The faults that apply to any cluster, regardless of its workloads. */
 
 import { logFilePaths } from '../checkers/replica-logs.ts'
-import { EXPIRING_PLACE } from '../topics.ts'
+import { EXPIRING_PARTITION } from '../topics.ts'
 import { nameOf } from '../workloads/workload.ts'
 import type { Fault, FaultHost } from './fault.ts'
 import { FileFaults } from './file-faults.ts'
@@ -113,7 +113,7 @@ class DiskFaults {
     const { cluster, events, pick, log, later } = this.#host
     const disk = cluster.disk(id)
     // Exclude the retention workload's topic, because that workload reports any offline log as a retention bug.
-    const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PLACE)}/`))
+    const paths = logFilePaths(disk).filter((path) => !path.includes(`/${nameOf(EXPIRING_PARTITION)}/`))
     if (paths.length === 0 || cluster.serving(id) === null) return
     const [operation, path] = [pick(['write', 'sync'] as const), pick(paths)]
     events.count(operation === 'write' ? 'failed write' : 'failed sync')

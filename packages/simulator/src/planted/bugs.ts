@@ -286,8 +286,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: LOG,
-        from: 'this.#publish(this.#put(source, at, place), place)',
-        to: 'this.#publish(this.#put(source, at, place), { ...place, isFetched: true })',
+        from: 'this.#publish(this.#put(source, at, stamp), stamp)',
+        to: 'this.#publish(this.#put(source, at, stamp), { ...stamp, isFetched: true })',
       },
       {
         file: LOG,

@@ -70,7 +70,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'client/src/consumer/share-consumer.ts',
-        from: 'Map.groupBy(places, leaderOf)',
+        from: 'Map.groupBy(topicPartitions, leaderOf)',
         to: 'Map.groupBy(this.#assigned, leaderOf)',
       },
     ],

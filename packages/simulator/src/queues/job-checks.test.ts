@@ -5,7 +5,7 @@ import { checkLateJobs, LATE_MS, type Shortage } from './late-jobs.ts'
 import { checkOutcomes, type DeadLetter } from './outcome-checks.ts'
 import { checkAttempts, checkLag } from './queue-run.ts'
 
-const PLACE = { topic: 'jobs', partition: 0 }
+const TOPIC_PARTITION = { topic: 'jobs', partition: 0 }
 const USED_UP: DeadLetter = { atMs: 20_000, deliveryCount: 2, cause: 'exhausted' }
 
 function attempt(outcome: Attempt['outcome'], [startMs, endMs]: [number, number]): Attempt {
@@ -15,7 +15,7 @@ function attempt(outcome: Attempt['outcome'], [startMs, endMs]: [number, number]
 function job(attempts: Attempt[], fields: Partial<Job> = {}): Job {
   const behavior = { failures: 0, isInvalid: false, workMs: 0, isAborted: false, isFar: false }
   return {
-    ...PLACE,
+    ...TOPIC_PARTITION,
     ...behavior,
     id: 0,
     topicId: 'id',
@@ -92,7 +92,7 @@ test('reports a job that is neither accepted nor dead-lettered, even after an ou
 
 test('reports due jobs that remain undelivered while a worker is idle', () => {
   const jobs = [job([attempt('accepted', [20_000, 20_001])]), job([attempt('accepted', [20_000, 20_001])])]
-  const shortage = { ...PLACE, worker: 'client-2', atMs: 10_000 + LATE_MS }
+  const shortage = { ...TOPIC_PARTITION, worker: 'client-2', atMs: 10_000 + LATE_MS }
   const check = (fields: Partial<Shortage>, outageEndMs?: number): string[] =>
     kinds(
       checkLateJobs(historyOf(jobs[0]!, outageEndMs), { jobs, shortages: [{ ...shortage, ...fields }], lockMs: 3_000 }),
@@ -104,6 +104,6 @@ test('reports due jobs that remain undelivered while a worker is idle', () => {
 
 test('expects the lag of a drained partition to equal the number of delayed jobs that are not yet due', () => {
   const jobs = [job([], { isFar: true }), job([attempt('accepted', [10_000, 10_001])])]
-  const outcomes = [0, 1, 2, undefined].map((lag) => kinds([checkLag(jobs, { ...PLACE, lag })]))
+  const outcomes = [0, 1, 2, undefined].map((lag) => kinds([checkLag(jobs, { ...TOPIC_PARTITION, lag })]))
   assert.deepEqual(outcomes, [['wrong lag'], [], ['stalled'], ['stalled']])
 })

@@ -42,9 +42,9 @@ export class JobSource {
     do {
       const count = 1 + (isBacklog ? random.below(BACKLOG_JOBS_MAX) : 0)
       const topic = this.#context.cluster.image.topicsByName.has(EXTRA) && random.below(3) === 0 ? EXTRA : JOBS
-      const place = this.#drawPlace(topic)
-      if (isBacklog) this.#context.trial.log(`a backlog of ${count} jobs is sent to ${nameOf(place)}`)
-      for (let i = 0; i < count; i++) this.#send(this.#drawJob(place))
+      const topicPartition = this.#drawPartition(topic)
+      if (isBacklog) this.#context.trial.log(`a backlog of ${count} jobs is sent to ${nameOf(topicPartition)}`)
+      for (let i = 0; i < count; i++) this.#send(this.#drawJob(topicPartition))
       isBacklog = jobs.hasBacklogs && random.below(BACKLOG_ONE_IN) === 0
     } while (await pause(this.#context, random.below(jobs.pauseMsMax)))
     await Promise.all(this.#sends)
@@ -60,15 +60,15 @@ export class JobSource {
     })
   }
 
-  #drawJob(place: TopicPartition): Job {
+  #drawJob(topicPartition: TopicPartition): Job {
     const { plan } = this.#context
     const isDelayed = plan.jobs.hasDelays && this.#random.below(4) === 0
-    const isFar = isDelayed && plan.jobs.hasFarDelays && place.topic === JOBS && this.#random.below(4) === 0
+    const isFar = isDelayed && plan.jobs.hasFarDelays && topicPartition.topic === JOBS && this.#random.below(4) === 0
     const delayMs = isFar ? WEEK_MS : isDelayed ? 1 + this.#random.below(NEAR_DELAY_MS_MAX) : 0
-    return this.#add(place, { ...this.#drawBehavior(), delayMs })
+    return this.#add(topicPartition, { ...this.#drawBehavior(), delayMs })
   }
 
-  #drawPlace(topic: string): TopicPartition {
+  #drawPartition(topic: string): TopicPartition {
     const { partitions } = this.#context.cluster.image.topicsByName.get(topic)!
     return { topic, partition: this.#random.below(partitions.length) }
   }
@@ -96,12 +96,12 @@ export class JobSource {
     const random = trial.random('schedule')
     const times = trial.pick('schedule:due-times', [scheduledCount, 1, 4])
     const delaysMs = Array.from({ length: times }, () => 1 + random.below(SCHEDULE_MS_MAX))
-    const place = { topic: SCHEDULED, partition: 0 }
+    const topicPartition = { topic: SCHEDULED, partition: 0 }
     for (let i = 0; i < scheduledCount; i++) {
       const delayMs = hasFarDelays && random.below(2) === 0 ? WEEK_MS : delaysMs[random.below(times)]!
-      this.#send(this.#add(place, { ...INSTANT, delayMs }))
+      this.#send(this.#add(topicPartition, { ...INSTANT, delayMs }))
     }
-    this.#send(this.#add(place, { ...INSTANT, delayMs: 0 }))
+    this.#send(this.#add(topicPartition, { ...INSTANT, delayMs: 0 }))
     trial.log(`${scheduledCount} jobs are scheduled`)
   }
 
@@ -111,7 +111,7 @@ export class JobSource {
     while (await pause(this.#context, this.#random.below(2 * plan.jobs.pauseMsMax))) {
       const isAborted = this.#random.below(5) === 0
       const jobs = Array.from({ length: 1 + this.#random.below(TRANSACTION_JOBS_MAX) }, () => {
-        return this.#add(this.#drawPlace(JOBS), { ...this.#drawBehavior(), delayMs: 0, isAborted })
+        return this.#add(this.#drawPartition(JOBS), { ...this.#drawBehavior(), delayMs: 0, isAborted })
       })
       const committed = producer.transaction(async (transaction) => {
         const results = await Promise.all(jobs.map((job) => transaction.send(job.topic, this.#recordOf(job))))
@@ -125,12 +125,12 @@ export class JobSource {
     await producer.close()
   }
 
-  #add(place: TopicPartition, { delayMs, ...rest }: Behavior & { delayMs: number; isAborted?: boolean }): Job {
+  #add(topicPartition: TopicPartition, { delayMs, ...rest }: Behavior & { delayMs: number; isAborted?: boolean }): Job {
     const { cluster, history } = this.#context
     const job: Job = {
-      ...place,
+      ...topicPartition,
       id: history.jobs.length,
-      topicId: cluster.image.topicsByName.get(place.topic)!.id,
+      topicId: cluster.image.topicsByName.get(topicPartition.topic)!.id,
       dueMs: cluster.time.monotonicMs() + delayMs,
       isFar: delayMs === WEEK_MS,
       isAborted: false,

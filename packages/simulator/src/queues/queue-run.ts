@@ -18,7 +18,7 @@ import { checkOutcomes } from './outcome-checks.ts'
 import { GROUP, type QueueContext } from './queue-context.ts'
 import { queuePlan } from './queue-plan.ts'
 import { brokerSettings, SESSION_TIMEOUT_MS, setUpQueue } from './queue-setup.ts'
-import { jobPlaces, logStartOffset, readDeadLetters, readLags } from './queue-state.ts'
+import { jobPartitions, logStartOffset, readDeadLetters, readLags } from './queue-state.ts'
 import { TopicOperator } from './topic-operator.ts'
 import { WorkerFleet } from './worker-fleet.ts'
 
@@ -85,7 +85,7 @@ class QueueRun {
   async #awaitOffsets(): Promise<void> {
     const endMs = this.#nowMs + WAIT_MS_MAX
     do await this.#step(endMs)
-    while ((await this.#readLags()).size < jobPlaces(this.#context.cluster).length)
+    while ((await this.#readLags()).size < jobPartitions(this.#context.cluster).length)
   }
 
   /** Waits until the queue is drained or the handlers have been idle for a long time. Resolves with the lag of each partition. */
@@ -98,8 +98,8 @@ class QueueRun {
       await this.#runFor(2 * STEP_MS)
       const lags = await this.#readLags()
       const jobs = this.#jobsInLogs()
-      const isDrained = jobPlaces(cluster).every(
-        (place) => checkLag(jobs, { ...place, lag: lags.get(nameOf(place)) }) === null,
+      const isDrained = jobPartitions(cluster).every(
+        (topicPartition) => checkLag(jobs, { ...topicPartition, lag: lags.get(nameOf(topicPartition)) }) === null,
       )
       if (isDrained || this.#nowMs > Math.min(endMs, Math.max(lastDueMs, history.progressMs) + stallMs)) return lags
     }
@@ -124,10 +124,10 @@ class QueueRun {
       isDeletionReported: trial.counts.has('share.deletion-reported'),
     }
     const [inLogs, owed] = [this.#jobsInLogs(), this.#currentJobs().filter(({ stored }) => stored !== null)]
-    for (const place of jobPlaces(cluster)) {
-      const wrongLag = checkLag(inLogs, { ...place, lag: lags.get(nameOf(place)) })
+    for (const topicPartition of jobPartitions(cluster)) {
+      const wrongLag = checkLag(inLogs, { ...topicPartition, lag: lags.get(nameOf(topicPartition)) })
       if (wrongLag !== null) anomalies.push(wrongLag)
-      else anomalies.push(...checkOutcomes(history, { ...state, jobs: owed.filter(isAt(place)) }))
+      else anomalies.push(...checkOutcomes(history, { ...state, jobs: owed.filter(isAt(topicPartition)) }))
     }
     anomalies.push(...checkAttempts(history))
     anomalies.push(
@@ -146,7 +146,9 @@ class QueueRun {
 
   #jobsInLogs(): Job[] {
     const { cluster } = this.#context
-    const starts = new Map(jobPlaces(cluster).map((place) => [nameOf(place), logStartOffset(cluster, place)]))
+    const starts = new Map(
+      jobPartitions(cluster).map((topicPartition) => [nameOf(topicPartition), logStartOffset(cluster, topicPartition)]),
+    )
     return this.#currentJobs().filter((job) => (job.stored?.offset ?? Infinity) >= starts.get(nameOf(job))!)
   }
 
@@ -228,16 +230,16 @@ interface Lag extends TopicPartition {
  * Checks the group's lag for a partition that should be drained. The lag may include only jobs that are due after
  * the run. `jobs` are the jobs that are, or may be, in the log. Returns the anomaly, or null. Pure.
  */
-export function checkLag(jobs: readonly Job[], { lag, ...place }: Lag): string | null {
-  const far = jobs.filter((job) => job.isFar && isAt(place)(job))
+export function checkLag(jobs: readonly Job[], { lag, ...topicPartition }: Lag): string | null {
+  const far = jobs.filter((job) => job.isFar && isAt(topicPartition)(job))
   const least = far.filter(({ stored }) => stored !== null).length
-  if (lag === undefined) return `stalled: the group has no offset in ${nameOf(place)}`
-  if (lag < least) return `wrong lag: ${nameOf(place)} has a lag of ${lag}, but ${least} jobs are not due yet`
+  if (lag === undefined) return `stalled: the group has no offset in ${nameOf(topicPartition)}`
+  if (lag < least) return `wrong lag: ${nameOf(topicPartition)} has a lag of ${lag}, but ${least} jobs are not due yet`
   if (lag <= far.length) return null
   const unseen = jobs.filter(
-    (job) => isAt(place)(job) && job.stored !== null && !job.isFar && job.attempts.length === 0,
+    (job) => isAt(topicPartition)(job) && job.stored !== null && !job.isFar && job.attempts.length === 0,
   )
-  return `stalled: ${nameOf(place)} has a lag of ${lag}. ${far.length} jobs are not due yet, and ${unseen.length} due ones have reached no handler`
+  return `stalled: ${nameOf(topicPartition)} has a lag of ${lag}. ${far.length} jobs are not due yet, and ${unseen.length} due ones have reached no handler`
 }
 
 /** Checks that the lag shown to applications and by `ottla group describe` equals the lag that the broker reports. */

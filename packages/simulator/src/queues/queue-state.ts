@@ -12,7 +12,7 @@ import { DEAD_LETTERS, GROUP, type QueueContext } from './queue-context.ts'
 const LAG_TIMEOUT_MS = 2_000
 
 /** The partitions of all topics with jobs. */
-export function jobPlaces({ image }: SimulatedCluster): TopicPartition[] {
+export function jobPartitions({ image }: SimulatedCluster): TopicPartition[] {
   const topics = [...image.topicsByName.values()].filter(({ name }) => name !== DEAD_LETTERS && !name.startsWith('__'))
   return topics.flatMap(({ name, partitions }) => partitions.map(({ index }) => ({ topic: name, partition: index })))
 }

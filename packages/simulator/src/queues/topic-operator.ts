@@ -70,17 +70,17 @@ export class TopicOperator {
   /** Deletes the oldest records of a partition, up to the first job that no handler has accepted. */
   async #trim(): Promise<void> {
     const { cluster, client, history, trial } = this.#context
-    const place = {
+    const topicPartition = {
       topic: JOBS,
       partition: this.#random.below(cluster.image.topicsByName.get(JOBS)!.partitions.length),
     }
-    const jobs = history.jobs.filter((job) => isAt(place)(job) && !job.isAborted)
+    const jobs = history.jobs.filter((job) => isAt(topicPartition)(job) && !job.isAborted)
     const left = jobs.filter((job) => !hasOutcome(job, 'accepted'))
     if (left.some(({ stored }) => stored === null)) return
     const end = Math.max(0, ...jobs.map(({ stored }) => (stored?.offset ?? -1) + 1))
     const beforeOffset = Math.min(end, ...left.map(({ stored }) => stored!.offset))
-    trial.log(`the records of ${JOBS}-${place.partition} before offset ${beforeOffset} are deleted`)
-    await deleteRecords(client, [{ ...place, beforeOffset }])
+    trial.log(`the records of ${JOBS}-${topicPartition.partition} before offset ${beforeOffset} are deleted`)
+    await deleteRecords(client, [{ ...topicPartition, beforeOffset }])
   }
 
   /**

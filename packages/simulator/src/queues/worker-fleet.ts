@@ -51,7 +51,7 @@ export class WorkerFleet {
     const isAtLockLimit = 2 * this.#live.length * plan.workers.concurrency >= plan.group.locksMax
     const assigned = this.#live.flatMap(({ assignment }) => assignment)
     for (const worker of this.#live) {
-      const seen = worker.quietPlaces(fromMs, assigned)
+      const seen = worker.quietPartitions(fromMs, assigned)
       if (isAtLockLimit) continue
       this.shortages.push(...seen.map((one) => ({ ...one, worker: worker.name, atMs })))
     }

@@ -64,13 +64,13 @@ export class Worker {
    * Returns the partitions that have delivered no job to an idle handler since `sinceMs`. A worker reads every partition of its topics that
    * is `assigned` to any worker. The partitions are observed only during calls of this method.
    */
-  quietPlaces(sinceMs: number, assigned: readonly TopicPartition[]): TopicPartition[] {
+  quietPartitions(sinceMs: number, assigned: readonly TopicPartition[]): TopicPartition[] {
     const assignment = assigned.filter(({ topic }) => this.assignment.length > 0 && this.topics.includes(topic))
     const names = new Set(assignment.map(nameOf))
     for (const name of this.#quietSinceMs.keys()) if (!names.has(name)) this.#quietSinceMs.delete(name)
     for (const name of names) if (!this.#quietSinceMs.has(name)) this.#quietSinceMs.set(name, this.#nowMs)
     if (this.freeSinceMs > sinceMs) return []
-    return assignment.filter((place) => this.#quietSinceMs.get(nameOf(place))! <= sinceMs)
+    return assignment.filter((topicPartition) => this.#quietSinceMs.get(nameOf(topicPartition))! <= sinceMs)
   }
 
   /** Stops the worker as an orchestrator does: with SIGTERM, and with SIGKILL after the grace period. */

@@ -9,7 +9,7 @@ import { mistakeIn } from '../checkers/log-lines.ts'
 import { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 
-export const PLACE = { topic: 'guarded', partition: 0 }
+export const TOPIC_PARTITION = { topic: 'guarded', partition: 0 }
 
 export const RECOVERY_TIMEOUT_MS = 20_000
 export const TRANSACTION_TIMEOUT_MS = 5_000
@@ -49,7 +49,7 @@ export class SafeguardRun implements AsyncDisposable {
   }
 
   get state(): PartitionImage {
-    return this.cluster.image.topicsByName.get(PLACE.topic)!.partitions[0]!
+    return this.cluster.image.topicsByName.get(TOPIC_PARTITION.topic)!.partitions[0]!
   }
 
   /** Returns the brokers in a random order. */
@@ -59,7 +59,9 @@ export class SafeguardRun implements AsyncDisposable {
   }
 
   async createTopic(replicas: readonly number[], configs: Readonly<Record<string, string>> = {}): Promise<void> {
-    await this.cluster.time.until(createTopics(this.client, [{ name: PLACE.topic, assignments: [replicas], configs }]))
+    await this.cluster.time.until(
+      createTopics(this.client, [{ name: TOPIC_PARTITION.topic, assignments: [replicas], configs }]),
+    )
   }
 
   /** Sends two to five records with the same key, each in its own batch. */
@@ -68,7 +70,7 @@ export class SafeguardRun implements AsyncDisposable {
     const producer = new Producer(this.client)
     for (let count = 2 + this.random.below(4); count > 0; count--) {
       const value = `value ${this.sent.length}`
-      await time.until(producer.send(PLACE.topic, { key: 'key', value }))
+      await time.until(producer.send(TOPIC_PARTITION.topic, { key: 'key', value }))
       this.sent.push(value)
     }
     await time.until(producer.close())
@@ -78,13 +80,13 @@ export class SafeguardRun implements AsyncDisposable {
   async settle(): Promise<void> {
     const { time } = this.cluster
     await time.untilTrue(() => this.state.isr.length === this.state.replicas.length)
-    await time.until(electLeaders(this.client, 'preferred', { partitions: [PLACE] }))
+    await time.until(electLeaders(this.client, 'preferred', { partitions: [TOPIC_PARTITION] }))
     await time.run(1_000)
   }
 
   /** Reads the topic, and returns an anomaly unless it begins with these values. */
   async expect(values: readonly string[]): Promise<string[]> {
-    const read = await this.cluster.time.until(readValues(this.client, PLACE.topic))
+    const read = await this.cluster.time.until(readValues(this.client, TOPIC_PARTITION.topic))
     const lost = values.filter((value, index) => read[index] !== value)
     return lost.length === 0 ? [] : [`lost: ${lost.length} of ${values.length} acknowledged records, from "${lost[0]}"`]
   }

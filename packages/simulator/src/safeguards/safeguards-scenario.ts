@@ -10,7 +10,7 @@ import { fileName, LOG_SUFFIX } from '@ottla/storage'
 import { partitionDirectory, replicaLog, savedRecords } from '../checkers/replica-logs.ts'
 import { committedLog } from '../final-checks.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { PLACE, RECOVERY_TIMEOUT_MS, SafeguardRun, TRANSACTION_TIMEOUT_MS } from './safeguard-run.ts'
+import { RECOVERY_TIMEOUT_MS, SafeguardRun, TOPIC_PARTITION, TRANSACTION_TIMEOUT_MS } from './safeguard-run.ts'
 
 const STORIES = [raiseLimitDuringPartition, damageSoleCandidate, corruptHeader, interruptTransaction]
 
@@ -48,10 +48,11 @@ async function raiseLimitDuringPartition(run: SafeguardRun): Promise<string[]> {
   await run.createTopic(replicas, configs)
   await run.send()
   cluster.partitionFromStore(replicas[0], trial.pick('unresponsive-store', ['cut', 'still']))
-  const resource = { type: 'topic', name: PLACE.topic } as const
+  const resource = { type: 'topic', name: TOPIC_PARTITION.topic } as const
   const lifting = incrementalAlterConfigs(client, [{ resource, changes: [{ ...change, operation: 'set' }] }])
   lifting.catch(() => {})
-  const isLifted = (): boolean => cluster.image.topicsByName.get(PLACE.topic)!.configs.get(change.name) === change.value
+  const isLifted = (): boolean =>
+    cluster.image.topicsByName.get(TOPIC_PARTITION.topic)!.configs.get(change.name) === change.value
   await cluster.time.run(2_000)
   // If the controller was cut off, the change comes after the records have expired.
   const isInTime = isLifted()
@@ -108,7 +109,7 @@ async function corruptHeader(run: SafeguardRun): Promise<string[]> {
   await run.settle()
   await run.send()
   await cluster.time.run(1_000)
-  const { bytes } = replicaLog(cluster.disk(damaged), damaged, PLACE)
+  const { bytes } = replicaLog(cluster.disk(damaged), damaged, TOPIC_PARTITION)
   // After a crash, the last batches have no checksum yet, and only a value that is out of order can be detected.
   const isCrash = trial.has('crash')
   if (isCrash) for (const id of replicas) cluster.crashBroker(id, { power: false })
@@ -119,9 +120,9 @@ async function corruptHeader(run: SafeguardRun): Promise<string[]> {
   await cluster.time.until(Promise.all(replicas.map((id) => cluster.launchBroker(id))))
   await cluster.time.run(10_000)
   return replicas.flatMap((id) => {
-    if (savedRecords(cluster.disk(id), PLACE).length > 0)
+    if (savedRecords(cluster.disk(id), TOPIC_PARTITION).length > 0)
       return [`diverged: broker ${id} has truncated committed records`]
-    return replicaLog(cluster.disk(id), id, PLACE).bytes.equals(bytes)
+    return replicaLog(cluster.disk(id), id, TOPIC_PARTITION).bytes.equals(bytes)
       ? []
       : [`corrupt: the log of broker ${id} has changed`]
   })
@@ -141,7 +142,7 @@ async function interruptTransaction(run: SafeguardRun): Promise<string[]> {
   await run.createTopic([leader])
   await time.until(
     producer.transaction(async (transaction) => {
-      await transaction.send(PLACE.topic, { value: 'committed' })
+      await transaction.send(TOPIC_PARTITION.topic, { value: 'committed' })
       cluster.crashBroker(leader, { power: false })
     }),
   )
@@ -157,7 +158,7 @@ async function interruptTransaction(run: SafeguardRun): Promise<string[]> {
   if (isForgotten) cluster.loseFiles(coordinator, files)
   await cluster.startBroker(coordinator)
   await time.run(TRANSACTION_TIMEOUT_MS)
-  const { open, records } = committedLog(cluster, PLACE)
+  const { open, records } = committedLog(cluster, TOPIC_PARTITION)
   if (open.length > 0) return ['hanging: the transaction has no marker']
   if (isForgotten)
     return records.length > 0 || run.hasLogged('transaction.hanging-aborted')
@@ -167,11 +168,11 @@ async function interruptTransaction(run: SafeguardRun): Promise<string[]> {
 }
 
 function segmentOf({ cluster }: SafeguardRun, id: number): string {
-  return `${partitionDirectory(cluster.disk(id), PLACE)}/${fileName(0, LOG_SUFFIX)}`
+  return `${partitionDirectory(cluster.disk(id), TOPIC_PARTITION)}/${fileName(0, LOG_SUFFIX)}`
 }
 
 /** The position of the batch with this index in a broker's log. */
 function positionOf({ cluster }: SafeguardRun, id: number, index: number): number {
-  const batches = [...batchesIn(replicaLog(cluster.disk(id), id, PLACE).bytes)]
+  const batches = [...batchesIn(replicaLog(cluster.disk(id), id, TOPIC_PARTITION).bytes)]
   return batches.slice(0, index).reduce((sum, { length }) => sum + length, 0)
 }

@@ -18,7 +18,7 @@ import { SimulatedCluster } from '../cluster.ts'
 import { Bucket } from '../tiered/bucket.ts'
 
 export const TOPIC = 't'
-export const PLACE = { topic: TOPIC, partition: 0 }
+export const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 export const TIERED = {
   'remote.storage.enable': 'true',
   'internal.segment.bytes': '1000',

@@ -320,10 +320,10 @@ export class Operator {
 
   async #deleteRecords(topic: TopicLoad, beforeOffset: number): Promise<boolean> {
     const { client, trial } = this.#options
-    const { history, place } = topic
+    const { history, topicPartition } = topic
     this.deletions++
     history.allowDeletion(beforeOffset)
-    const [outcome] = await deleteRecords(client, [{ ...place, beforeOffset }], REQUEST).catch(() => [])
+    const [outcome] = await deleteRecords(client, [{ ...topicPartition, beforeOffset }], REQUEST).catch(() => [])
     this.deletions++
     const isDone = outcome?.error === null
     if (isDone) history.deletedTo = Math.max(history.deletedTo, beforeOffset)
@@ -338,9 +338,11 @@ export class Operator {
   /** Reassigns the partition, and elects the first replica if it is in the ISR. */
   async #reassign(topic: TopicLoad, replicas: readonly number[]): Promise<void> {
     const { client, trial } = this.#options
-    const [outcome] = await alterPartitionReassignments(client, [{ ...topic.place, replicas }], REQUEST).catch(() => [])
+    const [outcome] = await alterPartitionReassignments(client, [{ ...topic.topicPartition, replicas }], REQUEST).catch(
+      () => [],
+    )
     if (outcome?.error === null) trial.log(`${topic.name} is reassigned to ${replicas}`)
-    await electLeaders(client, 'preferred', { ...REQUEST, partitions: [topic.place] }).catch(() => [])
+    await electLeaders(client, 'preferred', { ...REQUEST, partitions: [topic.topicPartition] }).catch(() => [])
   }
 
   /** Alters the configuration of the topic `name`, or of all brokers if `name` is empty. Resolves with true if the change is confirmed. */

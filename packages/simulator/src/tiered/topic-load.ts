@@ -69,7 +69,7 @@ export class TopicLoad {
     this.#producer = new Producer(client, { requestTimeoutMs: 2000, deliveryTimeoutMs: 10_000 })
   }
 
-  get place(): { readonly topic: string; readonly partition: number } {
+  get topicPartition(): { readonly topic: string; readonly partition: number } {
     return { topic: this.name, partition: 0 }
   }
 
@@ -160,7 +160,7 @@ export class TopicLoad {
   /** Reads up to the current log end offset. With `rack`, the consumer prefers the replica in that rack. */
   async read(from: number | 'beginning', options: { signal: AbortSignal; rack?: string }): Promise<Reading> {
     const { signal, rack = '' } = options
-    const assignments = [{ ...this.place, from, until: 'end' } as const]
+    const assignments = [{ ...this.topicPartition, from, until: 'end' } as const]
     await using consumer = await AssignedConsumer.open(this.#options.client, { assignments, rack }, { signal })
     const reading = this.history.beginReading(consumer.positions[0]?.offset ?? 0)
     for await (const batch of consumer.batches({ signal })) {

@@ -4,20 +4,20 @@ import { type Bounds, checkBounded } from './churn.ts'
 import type { Reading, Sent } from './produce-and-read.ts'
 import type { FinalLog, Seen } from './workload.ts'
 
-const PLACE = { topic: 't', partition: 0 }
+const TOPIC_PARTITION = { topic: 't', partition: 0 }
 
 function sent(number: number, offset: number | null = number): Sent {
-  return { ...PLACE, producer: 'p', number, value: `v${number}`, key: null, acks: 'all', offset, error: null }
+  return { ...TOPIC_PARTITION, producer: 'p', number, value: `v${number}`, key: null, acks: 'all', offset, error: null }
 }
 
 const seen = (...offsets: readonly number[]): Seen[] => offsets.map((offset) => ({ offset, value: `v${offset}` }))
 
 function reading(records: readonly Seen[], error: Error | null = null): Reading {
-  return { ...PLACE, consumer: 'c', records: [...records], error, position: () => 4 }
+  return { ...TOPIC_PARTITION, consumer: 'c', records: [...records], error, position: () => 4 }
 }
 
 function kinds(records: readonly Seen[], bounds: Partial<Bounds>, ...readings: readonly Reading[]): string[] {
-  const log: FinalLog = { ...PLACE, records }
+  const log: FinalLog = { ...TOPIC_PARTITION, records }
   const all = { sent: [0, 1, 2, 3].map((number) => sent(number)), readings }
   return checkBounded(log, { startOffset: 2, deletedTo: 0, ...bounds }, all).map((anomaly) => anomaly.split(':')[0]!)
 }

@@ -22,9 +22,9 @@ export interface ChurnOptions {
   readonly client: Client
   readonly events: Events
   readonly log: (line: string) => void
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
   readonly traffic: ProduceAndRead
-  readonly highWatermark: (place: TopicPartition) => number
+  readonly highWatermark: (topicPartition: TopicPartition) => number
   /** The log start offset on a broker, by default the leader; null if it has no open replica. */
   readonly startOffset: (brokerId?: number) => number | null
 }
@@ -62,17 +62,17 @@ export class Churn implements Workload {
 
   /** Checks that deleted records stay deleted, whichever broker leads. */
   inspect(): void {
-    const { place, startOffset } = this.#options
+    const { topicPartition, startOffset } = this.#options
     const start = startOffset()
     this.#highestStart = Math.max(this.#highestStart, start ?? 0)
     if (start === null || start >= this.#deletedTo) return
-    this.#undone ??= `deletion undone: the log start offset of ${nameOf(place)} moved back to ${start} from ${this.#deletedTo}`
+    this.#undone ??= `deletion undone: the log start offset of ${nameOf(topicPartition)} moved back to ${start} from ${this.#deletedTo}`
   }
 
   check(): string[] {
-    const { cluster, place, traffic } = this.#options
-    const replicas = holders(cluster, place).flatMap((id) => {
-      const { log, wrong } = logOn(cluster, id, place)
+    const { cluster, topicPartition, traffic } = this.#options
+    const replicas = holders(cluster, topicPartition).flatMap((id) => {
+      const { log, wrong } = logOn(cluster, id, topicPartition)
       // Retention may have deleted more records between the end of the run and the shutdown of the broker.
       const startOffset = Math.max(this.#startOffsets.get(id) ?? 0, log.records[0]?.offset ?? 0)
       const bounds = { startOffset, deletedTo: this.#deletedTo, highestStart: this.#highestStart }
@@ -101,27 +101,27 @@ export class Churn implements Workload {
   }
 
   async #deleteRecords(): Promise<void> {
-    const { client, events, log, place, highWatermark } = this.#options
-    const end = highWatermark(place)
+    const { client, events, log, topicPartition, highWatermark } = this.#options
+    const end = highWatermark(topicPartition)
     const beforeOffset = Number.isFinite(end) && this.#random.below(2) === 0 ? this.#random.below(end + 1) : 'end'
-    const [done] = await deleteRecords(client, [{ ...place, beforeOffset }], { timeoutMs: TIMEOUT_MS })
+    const [done] = await deleteRecords(client, [{ ...topicPartition, beforeOffset }], { timeoutMs: TIMEOUT_MS })
     if (done?.error !== null) return
     events.count('records deleted')
     this.#deletedTo = Math.max(this.#deletedTo, done.logStartOffset)
-    log(`records of ${nameOf(place)} below ${done.logStartOffset} are deleted`)
+    log(`records of ${nameOf(topicPartition)} below ${done.logStartOffset} are deleted`)
   }
 
   async #configure(): Promise<void> {
-    const { client, events, log, place } = this.#options
+    const { client, events, log, topicPartition } = this.#options
     const value = RETENTION_BYTES[this.#random.below(RETENTION_BYTES.length)]!
     const change = {
-      resource: { type: 'topic', name: place.topic },
+      resource: { type: 'topic', name: topicPartition.topic },
       changes: [{ name: 'retention.bytes', operation: 'set', value }],
     } as const
     const [done] = await incrementalAlterConfigs(client, [change], { timeoutMs: TIMEOUT_MS })
     if (done?.error !== null) return
     events.count('config altered')
-    log(`${place.topic} has retention.bytes=${value}`)
+    log(`${topicPartition.topic} has retention.bytes=${value}`)
   }
 }
 

@@ -13,13 +13,13 @@ export interface CopyingGroupOptions
   readonly seed: number | string
   readonly partitions: number
   /** Returns a read_committed reader of the partition. */
-  readonly readingOf: (place: TopicPartition) => Reading
-  readonly committed: (place: TopicPartition) => CommittedLog
+  readonly readingOf: (topicPartition: TopicPartition) => Reading
+  readonly committed: (topicPartition: TopicPartition) => CommittedLog
   /**
    * The log start offset, for input topics whose oldest records are deleted. A lagging copier finds its committed offset out of range, and
    * resets to the earliest offset.
    */
-  readonly startOffset?: (place: TopicPartition) => number | null
+  readonly startOffset?: (topicPartition: TopicPartition) => number | null
 }
 
 const SLOTS = 2

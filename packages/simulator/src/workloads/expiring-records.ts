@@ -17,7 +17,7 @@ export interface ExpiringRecordsOptions {
   readonly log: (line: string) => void
   readonly client: Client
   /** The partition, which only this workload writes to. It uses LogAppendTime and a retention of `RETENTION_MS`. */
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
   /** The time allowed for retention to find and delete expired segments. */
   readonly deletionMsMax: number
   /** Returns the leader's id, or −1 if there is no leader. */
@@ -96,7 +96,7 @@ export class ExpiringRecords implements Workload {
 
   /** Writes the records, and returns whether all in-sync replicas have all of them. */
   async #write(producer: Producer): Promise<boolean> {
-    const { topic, partition } = this.#options.place
+    const { topic, partition } = this.#options.topicPartition
     const value = Buffer.alloc(RECORD_BYTES, 'x')
     try {
       // Send one batch per record, because a segment can roll only between batches.
@@ -108,10 +108,10 @@ export class ExpiringRecords implements Workload {
   }
 
   async #expire(brokerId: number): Promise<void> {
-    const { time, events, log, place, deletionMsMax, leaderId, incarnationOf, logOn } = this.#options
-    log(`the disk of broker ${brokerId} is full while records of ${nameOf(place)} expire`)
+    const { time, events, log, topicPartition, deletionMsMax, leaderId, incarnationOf, logOn } = this.#options
+    log(`the disk of broker ${brokerId} is full while records of ${nameOf(topicPartition)} expire`)
     const [incarnation, endMs] = [incarnationOf(brokerId), time.monotonicMs() + RETENTION_MS + deletionMsMax]
-    const what = `${nameOf(place)} on broker ${brokerId}, whose disk is full`
+    const what = `${nameOf(topicPartition)} on broker ${brokerId}, whose disk is full`
     let replica = logOn(brokerId)
     while (time.monotonicMs() < endMs + CONFIRMATION_MS_MAX) {
       this.#isOverdue = time.monotonicMs() >= endMs

@@ -29,15 +29,20 @@ export class GroupHistory {
     this.group = group
   }
 
-  begin(place: TopicPartition, { member, nowMs }: { member: string; nowMs: number }): void {
-    const { topic, partition } = place
+  begin(topicPartition: TopicPartition, { member, nowMs }: { member: string; nowMs: number }): void {
+    const { topic, partition } = topicPartition
     this.sessions.push({ topic, partition, member, assignedMs: nowMs, endedMs: null, records: [], commits: [] })
   }
 
-  /** Ends all active sessions of the member, or only those for `places`. */
-  end(member: string, { places, nowMs }: { places?: readonly TopicPartition[]; nowMs: number }): void {
+  /** Ends all active sessions of the member, or only those for `topicPartitions`. */
+  end(
+    member: string,
+    { topicPartitions, nowMs }: { topicPartitions?: readonly TopicPartition[]; nowMs: number },
+  ): void {
     for (const session of this.of(member)) {
-      const isAmong = places?.some(({ topic, partition }) => topic === session.topic && partition === session.partition)
+      const isAmong = topicPartitions?.some(
+        ({ topic, partition }) => topic === session.topic && partition === session.partition,
+      )
       if (isAmong !== false) session.endedMs = nowMs
     }
   }

@@ -73,7 +73,8 @@ export class GroupMember {
   async #run(): Promise<void> {
     const { history, topics, protocol, events } = this.#options
     const client = await this.#opening
-    const end = (places: readonly TopicPartition[]): void => history.end(this.#host, { places, nowMs: this.#nowMs })
+    const end = (topicPartitions: readonly TopicPartition[]): void =>
+      history.end(this.#host, { topicPartitions, nowMs: this.#nowMs })
     const { signal } = this.#stop
     const consumer = await GroupConsumer.join(
       client,
@@ -86,14 +87,15 @@ export class GroupMember {
         sessionTimeoutMs: SESSION_TIMEOUT_MS,
         heartbeatIntervalMs: HEARTBEAT_INTERVAL_MS,
         rebalanceTimeoutMs: REBALANCE_TIMEOUT_MS,
-        onAssigned: (places) => {
+        onAssigned: (topicPartitions) => {
           events.count('rebalance')
-          for (const place of places) history.begin(place, { member: this.#host, nowMs: this.#nowMs })
+          for (const topicPartition of topicPartitions)
+            history.begin(topicPartition, { member: this.#host, nowMs: this.#nowMs })
         },
         onRevoked: end,
-        onLost: (places) => {
+        onLost: (topicPartitions) => {
           events.count('partitions lost')
-          end(places)
+          end(topicPartitions)
         },
       },
       { signal },

@@ -29,12 +29,12 @@ export interface GroupOptions {
   readonly network: MemoryNetwork
   readonly brokers: readonly number[]
   readonly events: Events
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   readonly log: (line: string) => void
   /** The client that fetches the committed offsets at the end. */
   readonly client: Client
   /** The partition's high watermark on its leader. */
-  readonly highWatermark: (place: TopicPartition) => number
+  readonly highWatermark: (topicPartition: TopicPartition) => number
 }
 
 const SLOTS = 2
@@ -75,17 +75,17 @@ export class Group implements Workload {
   }
 
   unrest(): string | null {
-    for (const place of this.#options.places) {
-      const offset = this.#committed.find(isAt(place))?.offset ?? 0
-      const end = this.#options.highWatermark(place)
+    for (const topicPartition of this.#options.topicPartitions) {
+      const offset = this.#committed.find(isAt(topicPartition))?.offset ?? 0
+      const end = this.#options.highWatermark(topicPartition)
       if (offset < end)
-        return `group ${this.#history.group} has committed offset ${offset} of ${end} in ${nameOf(place)}`
+        return `group ${this.#history.group} has committed offset ${offset} of ${end} in ${nameOf(topicPartition)}`
     }
     return null
   }
 
   check(logs: FinalLogs): string[] {
-    return this.#options.places.flatMap((place) => checkGroup(logs(place), this.#history))
+    return this.#options.topicPartitions.flatMap((topicPartition) => checkGroup(logs(topicPartition), this.#history))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -97,10 +97,10 @@ export class Group implements Workload {
 
   /** Runs successive members, with pauses between them. The last member keeps running. */
   async #keepMembers(random: Random): Promise<void> {
-    const { time, clients, network, brokers, events, places, log, protocol: ofGroup } = this.#options
+    const { time, clients, network, brokers, events, topicPartitions, log, protocol: ofGroup } = this.#options
     const ways = ofGroup === 'both' ? { network, brokers } : null
     const history = this.#history
-    const topics = [...new Set(places.map(({ topic }) => topic))]
+    const topics = [...new Set(topicPartitions.map(({ topic }) => topic))]
     while (!this.#stop.signal.aborted) {
       await this.#unlessCalm(1 + random.below(ABSENCE_MS_MAX))
       const protocol = ofGroup === 'both' ? (random.below(2) === 0 ? 'classic' : 'consumer') : ofGroup

@@ -21,14 +21,14 @@ export interface LastReplicaOptions {
   readonly brokers: readonly number[]
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
-  readonly leaderOf: (place: TopicPartition) => number
-  readonly inSync: (place: TopicPartition) => readonly number[]
+  readonly leaderOf: (topicPartition: TopicPartition) => number
+  readonly inSync: (topicPartition: TopicPartition) => readonly number[]
   /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   /** Kills the broker, as `kill -9` does. */
   readonly kill: (brokerId: number) => void
   /** Returns the values of the records that the broker backed up before truncating them. */
-  readonly savedValues: (brokerId: number, place: TopicPartition) => readonly string[]
+  readonly savedValues: (brokerId: number, topicPartition: TopicPartition) => readonly string[]
   /** Starts the broker, with an empty disk if `isDiskLost` is set. */
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
   /** Whether the cluster survives the loss of a disk. */
@@ -36,10 +36,10 @@ export interface LastReplicaOptions {
   /** Whether the workload calls DeleteRecords while only two replicas are running. */
   readonly deletesRecords: boolean
   /** The log start offset of the leader. */
-  readonly logStartOffset: (place: TopicPartition) => number | null
+  readonly logStartOffset: (topicPartition: TopicPartition) => number | null
 }
 
-const PLACE: TopicPartition = { topic: 'last-replica', partition: 0 }
+const TOPIC_PARTITION: TopicPartition = { topic: 'last-replica', partition: 0 }
 /** The minimum time without faults, which is long enough for clients and brokers to reconnect. */
 const CALM_MS_MIN = 3_000
 const POLL_MS = 100
@@ -79,14 +79,17 @@ export class LastReplica implements Workload {
 
   check(logs: FinalLogs): string[] {
     if (this.#wasNotNeeded) return ['election skipped: ELECTION_NOT_NEEDED for a partition whose leader has stopped']
-    const values = new Set(logs(PLACE).records.map(({ value }) => value))
+    const values = new Set(logs(TOPIC_PARTITION).records.map(({ value }) => value))
     const gone = ['of all', 'of two'].slice(this.#deletedTo).filter((value) => !values.has(value))
     if (this.#finalStart < this.#deletedTo) {
       return [
         `deletion undone: after an unclean election the log starts at ${this.#finalStart}, not at ${this.#deletedTo}`,
       ]
     }
-    if (this.#returned !== null && !this.#options.savedValues(this.#returned, PLACE).includes('of the last')) {
+    if (
+      this.#returned !== null &&
+      !this.#options.savedValues(this.#returned, TOPIC_PARTITION).includes('of the last')
+    ) {
       return [`truncated without a copy: broker ${this.#returned} had the committed record "of the last"`]
     }
     return gone.map((value) => `unclean loss: the record "${value}" is missing, although a live replica had it`)
@@ -114,11 +117,13 @@ export class LastReplica implements Workload {
     const isDiskLost = losesDisks && this.#random.below(2) === 0
     const configs = { 'min.insync.replicas': '1', 'unclean.leader.election.enable': String(!isByCommand) }
     const assignments = [brokers.toSorted(() => this.#random.below(3) - 1)]
-    const [made] = await createTopics(client, [{ name: PLACE.topic, assignments, configs }], { timeoutMs: TIMEOUT_MS })
+    const [made] = await createTopics(client, [{ name: TOPIC_PARTITION.topic, assignments, configs }], {
+      timeoutMs: TIMEOUT_MS,
+    })
     if (made?.error != null) throw made.error
     log(`brokers ${least}, ${most} and ${last} stop one after another`)
     await using producer = new Producer(client, TIMEOUTS)
-    const send = (value: string) => producer.send(PLACE.topic, { partition: 0, value })
+    const send = (value: string) => producer.send(TOPIC_PARTITION.topic, { partition: 0, value })
     await send('of all')
     await stop(least)
     const { offset } = await send('of two')
@@ -134,26 +139,28 @@ export class LastReplica implements Workload {
       await time.sleep(this.#random.below(START_PAUSE_MS_MAX))
     }
     if (isByCommand) await this.#until(async () => await this.#elect(last))
-    await this.#until(() => leaderOf(PLACE) >= 0)
-    log(`broker ${leaderOf(PLACE)} leads ${PLACE.topic} after an unclean election`)
+    await this.#until(() => leaderOf(TOPIC_PARTITION) >= 0)
+    log(`broker ${leaderOf(TOPIC_PARTITION)} leads ${TOPIC_PARTITION.topic} after an unclean election`)
     if (!isDiskLost) await start(last, { isDiskLost })
     if (!isDiskLost) this.#returned = last
     // Wait for a full ISR, because only then do all replicas have the leader's records.
-    await this.#until(() => inSync(PLACE).length === brokers.length)
-    this.#finalStart = this.#options.logStartOffset(PLACE) ?? 0
+    await this.#until(() => inSync(TOPIC_PARTITION).length === brokers.length)
+    this.#finalStart = this.#options.logStartOffset(TOPIC_PARTITION) ?? 0
   }
 
   async #deleteBelow(beforeOffset: number): Promise<void> {
-    const [done] = await deleteRecords(this.#options.client, [{ ...PLACE, beforeOffset }], { timeoutMs: TIMEOUT_MS })
+    const [done] = await deleteRecords(this.#options.client, [{ ...TOPIC_PARTITION, beforeOffset }], {
+      timeoutMs: TIMEOUT_MS,
+    })
     if (done?.error !== null) throw done?.error
     this.#deletedTo = done.logStartOffset
   }
 
   async #elect(stopped: number): Promise<boolean> {
     const { client, leaderOf } = this.#options
-    const elections = electLeaders(client, 'unclean', { partitions: [PLACE], timeoutMs: TIMEOUT_MS })
+    const elections = electLeaders(client, 'unclean', { partitions: [TOPIC_PARTITION], timeoutMs: TIMEOUT_MS })
     const [done] = await elections.catch(() => [])
-    this.#wasNotNeeded ||= done?.error?.error === 'ELECTION_NOT_NEEDED' && leaderOf(PLACE) === stopped
+    this.#wasNotNeeded ||= done?.error?.error === 'ELECTION_NOT_NEEDED' && leaderOf(TOPIC_PARTITION) === stopped
     return done?.error === null
   }
 

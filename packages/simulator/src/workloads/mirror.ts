@@ -26,14 +26,14 @@ export interface MirrorOptions {
   readonly client: Client
   readonly network: MemoryNetwork
   /** Returns the leader replica, or undefined if the leader is not serving. */
-  readonly leading: (place: TopicPartition) => Partition | undefined
+  readonly leading: (topicPartition: TopicPartition) => Partition | undefined
   /** Returns the bytes of the partition's log on each broker, after all brokers have stopped. */
-  readonly finalLogs: (place: TopicPartition) => readonly Buffer[]
+  readonly finalLogs: (topicPartition: TopicPartition) => readonly Buffer[]
 }
 
 const SOURCE = 'source'
 const TOPIC = 'mirrored'
-const PLACES: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
+const TOPIC_PARTITIONS: readonly TopicPartition[] = [0, 1].map((partition) => ({ topic: TOPIC, partition }))
 const PAUSE_MS_MAX = 400
 /** One in this many records is transactional, and half of those transactions are aborted. */
 const TRANSACTION_ONE_IN = 5
@@ -66,7 +66,7 @@ export class Mirror implements Workload {
       random: seededRandom(`writer of ${seed}`),
     }
     const there = await time.until(openClient({ bootstrap: `${SOURCE}:9092`, ports }))
-    await time.until(createTopics(there, [{ name: TOPIC, partitions: PLACES.length }]))
+    await time.until(createTopics(there, [{ name: TOPIC, partitions: TOPIC_PARTITIONS.length }]))
     return new Mirror(options, source, there)
   }
 
@@ -91,13 +91,14 @@ export class Mirror implements Workload {
   }
 
   check(): string[] {
-    return PLACES.flatMap((place, i) => {
-      const logs = this.#options.finalLogs(place)
+    return TOPIC_PARTITIONS.flatMap((topicPartition, i) => {
+      const logs = this.#options.finalLogs(topicPartition)
       const wanted = this.#wanted[i]!
       const isWhole = (log: Buffer) => log.subarray(0, wanted.length).equals(wanted)
-      if (!logs.every(isWhole)) return [`not mirrored: ${nameOf(place)} has ${logs.map((log) => log.length)} bytes`]
+      if (!logs.every(isWhole))
+        return [`not mirrored: ${nameOf(topicPartition)} has ${logs.map((log) => log.length)} bytes`]
       const rest = logs[0]!.length - wanted.length
-      return rest > 0 === this.#isPromoted ? [] : [`not mirrored: ${nameOf(place)} has ${rest} more bytes`]
+      return rest > 0 === this.#isPromoted ? [] : [`not mirrored: ${nameOf(topicPartition)} has ${rest} more bytes`]
     })
   }
 
@@ -117,8 +118,10 @@ export class Mirror implements Workload {
     )
     await this.#write()
     this.#left = 'the mirror has not caught up'
-    await this.#until(() => PLACES.every((place) => this.#isCopied(place)))
-    this.#wanted = await Promise.all(PLACES.map(async (place) => await this.#bytesOf(place)))
+    await this.#until(() => TOPIC_PARTITIONS.every((topicPartition) => this.#isCopied(topicPartition)))
+    this.#wanted = await Promise.all(
+      TOPIC_PARTITIONS.map(async (topicPartition) => await this.#bytesOf(topicPartition)),
+    )
     events.count('mirrored')
     if (this.#isPromoted) await this.#promote()
     log(`${TOPIC} is ${this.#isPromoted ? 'promoted' : 'complete'}`)
@@ -130,7 +133,7 @@ export class Mirror implements Workload {
     await using plain = new Producer(this.#there)
     await using ledger = new Producer(this.#there, { transactionalId: 'ledger' })
     for (let i = 0; !signal.aborted; i++) {
-      const record = { partition: this.#random.below(PLACES.length), value: `mirrored ${i}` }
+      const record = { partition: this.#random.below(TOPIC_PARTITIONS.length), value: `mirrored ${i}` }
       if (this.#random.below(TRANSACTION_ONE_IN) > 0) await plain.send(TOPIC, record)
       else await this.#transact(ledger, record, this.#random.below(2) === 0)
       await this.#pause(this.#random.below(PAUSE_MS_MAX))
@@ -161,12 +164,12 @@ export class Mirror implements Workload {
     return found
   }
 
-  #isCopied(place: TopicPartition): boolean {
-    return this.#options.leading(place)?.highWatermark === this.#sourceOf(place).logEndOffset
+  #isCopied(topicPartition: TopicPartition): boolean {
+    return this.#options.leading(topicPartition)?.highWatermark === this.#sourceOf(topicPartition).logEndOffset
   }
 
-  async #bytesOf(place: TopicPartition): Promise<Buffer> {
-    const { log, logEndOffset: maxOffset } = this.#sourceOf(place)
+  async #bytesOf(topicPartition: TopicPartition): Promise<Buffer> {
+    const { log, logEndOffset: maxOffset } = this.#sourceOf(topicPartition)
     const parts: Buffer[] = []
     for (let offset = 0; offset < maxOffset; ) {
       const lease = await log.read({ offset, maxOffset, maxBytes: 100_000, minOneBatch: true })
@@ -189,7 +192,7 @@ export class Mirror implements Workload {
         () => false,
       )
     }
-    for (const { partition } of PLACES) await this.#until(async () => await isWritten(partition))
+    for (const { partition } of TOPIC_PARTITIONS) await this.#until(async () => await isWritten(partition))
     events.count('mirror promoted')
   }
 

@@ -23,9 +23,9 @@ export interface MixedRequestsOptions {
   readonly trial: Trial
   readonly time: FakeTime
   readonly client: Client
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
   /** Returns the leader's id, or −1 if there is no leader. */
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly leaderOf: (topicPartition: TopicPartition) => number
 }
 
 /** Dedicated connection lanes, which carry no other requests. */
@@ -94,10 +94,10 @@ export class MixedRequests implements Workload {
   }
 
   async #repeat(lane: Lane, send: (connection: BrokerConnection, brokerId: number) => Promise<unknown>): Promise<void> {
-    const { time, client, place, leaderOf } = this.#options
+    const { time, client, topicPartition, leaderOf } = this.#options
     const { signal } = this.#calm
     while (!signal.aborted) {
-      const id = leaderOf(place)
+      const id = leaderOf(topicPartition)
       const connection = id < 0 ? null : await client.connections.to(id, lane, { signal }).catch(() => null)
       // Ignore errors, because faults close connections and make requests time out.
       if (connection !== null) await send(connection, id).catch(() => undefined)
@@ -125,13 +125,13 @@ export class MixedRequests implements Workload {
 
   #observe(what: string, value: number | undefined, from: { connection: BrokerConnection; api: string }): void {
     if (value === undefined || value < 0) return
-    const { trial, place } = this.#options
+    const { trial, topicPartition } = this.#options
     const highest: Highest = this.#highest.get(from.connection) ?? new Map()
     this.#highest.set(from.connection, highest)
     const before = highest.get(what)
     if (before === undefined || value >= before.value) highest.set(what, { value, api: from.api })
     else if (this.#anomaly === null) {
-      this.#anomaly = `older response: ${from.api} has ${value} after ${before.api} had ${before.value} as the ${what} of ${nameOf(place)}`
+      this.#anomaly = `older response: ${from.api} has ${value} after ${before.api} had ${before.value} as the ${what} of ${nameOf(topicPartition)}`
       trial.log(this.#anomaly)
     }
   }
@@ -156,18 +156,18 @@ export class MixedRequests implements Workload {
   }
 
   async #produce(connection: BrokerConnection): Promise<Observation> {
-    const { place, time } = this.#options
+    const { topicPartition, time } = this.#options
     const builder = new BatchBuilder({ bytesMax: BYTES_MAX })
     builder.append({ timestampMs: time.wallMs(), key: null, value: Buffer.from(`${time.monotonicMs()}`) })
-    const partitionData = [{ index: place.partition, records: Buffer.from(builder.build()) }]
-    const request = { acks: -1, timeoutMs: TIMEOUT_MS, topicData: [{ name: place.topic, partitionData }] }
+    const partitionData = [{ index: topicPartition.partition, records: Buffer.from(builder.build()) }]
+    const request = { acks: -1, timeoutMs: TIMEOUT_MS, topicData: [{ name: topicPartition.topic, partitionData }] }
     const { responses } = await connection.request(Produce, request, CALL)
     const { errorCode, baseOffset } = responses[0]!.partitionResponses[0]!
     return errorCode === 0 ? { endOffset: baseOffset + 1 } : {}
   }
 
   async #fetch({ connection, leaderEpoch: currentLeaderEpoch, fetchOffset }: Burst): Promise<Observation> {
-    const { topic, partition } = this.#options.place
+    const { topic, partition } = this.#options.topicPartition
     const topics = [
       { topic, partitions: [{ partition, currentLeaderEpoch, fetchOffset, partitionMaxBytes: BYTES_MAX }] },
     ]
@@ -177,14 +177,14 @@ export class MixedRequests implements Workload {
   }
 
   async #listOffsets({ connection, leaderEpoch }: Omit<Burst, 'fetchOffset'>): Promise<Observation> {
-    const { topic: name, partition: partitionIndex } = this.#options.place
+    const { topic: name, partition: partitionIndex } = this.#options.topicPartition
     const topics = [{ name, partitions: [{ partitionIndex, currentLeaderEpoch: leaderEpoch, timestamp: LATEST }] }]
     const row = (await connection.request(ListOffsets, { replicaId: -1, topics }, CALL)).topics[0]!.partitions[0]!
     return row.errorCode === 0 ? { endOffset: row.offset, leaderEpoch: row.leaderEpoch } : {}
   }
 
   async #metadata(connection: BrokerConnection) {
-    const { topic: name, partition } = this.#options.place
+    const { topic: name, partition } = this.#options.topicPartition
     const { topics } = await connection.request(Metadata, { topics: [{ name }], allowAutoTopicCreation: false }, CALL)
     return topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === partition)
   }

@@ -24,7 +24,7 @@ export interface NewestValuesOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly events: Events
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
   readonly writer: Client
   readonly reader: Client
   /** Returns the leader's id, or −1 if there is no leader. */
@@ -98,7 +98,7 @@ export class NewestValues implements Workload {
   }
 
   async #keepWriting(): Promise<void> {
-    const { writer, time, place } = this.#options
+    const { writer, time, topicPartition } = this.#options
     const producer = new Producer(writer, TIMEOUTS)
     const living = new Map<number, string>()
     for (let number = 0; !this.#calm.signal.aborted; number++) {
@@ -112,7 +112,7 @@ export class NewestValues implements Workload {
       const record = isDeletion
         ? { value: null, headers: [{ key: OWN_HEADER, value: DELETED }] }
         : { value: `${number}` }
-      producer.send(place.topic, { partition: place.partition, key, ...record }).then(
+      producer.send(topicPartition.topic, { partition: topicPartition.partition, key, ...record }).then(
         ({ offset }) => {
           write.offset = offset
         },
@@ -125,7 +125,7 @@ export class NewestValues implements Workload {
 
   /** Runs transactions in a loop. Each transaction stays open for a while, and then commits or fails. */
   async #keepTransacting(): Promise<void> {
-    const { writer, time, place, events } = this.#options
+    const { writer, time, topicPartition, events } = this.#options
     const { signal } = this.#calm
     const ids = { transactionalId: 'newest', transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
     const producer = new Producer(writer, { ...TIMEOUTS, ...ids })
@@ -135,7 +135,7 @@ export class NewestValues implements Workload {
       const key = isAborted ? `aborted ${number}` : 'committed'
       if (isAborted) this.#abortedKeys.add(key)
       const transacting = producer.transaction(async (transaction) => {
-        await transaction.send(place.topic, { partition: place.partition, key, value: `${number}` })
+        await transaction.send(topicPartition.topic, { partition: topicPartition.partition, key, value: `${number}` })
         await pause(time, this.#random.below(TRANSACTION_MS_MAX), signal)
         if (isAborted) throw new Error('The application has failed')
         events.count('map written')
@@ -154,15 +154,15 @@ export class NewestValues implements Workload {
   }
 
   async #read(): Promise<void> {
-    const { time, reader, place, leadership, stored, events } = this.#options
+    const { time, reader, topicPartition, leadership, stored, events } = this.#options
     const { signal } = this.#stop
     const [beganMs, led, storedBefore] = [time.monotonicMs(), leadership(), stored()]
-    const assignments = [{ ...place, from: 'beginning', until: 'end' } as const]
+    const assignments = [{ ...topicPartition, from: 'beginning', until: 'end' } as const]
     const isolation = 'read_committed' as const
     const small = { fetchBytesMax: FETCH_BYTES_MAX, partitionBytesMax: FETCH_BYTES_MAX, bufferBytesMax: 1 }
     await using consumer = await AssignedConsumer.open(reader, { assignments, isolation, ...small }, { signal })
     const isKnown = (): boolean =>
-      reader.metadata.leader(place.topic, place.partition)?.leaderId === this.#options.leaderId()
+      reader.metadata.leader(topicPartition.topic, topicPartition.partition)?.leaderId === this.#options.leaderId()
     if (!isKnown()) return
     const reading: NewestReading = { records: [], storedBefore }
     for await (const batch of consumer.batches({ signal })) {
@@ -213,7 +213,11 @@ export function checkNewest({ records, storedBefore }: NewestReading, written: W
 }
 
 /** Checks one replica at the end of a run. Every replica is checked, because any of them may become the next leader. */
-export function checkReplica({ records, open, ...place }: CommittedLog, brokerId: number, written: Written): string[] {
+export function checkReplica(
+  { records, open, ...topicPartition }: CommittedLog,
+  brokerId: number,
+  written: Written,
+): string[] {
   const read = records.map(({ offset, key, value }: Seen) => ({
     offset,
     key: key ?? '',
@@ -221,7 +225,7 @@ export function checkReplica({ records, open, ...place }: CommittedLog, brokerId
   }))
   const wrong = undead({ records: read, endOffset: Number.POSITIVE_INFINITY }, written)
   const hanging = open.slice(0, 1).map(({ offset }) => `hanging: the transaction at offset ${offset} has no marker`)
-  return [...wrong, ...hanging].map((anomaly) => `${anomaly} in ${nameOf(place)} on ${brokerId}`)
+  return [...wrong, ...hanging].map((anomaly) => `${anomaly} in ${nameOf(topicPartition)} on ${brokerId}`)
 }
 
 /** Returns the keys that are present even though they were deleted before `endOffset` or were never committed. */

@@ -21,9 +21,9 @@ export interface OfflinePartitionOptions {
   readonly brokers: readonly number[]
   /** Returns the time since which no fault has been active and all brokers have been serving, or null otherwise. */
   readonly calmSinceMs: () => number | null
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly leaderOf: (topicPartition: TopicPartition) => number
   /** Whether read_committed consumers can read to the end. */
-  readonly isStable: (place: TopicPartition) => boolean
+  readonly isStable: (topicPartition: TopicPartition) => boolean
   /** Shuts the broker down cleanly. */
   readonly stop: (brokerId: number) => Promise<void>
   readonly start: (brokerId: number, options: { isDiskLost: boolean }) => Promise<void>
@@ -85,7 +85,7 @@ export class OfflinePartition implements Workload {
     // Make each broker lead one partition, so that one of the leaders is also the transaction coordinator.
     const assignments = brokers.map((id) => [id, ...brokers.filter((other) => other !== id)])
     const others = assignments.map((_, partition): TopicPartition => ({ topic: NEAR, partition }))
-    const places = [...others, OFFLINE]
+    const topicPartitions = [...others, OFFLINE]
     const configs = { 'min.insync.replicas': '1' }
     const topics = [
       { name: NEAR, assignments, configs },
@@ -101,18 +101,24 @@ export class OfflinePartition implements Workload {
       leaderOf,
       signal,
     })
-    const write = (place: TopicPartition, value: string) => () =>
-      requests.produce(place, { values: [value], baseSequence: 0 })
+    const write = (topicPartition: TopicPartition, value: string) => () =>
+      requests.produce(topicPartition, { values: [value], baseSequence: 0 })
     await this.#done(() => requests.begin(false))
-    for (const place of places) await this.#done(write(place, 'first'))
+    for (const topicPartition of topicPartitions) await this.#done(write(topicPartition, 'first'))
     log(`broker ${offlineId} stops before the commit of a transaction that includes its partition`)
     await stop(offlineId)
-    await this.#until(() => others.every((place) => leaderOf(place) >= 0 && leaderOf(place) !== offlineId))
+    await this.#until(() =>
+      others.every((topicPartition) => leaderOf(topicPartition) >= 0 && leaderOf(topicPartition) !== offlineId),
+    )
     const outcome = await this.#commit(requests)
-    if (outcome === 'committed') await this.#beginNext(others.map((place) => write(place, 'second')))
+    if (outcome === 'committed') await this.#beginNext(others.map((topicPartition) => write(topicPartition, 'second')))
     if (outcome !== 'unknown') await this.#watch(others)
     await start(offlineId, { isDiskLost: false })
-    await this.#until(() => places.every((place) => leaderOf(place) >= 0 && this.#options.isStable(place)))
+    await this.#until(() =>
+      topicPartitions.every(
+        (topicPartition) => leaderOf(topicPartition) >= 0 && this.#options.isStable(topicPartition),
+      ),
+    )
   }
 
   /**
@@ -144,11 +150,13 @@ export class OfflinePartition implements Workload {
     }
   }
 
-  async #watch(places: readonly TopicPartition[]): Promise<void> {
+  async #watch(topicPartitions: readonly TopicPartition[]): Promise<void> {
     const { time, isStable } = this.#options
     const endMs = time.monotonicMs() + HELD_UP_MS_MAX
-    await this.#until(() => places.every(isStable) || time.monotonicMs() > endMs)
-    const blocked = places.filter((place) => !isStable(place)).map(({ partition }) => partition)
+    await this.#until(() => topicPartitions.every(isStable) || time.monotonicMs() > endMs)
+    const blocked = topicPartitions
+      .filter((topicPartition) => !isStable(topicPartition))
+      .map(({ partition }) => partition)
     if (blocked.length === 0) return
     this.#anomalies.push(
       `held up: readers of partitions ${blocked.join(', ')} of "${NEAR}" wait for another partition that is offline`,

@@ -22,8 +22,8 @@ export interface OffsetRegisterOptions {
   readonly first: Client
   readonly steady: Client
   readonly brokers: readonly number[]
-  readonly place: TopicPartition
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly topicPartition: TopicPartition
+  readonly leaderOf: (topicPartition: TopicPartition) => number
 }
 
 const GROUP = 'register'
@@ -85,15 +85,20 @@ export class OffsetRegister implements Workload {
   }
 
   async #commit(offset: number): Promise<boolean> {
-    const { first, place } = this.#options
-    const [outcome] = await alterGroupOffsets(first, GROUP, { offsets: [{ ...place, offset }], timeoutMs: TIMEOUT_MS })
+    const { first, topicPartition } = this.#options
+    const [outcome] = await alterGroupOffsets(first, GROUP, {
+      offsets: [{ ...topicPartition, offset }],
+      timeoutMs: TIMEOUT_MS,
+    })
     return outcome?.error === null
   }
 
   async #commitAt(id: number, committedOffset: number): Promise<boolean> {
-    const { first, place } = this.#options
+    const { first, topicPartition } = this.#options
     const connection = await first.connections.to(id, 'main', { signal: this.#calm.signal })
-    const topics = [{ name: place.topic, partitions: [{ partitionIndex: place.partition, committedOffset }] }]
+    const topics = [
+      { name: topicPartition.topic, partitions: [{ partitionIndex: topicPartition.partition, committedOffset }] },
+    ]
     const limits = { timeoutMs: TIMEOUT_MS, versionMax: VERSION_MAX }
     const response = await connection.request(OffsetCommit, { groupId: GROUP, memberId: '', topics }, limits)
     return response.topics[0]?.partitions[0]?.errorCode === 0
@@ -109,10 +114,13 @@ export class OffsetRegister implements Workload {
   }
 
   async #fetch(id: number): Promise<void> {
-    const { trial, steady, place } = this.#options
+    const { trial, steady, topicPartition } = this.#options
     const connection = await steady.connections.to(id, 'main', { signal: this.#calm.signal })
     const confirmed = this.#confirmed
-    const request = { groupId: GROUP, topics: [{ name: place.topic, partitionIndexes: [place.partition] }] }
+    const request = {
+      groupId: GROUP,
+      topics: [{ name: topicPartition.topic, partitionIndexes: [topicPartition.partition] }],
+    }
     const response = await connection.request(OffsetFetch, request, {
       timeoutMs: READ_TIMEOUT_MS,
       versionMax: VERSION_MAX,

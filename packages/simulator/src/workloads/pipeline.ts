@@ -15,9 +15,9 @@ export interface PipelineOptions {
   readonly time: FakeTime
   readonly seed: number | string
   readonly client: Client
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
   /** Returns the leader's id, or −1 if there is no leader. */
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly leaderOf: (topicPartition: TopicPartition) => number
 }
 
 /** A dedicated connection lane, which carries no other requests. */
@@ -64,23 +64,23 @@ export class Pipeline implements Workload {
   }
 
   async #run(): Promise<void> {
-    const { client, place, leaderOf } = this.#options
+    const { client, topicPartition, leaderOf } = this.#options
     const { signal } = this.#stop
     for (let number = 0; !signal.aborted; number++) {
       const pauseMsMax = number % BURST === 0 ? BURST_PAUSE_MS_MAX : PAUSE_MS_MAX
       await pause(client.ports.timers, 1 + this.#random.below(pauseMsMax), signal)
-      const leader = leaderOf(place)
+      const leader = leaderOf(topicPartition)
       const connection = leader < 0 ? null : await client.connections.to(leader, LANE).catch(() => null)
       if (connection !== null && !signal.aborted) void this.#send(connection, number)
     }
   }
 
   async #send(connection: BrokerConnection, number: number): Promise<void> {
-    const { place, time } = this.#options
+    const { topicPartition, time } = this.#options
     const builder = new BatchBuilder({ bytesMax: BATCH_BYTES_MAX })
     builder.append({ timestampMs: time.wallMs(), key: null, value: Buffer.from(`${number}`) })
-    const partitionData = [{ index: place.partition, records: Buffer.from(builder.build()) }]
-    const request = { acks: -1, timeoutMs: TIMEOUT_MS, topicData: [{ name: place.topic, partitionData }] }
+    const partitionData = [{ index: topicPartition.partition, records: Buffer.from(builder.build()) }]
+    const request = { acks: -1, timeoutMs: TIMEOUT_MS, topicData: [{ name: topicPartition.topic, partitionData }] }
     this.#underWay++
     try {
       const { responses } = await connection.request(Produce, request, { timeoutMs: TIMEOUT_MS, ...BY_NAME })
@@ -99,7 +99,7 @@ export class Pipeline implements Workload {
     if (wrong !== undefined) {
       const [first, second] = [wrong, stored].map(({ number, offset }) => `${number} at ${offset}`)
       this.#anomalies.push(
-        `reordered: ${nameOf(this.#options.place)} has the batches of a connection ${first}, ${second}`,
+        `reordered: ${nameOf(this.#options.topicPartition)} has the batches of a connection ${first}, ${second}`,
       )
     }
     this.#stored.set(connection, [...before, stored])

@@ -49,7 +49,7 @@ const LEAVES_OFF_ONE_IN = 30
 
 export interface ReadOptions {
   readonly name: string
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   readonly rack?: string
   readonly leavesOff?: boolean
   readonly isolation?: Isolation
@@ -60,7 +60,7 @@ export interface ReadOptions {
 export interface ProduceOptions {
   readonly name: string
   readonly acks: 'all' | 1
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   /** The compression codec. Default: `none`. */
   readonly compression?: Codec
   /** The number of distinct keys. Some records are tombstones. Default: no keys. */
@@ -68,7 +68,7 @@ export interface ProduceOptions {
   /** Sends one record at this interval, continuously. Default: bursts with pauses. */
   readonly everyMs?: number
   /** Returns the wall-clock time in ms at which share groups may receive each record, or null for no delay. */
-  readonly deliverAtMs?: (place: TopicPartition) => number | null
+  readonly deliverAtMs?: (topicPartition: TopicPartition) => number | null
 }
 
 export interface ProduceAndReadOptions {
@@ -79,7 +79,7 @@ export interface ProduceAndReadOptions {
   /** The maximum wait time of the readers' fetches. */
   readonly fetchWaitMs: number
   /** Called when a record was acknowledged with acks=all, or was read. */
-  readonly onExposed?: (place: TopicPartition, offset: number) => void
+  readonly onExposed?: (topicPartition: TopicPartition, offset: number) => void
 }
 
 export class ProduceAndRead {
@@ -118,15 +118,15 @@ export class ProduceAndRead {
   }
 
   /** Treats pre-existing records as acknowledged at these offsets. */
-  found(place: TopicPartition, values: readonly string[]): void {
-    const common = { ...place, producer: 'another cluster', key: null, acks: 'all', error: null } as const
+  found(topicPartition: TopicPartition, values: readonly string[]): void {
+    const common = { ...topicPartition, producer: 'another cluster', key: null, acks: 'all', error: null } as const
     this.sent.push(...values.map((value, offset) => ({ ...common, value, number: offset, offset, ackedMs: 0 })))
   }
 
   /** Starts a reader. With `leavesOff`, it occasionally stops, even in the middle of a batch, and resumes with a new consumer. */
   read(client: Client, options: ReadOptions): void {
-    const readings = options.places.map((place): Reading => {
-      return { ...place, consumer: options.name, records: [], error: null, position: () => 0 }
+    const readings = options.topicPartitions.map((topicPartition): Reading => {
+      return { ...topicPartition, consumer: options.name, records: [], error: null, position: () => 0 }
     })
     this.readings.push(...readings)
     this.#running.push(this.#keepReading(client, readings, options))
@@ -137,8 +137,8 @@ export class ProduceAndRead {
   }
 
   /** The position of the slowest reader of the partition. */
-  readTo(place: TopicPartition): number {
-    return Math.min(...this.readings.filter(isAt(place)).map(({ position }) => position()))
+  readTo(topicPartition: TopicPartition): number {
+    return Math.min(...this.readings.filter(isAt(topicPartition)).map(({ position }) => position()))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -149,38 +149,48 @@ export class ProduceAndRead {
   }
 
   async #keepProducing(producer: Producer, options: ProduceOptions): Promise<void> {
-    const { places, everyMs } = options
-    const numbers = places.map(() => 0)
+    const { topicPartitions, everyMs } = options
+    const numbers = topicPartitions.map(() => 0)
     while (this.#isProducing) {
-      const at = this.#random.below(places.length)
+      const at = this.#random.below(topicPartitions.length)
       const burst = everyMs === undefined ? 1 + this.#random.below(BURST_MAX) : 1
       for (let left = burst; left > 0; left--) {
-        this.#send(producer, { ...options, place: places[at]!, number: numbers[at]!++ })
+        this.#send(producer, { ...options, topicPartition: topicPartitions[at]!, number: numbers[at]!++ })
       }
       await this.#pause(everyMs ?? 1 + this.#random.below(this.#options.pauseMsMax))
     }
   }
 
-  #send(producer: Producer, options: ProduceOptions & { place: TopicPartition; number: number }): void {
-    const { name, acks, place, number, keys } = options
+  #send(producer: Producer, options: ProduceOptions & { topicPartition: TopicPartition; number: number }): void {
+    const { name, acks, topicPartition, number, keys } = options
     const value = `${name} ${number} `.padEnd(this.#random.below(VALUE_BYTES_MAX), '.')
     const key = keys === undefined ? null : `key ${this.#random.below(keys)}`
     const isTombstone = key !== null && this.#random.below(TOMBSTONES_ONE_IN) === 0
-    const deliverAtMs = options.deliverAtMs?.(place) ?? null
+    const deliverAtMs = options.deliverAtMs?.(topicPartition) ?? null
     const headers = deliverAtMs === null ? [] : [{ key: DELIVER_AT_HEADER, value: String(deliverAtMs) }]
     const record = isTombstone ? { key, value: null, headers: [{ key: OWN_HEADER, value }] } : { key, value, headers }
-    const sent: Sent = { ...place, producer: name, number, value, key, acks, offset: null, error: null, ackedMs: null }
+    const sent: Sent = {
+      ...topicPartition,
+      producer: name,
+      number,
+      value,
+      key,
+      acks,
+      offset: null,
+      error: null,
+      ackedMs: null,
+    }
     this.sent.push(sent)
     this.#unsettled++
     const settled = (): void => {
       this.#unsettled--
     }
     producer
-      .send(place.topic, { partition: place.partition, ...record })
+      .send(topicPartition.topic, { partition: topicPartition.partition, ...record })
       .then(
         (metadata) => {
           sent.offset = metadata.offset
-          if (acks === 'all') this.#options.onExposed?.(place, metadata.offset!)
+          if (acks === 'all') this.#options.onExposed?.(topicPartition, metadata.offset!)
           sent.ackedMs = this.#time.monotonicMs()
         },
         (error: Error) => {
@@ -220,12 +230,12 @@ export class ProduceAndRead {
 
   /** Reads until the run ends or the reader restarts. */
   async #readFrom(consumer: AssignedConsumer, readings: readonly Reading[], leavesOff: boolean): Promise<void> {
-    const byPlace = new Map(readings.map((reading) => [nameOf(reading), reading]))
+    const byPartition = new Map(readings.map((reading) => [nameOf(reading), reading]))
     for (const reading of readings) {
       reading.position = () => consumer.positions.find(isAt(reading))?.offset ?? 0
     }
     for await (const batch of consumer.batches({ signal: this.#stop.signal })) {
-      const reading = byPlace.get(nameOf(batch))!
+      const reading = byPartition.get(nameOf(batch))!
       let left = leavesOff && this.#random.below(LEAVES_OFF_ONE_IN) === 0 ? 1 : Infinity
       for (const record of batch.records()) {
         reading.records.push(seenOf(record))

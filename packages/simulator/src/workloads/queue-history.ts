@@ -51,15 +51,16 @@ export class QueueHistory {
     this.#deliveries.set(key, [...(this.#deliveries.get(key) ?? []), delivery])
   }
 
-  missed(places: readonly TopicPartition[]): void {
-    for (const place of places) this.#lostFetches.set(nameOf(place), (this.#lostFetches.get(nameOf(place)) ?? 0) + 1)
+  missed(topicPartitions: readonly TopicPartition[]): void {
+    for (const topicPartition of topicPartitions)
+      this.#lostFetches.set(nameOf(topicPartition), (this.#lostFetches.get(nameOf(topicPartition)) ?? 0) + 1)
   }
 
   /** Whether the record needs no further delivery. */
-  isFinished(place: TopicPartition, offset: number): boolean {
-    const deliveries = this.#deliveries.get(`${nameOf(place)} ${offset}`) ?? []
+  isFinished(topicPartition: TopicPartition, offset: number): boolean {
+    const deliveries = this.#deliveries.get(`${nameOf(topicPartition)} ${offset}`) ?? []
     const isFinal = deliveries.some(({ ack }) => ack !== null && ack.type !== 'release' && ack.outcome !== 'refused')
-    return isFinal || deliveries.length + (this.#lostFetches.get(nameOf(place)) ?? 0) >= DELIVERIES_MAX
+    return isFinal || deliveries.length + (this.#lostFetches.get(nameOf(topicPartition)) ?? 0) >= DELIVERIES_MAX
   }
 
   /** The number of records that are known to be completed. */

@@ -26,7 +26,7 @@ export interface QueueMemberOptions {
   readonly group: string
   readonly topic: string
   /** Identifies the partition's current leader, with its epoch, incarnation and clock. */
-  readonly leadership: (place: TopicPartition) => {
+  readonly leadership: (topicPartition: TopicPartition) => {
     readonly id: number
     readonly text: string
     readonly wallMs: number
@@ -159,9 +159,9 @@ export class QueueMember {
     const added = partitions.filter((partition) => !known.partitions.has(partition))
     const forgotten = [...known.partitions].filter((partition) => !partitions.includes(partition))
     const requested = new Set([...added, ...acked.map(({ partition }) => partition)])
-    const places = [...new Set([...known.partitions, ...requested])].map((partition) => ({ topic, partition }))
-    this.#fetching = places
-    const led = places.map((place) => ({ place, ...this.#options.leadership(place) }))
+    const fetching = [...new Set([...known.partitions, ...requested])].map((partition) => ({ topic, partition }))
+    this.#fetching = fetching
+    const led = fetching.map((topicPartition) => ({ topicPartition, ...this.#options.leadership(topicPartition) }))
     try {
       const connection = await client.connections.to(nodeId, lane, { signal: this.#stop.signal })
       const response = await connection.request(
@@ -195,7 +195,7 @@ export class QueueMember {
       this.#take(known, response, { acked, sentMs, led: led.filter(({ id }) => id === nodeId) })
       return response.responses.every((one) => one.partitions.every(({ errorCode }) => errorCode === 0))
     } catch {
-      history.missed(places)
+      history.missed(fetching)
       this.#sessions.delete(nodeId)
       return false
     } finally {
@@ -217,7 +217,7 @@ export class QueueMember {
     }: {
       readonly acked: readonly Delivery[]
       readonly sentMs: number
-      readonly led: readonly { readonly place: TopicPartition; readonly text: string }[]
+      readonly led: readonly { readonly topicPartition: TopicPartition; readonly text: string }[]
     },
   ): void {
     const { time, topic, history, events } = this.#options
@@ -239,16 +239,25 @@ export class QueueMember {
     const when = { sentMs, receivedMs, lockMs: response.acquisitionLockTimeoutMs }
     for (const { partitionIndex: partition, acquiredRecords, records } of rows) {
       const dueMs = dueTimesOf(records ?? Buffer.alloc(0))
-      const place = { topic, partition }
+      const topicPartition = { topic, partition }
       // The delivery is attributed to the responding leader only if the leadership has not changed since the request was sent.
-      const before = led.find((one) => one.place.partition === partition)?.text ?? null
-      const { text, wallMs } = this.#options.leadership(place)
+      const before = led.find((one) => one.topicPartition.partition === partition)?.text ?? null
+      const { text, wallMs } = this.#options.leadership(topicPartition)
       const leadership = before === text ? before : null
       for (const { firstOffset, lastOffset, deliveryCount: count } of acquiredRecords) {
         for (let offset = firstOffset; offset <= lastOffset; offset++) {
           const isEarly = leadership !== null && (dueMs.get(offset) ?? 0) > wallMs
           if (dueMs.has(offset)) events.count('delayed record delivered')
-          const delivery = { ...place, ...when, session: known.session, offset, count, leadership, isEarly, ack: null }
+          const delivery = {
+            ...topicPartition,
+            ...when,
+            session: known.session,
+            offset,
+            count,
+            leadership,
+            isEarly,
+            ack: null,
+          }
           history.delivered(delivery)
           known.held.push(delivery)
         }

@@ -21,9 +21,9 @@ export interface QueueOptions {
   readonly events: Events
   readonly log: (line: string) => void
   /** The partitions to consume, which all belong to one topic. */
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   readonly leadership: QueueMemberOptions['leadership']
-  readonly highWatermark: (place: TopicPartition) => number
+  readonly highWatermark: (topicPartition: TopicPartition) => number
 }
 
 const GROUP = 'queue'
@@ -54,17 +54,18 @@ export class Queue implements Workload {
   }
 
   unrest(): string | null {
-    const { places, leadership, time } = this.#options
-    for (const place of places) {
+    const { topicPartitions, leadership, time } = this.#options
+    for (const topicPartition of topicPartitions) {
       // Skip the partition if its leader's clock is far behind, because its delayed records would become due only after the run.
-      if (time.wallMs() - leadership(place).wallMs > CLOCK_LAG_MS_MAX) continue
-      const end = this.#options.highWatermark(place)
+      if (time.wallMs() - leadership(topicPartition).wallMs > CLOCK_LAG_MS_MAX) continue
+      const end = this.#options.highWatermark(topicPartition)
       for (let offset = 0; offset < end; offset++) {
-        if (!this.#history.isFinished(place, offset)) return `record ${offset} of ${nameOf(place)} is not finished`
+        if (!this.#history.isFinished(topicPartition, offset))
+          return `record ${offset} of ${nameOf(topicPartition)} is not finished`
       }
-      const start = this.#starts.get(nameOf(place)) ?? 0
+      const start = this.#starts.get(nameOf(topicPartition)) ?? 0
       if (start < end)
-        return `the share-partition start offset of ${nameOf(place)} is ${start}, although ${end} records are finished`
+        return `the share-partition start offset of ${nameOf(topicPartition)} is ${start}, although ${end} records are finished`
     }
     return null
   }
@@ -95,7 +96,7 @@ export class Queue implements Workload {
     const { signal } = this.#stop
     while (!signal.aborted) {
       const offsets = await listShareOffsets(new Coordinator(client, GROUP), { signal }).catch(() => null)
-      for (const place of offsets ?? []) this.#starts.set(nameOf(place), place.offset)
+      for (const topicPartition of offsets ?? []) this.#starts.set(nameOf(topicPartition), topicPartition.offset)
       await time.sleep(RETRY_MS, { signal }).catch(() => undefined)
     }
   }
@@ -105,7 +106,7 @@ export class Queue implements Workload {
     const random = seededRandom(`queue consumer ${slot} of ${this.#options.seed}`)
     const { signal } = this.#stop
     const isCalm = (): boolean => this.#calm.signal.aborted
-    const [topic, history] = [this.#options.places[0]!.topic, this.#history]
+    const [topic, history] = [this.#options.topicPartitions[0]!.topic, this.#history]
     while (!signal.aborted) {
       const member = new QueueMember({ ...this.#options, random, history, group: GROUP, topic, isCalm })
       await Promise.race([this.#pause(isCalm() ? Infinity : 1 + random.below(LIFETIME_MS_MAX)), member.ended])

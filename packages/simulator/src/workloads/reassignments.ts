@@ -8,7 +8,7 @@ import { alterPartitionReassignments, electLeaders } from '@ottla/client/admin'
 import { isReassigned, type PartitionImage } from '@ottla/metadata'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Fault, FaultHost } from '../faults/fault.ts'
-import { PLACES } from '../topics.ts'
+import { TOPIC_PARTITIONS } from '../topics.ts'
 import { nameOf, type TopicPartition, type Workload } from './workload.ts'
 
 export interface ReassignmentsOptions {
@@ -63,10 +63,10 @@ export class Reassignments implements Workload {
     const { cluster, random, pick } = host
     const own = this.#movable().filter(({ image }) => image.replicas.includes(id))
     if (own.length === 0) return
-    const { image, ...place } = pick(own)
+    const { image, ...topicPartition } = pick(own)
     const ranked = cluster.ids.map((broker) => ({ broker, rank: random.float() })).sort((a, b) => a.rank - b.rank)
     const count = image.replicas.length === 1 ? 1 : REPLICAS_MAX - random.below(2)
-    this.#request(host, [{ ...place, replicas: ranked.slice(0, count).map(({ broker }) => broker) }])
+    this.#request(host, [{ ...topicPartition, replicas: ranked.slice(0, count).map(({ broker }) => broker) }])
   }
 
   /** Moves the leadership of some of the broker's partitions to their next replicas. */
@@ -74,7 +74,10 @@ export class Reassignments implements Workload {
     const led = this.#movable().filter(({ image }) => image.leader === id && !isReassigned(image))
     const moves = led
       .filter(({ image }) => image.replicas.length > 1 && host.random.below(3) > 0)
-      .map(({ image, ...place }) => ({ ...place, replicas: [...image.replicas.filter((other) => other !== id), id] }))
+      .map(({ image, ...topicPartition }) => ({
+        ...topicPartition,
+        replicas: [...image.replicas.filter((other) => other !== id), id],
+      }))
     if (moves.length > 0) this.#request(host, moves)
   }
 
@@ -98,7 +101,7 @@ export class Reassignments implements Workload {
   /** Returns the partitions that may be moved: those of internal topics, and those whose checkers can handle a change of replicas. */
   #movable(): Movable[] {
     return [...this.#options.cluster.image.topicsByName.values()]
-      .filter(({ name }) => name.startsWith('__') || PLACES.some(({ topic }) => topic === name))
+      .filter(({ name }) => name.startsWith('__') || TOPIC_PARTITIONS.some(({ topic }) => topic === name))
       .flatMap(({ name, partitions }) => partitions.map((image) => ({ topic: name, partition: image.index, image })))
   }
 }

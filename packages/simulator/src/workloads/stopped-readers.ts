@@ -18,7 +18,7 @@ export interface StoppedReadersOptions {
   readonly clients: ClientHosts
   readonly writer: Client
   /** The partition, which only this workload uses. */
-  readonly place: TopicPartition
+  readonly topicPartition: TopicPartition
 }
 
 const RECORD_BYTES = 100_000
@@ -60,11 +60,11 @@ export class StoppedReaders implements Workload {
   }
 
   async #keepWriting(): Promise<void> {
-    const { writer, place } = this.#options
+    const { writer, topicPartition } = this.#options
     await using producer = new Producer(writer, { acks: 1, ...TIMEOUTS })
     const value = Buffer.alloc(RECORD_BYTES, 'x')
     while (!this.#calm.signal.aborted) {
-      await producer.send(place.topic, { partition: place.partition, value }).catch(() => undefined)
+      await producer.send(topicPartition.topic, { partition: topicPartition.partition, value }).catch(() => undefined)
       await this.#pause(WRITE_MS)
     }
   }
@@ -87,7 +87,7 @@ export class StoppedReaders implements Workload {
   }
 
   async #read(client: Client): Promise<void> {
-    const assignments = [{ ...this.#options.place, from: 'beginning' } as const]
+    const assignments = [{ ...this.#options.topicPartition, from: 'beginning' } as const]
     const large = { fetchBytesMax: REPLY_BYTES, partitionBytesMax: REPLY_BYTES }
     const consumer = await AssignedConsumer.open(client, { assignments, ...large })
     for await (const _ of consumer.batches());

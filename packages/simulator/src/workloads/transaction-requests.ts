@@ -27,7 +27,7 @@ export interface TransactionRequestsOptions {
   readonly transactionalId: string
   readonly protocol: 1 | 2
   /** Returns the leader's id, or −1 if the partition has no leader. */
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly leaderOf: (topicPartition: TopicPartition) => number
   readonly signal: AbortSignal
 }
 
@@ -69,8 +69,8 @@ export class TransactionRequests {
   }
 
   /** Sends AddPartitionsToTxn, which only transaction protocol 1 uses. */
-  async add(places: readonly TopicPartition[]): Promise<ErrorName> {
-    const topics = Map.groupBy(places, ({ topic }) => topic)
+  async add(topicPartitions: readonly TopicPartition[]): Promise<ErrorName> {
+    const topics = Map.groupBy(topicPartitions, ({ topic }) => topic)
     const { producerId, epoch } = this.identity
     const codesOf = (response: { resultsByTopicV3AndBelow: readonly TopicResult[] }): number[] =>
       response.resultsByTopicV3AndBelow.flatMap((topic) =>
@@ -94,9 +94,12 @@ export class TransactionRequests {
     return errorName(codesOf(response).find((code) => code !== 0) ?? 0)
   }
 
-  async produce(place: TopicPartition, batch: { values: readonly string[]; baseSequence: number }): Promise<ErrorName> {
+  async produce(
+    topicPartition: TopicPartition,
+    batch: { values: readonly string[]; baseSequence: number },
+  ): Promise<ErrorName> {
     const { client, transactionalId, protocol, leaderOf, signal, clock } = this.#options
-    const leader = leaderOf(place)
+    const leader = leaderOf(topicPartition)
     if (leader < 0) return 'LEADER_NOT_AVAILABLE'
     const builder = new BatchBuilder()
     for (const value of batch.values) builder.append({ timestampMs: clock.wallMs(), key: null, value })
@@ -111,7 +114,12 @@ export class TransactionRequests {
         transactionalId,
         acks: -1,
         timeoutMs: REQUEST_TIMEOUT_MS,
-        topicData: [{ name: place.topic, partitionData: [{ index: place.partition, records: Buffer.from(records) }] }],
+        topicData: [
+          {
+            name: topicPartition.topic,
+            partitionData: [{ index: topicPartition.partition, records: Buffer.from(records) }],
+          },
+        ],
       },
       { ...version, timeoutMs: REQUEST_TIMEOUT_MS, signal },
     )
@@ -131,10 +139,10 @@ export class TransactionRequests {
     return errorName(response.errorCode)
   }
 
-  async commitOffset(place: TopicPartition, committedOffset: number): Promise<ErrorName> {
+  async commitOffset(topicPartition: TopicPartition, committedOffset: number): Promise<ErrorName> {
     const { transactionalId, protocol } = this.#options
     const { producerId, epoch: producerEpoch } = this.identity
-    const partitions = [{ partitionIndex: place.partition, committedOffset, committedMetadata: null }]
+    const partitions = [{ partitionIndex: topicPartition.partition, committedOffset, committedMetadata: null }]
     const codesOf = (response: { topics: readonly { partitions: readonly { errorCode: number }[] }[] }): number[] =>
       response.topics.flatMap((topic) => topic.partitions.map(({ errorCode }) => errorCode))
     const response = await this.#group.once({
@@ -147,7 +155,7 @@ export class TransactionRequests {
         groupId: transactionalId,
         producerId,
         producerEpoch,
-        topics: [{ name: place.topic, partitions }],
+        topics: [{ name: topicPartition.topic, partitions }],
       },
       codes: codesOf,
     })

@@ -20,13 +20,13 @@ export interface TransactionStreamOptions {
   readonly time: FakeTime
   readonly client: Client
   /** Partitions of one topic, to which no other workload writes. */
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   /** The read_committed readers. Null if the topic may lose records, in which case only hanging transactions are checked. */
   readonly readings: readonly Reading[] | null
   /** Called when a record was acknowledged. */
-  readonly onExposed: (place: TopicPartition, offset: number) => void
+  readonly onExposed: (topicPartition: TopicPartition, offset: number) => void
   /** Returns the committed records of the partition. Called after all brokers have stopped. */
-  readonly committed: (place: TopicPartition) => CommittedLog
+  readonly committed: (topicPartition: TopicPartition) => CommittedLog
 }
 
 const TIMEOUTS = { deliveryTimeoutMs: 6_000, requestTimeoutMs: 2_000, transactionTimeoutMs: TRANSACTION_TIMEOUT_MS }
@@ -50,7 +50,7 @@ export class TransactionStream implements Workload {
 
   constructor(options: TransactionStreamOptions) {
     this.#options = options
-    this.#random = options.trial.random(`stream to ${options.places[0]!.topic}`)
+    this.#random = options.trial.random(`stream to ${options.topicPartitions[0]!.topic}`)
     this.#running = Promise.all(Array.from({ length: INSTANCES }, () => this.#keepWriting()))
   }
 
@@ -63,9 +63,9 @@ export class TransactionStream implements Workload {
   }
 
   check(): string[] {
-    const { places, committed, readings } = this.#options
+    const { topicPartitions, committed, readings } = this.#options
     const transactions = readings === null ? [] : this.#history.transactions
-    return checkTransactions(places.map(committed), transactions, readings ?? [])
+    return checkTransactions(topicPartitions.map(committed), transactions, readings ?? [])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -74,10 +74,10 @@ export class TransactionStream implements Workload {
   }
 
   async #keepWriting(): Promise<void> {
-    const { trial, client, places } = this.#options
+    const { trial, client, topicPartitions } = this.#options
     const { signal } = this.#calm
     while (!signal.aborted) {
-      const transactionalId = `${places[0]!.topic} ${++this.#ids}`
+      const transactionalId = `${topicPartitions[0]!.topic} ${++this.#ids}`
       await using producer = new Producer(client, { ...TIMEOUTS, transactionalId })
       const count = 1 + this.#random.below(trial.pick('short-lived-ids', TRANSACTIONS_MAX))
       for (let left = count; left > 0 && !signal.aborted; left--) await this.#transact(producer, transactionalId)
@@ -86,13 +86,13 @@ export class TransactionStream implements Workload {
   }
 
   async #transact(producer: Producer, transactionalId: string): Promise<void> {
-    const { trial, time, places, onExposed } = this.#options
+    const { trial, time, topicPartitions, onExposed } = this.#options
     const [random, { signal }] = [this.#random, this.#calm]
     const recorded = this.#history.begin(transactionalId)
     try {
       await producer.transaction(async (transaction) => {
         for (let left = 1 + random.below(RECORDS_MAX); left > 0; left--) {
-          const { topic, partition } = places[random.below(places.length)]!
+          const { topic, partition } = topicPartitions[random.below(topicPartitions.length)]!
           const value = `${transactionalId} ${recorded.number}.${left}`
           recorded.records.push({ topic, partition, value })
           const { offset } = await transaction.send(topic, { partition, value })

@@ -21,7 +21,7 @@ export interface ProducerIncarnationOptions extends Omit<TransactionRequestsOpti
   readonly random: Random
   readonly events: Events
   readonly history: TransactionHistory
-  readonly places: readonly TopicPartition[]
+  readonly topicPartitions: readonly TopicPartition[]
   readonly log: (line: string) => void
   readonly nowMs: () => number
 }
@@ -118,14 +118,17 @@ export class ProducerIncarnation {
 
   /** Sends the requests of the transaction. Returns null if all of them were accepted. */
   async #fill(transaction: RecordedTransaction): Promise<Outcome | 'hasty' | null> {
-    const { places, random, protocol } = this.#options
-    const batches = Array.from({ length: 1 + random.below(BATCHES_MAX) }, () => places[random.below(places.length)]!)
+    const { topicPartitions, random, protocol } = this.#options
+    const batches = Array.from(
+      { length: 1 + random.below(BATCHES_MAX) },
+      () => topicPartitions[random.below(topicPartitions.length)]!,
+    )
     if (protocol === 1) {
       const added = await this.#retry('AddPartitionsToTxn', () => this.#requests.add([...new Set(batches)]))
       if (added !== 'NONE') return added
     }
-    for (const [i, place] of batches.entries()) {
-      const problem = await this.#produce(transaction, place, i)
+    for (const [i, topicPartition] of batches.entries()) {
+      const problem = await this.#produce(transaction, topicPartition, i)
       if (problem !== null) return problem
       await this.#work()
     }
@@ -134,39 +137,39 @@ export class ProducerIncarnation {
 
   async #produce(
     transaction: RecordedTransaction,
-    place: TopicPartition,
+    topicPartition: TopicPartition,
     batch: number,
   ): Promise<Outcome | 'hasty' | null> {
     const { random, transactionalId, leaderOf, client } = this.#options
     const values = Array.from({ length: 1 + random.below(RECORDS_MAX) }, (_, i) => {
       return `${transactionalId} ${transaction.number} ${batch}.${i}`
     })
-    transaction.records.push(...values.map((value) => ({ ...place, value })))
-    const baseSequence = this.#sequences.get(nameOf(place)) ?? 0
-    const attempt = (): Promise<ErrorName> => this.#requests.produce(place, { values, baseSequence })
+    transaction.records.push(...values.map((value) => ({ ...topicPartition, value })))
+    const baseSequence = this.#sequences.get(nameOf(topicPartition)) ?? 0
+    const attempt = (): Promise<ErrorName> => this.#requests.produce(topicPartition, { values, baseSequence })
     // Abort early more often on the first batch, because that batch makes the leader verify the transaction with the coordinator.
     if (random.below(batch === 0 ? HASTY_ONE_IN / 2 : HASTY_ONE_IN) === 0) {
       // Abort while the leader may still be verifying the transaction, so that the marker can arrive before the verification response.
       this.#isUncertain = true
       void attempt().catch(() => undefined)
-      await delayTrafficTo(leaderOf(place), { ...this.#options, timers: client.ports.timers })
+      await delayTrafficTo(leaderOf(topicPartition), { ...this.#options, timers: client.ports.timers })
       return 'hasty'
     }
     const outcome = await this.#retry('Produce', attempt)
     if (outcome !== 'NONE') return outcome
-    this.#sequences.set(nameOf(place), baseSequence + values.length)
+    this.#sequences.set(nameOf(topicPartition), baseSequence + values.length)
     return null
   }
 
   async #commitOffset(transaction: RecordedTransaction): Promise<Outcome | null> {
-    const { protocol, places } = this.#options
+    const { protocol, topicPartitions } = this.#options
     if (protocol === 1) {
       const added = await this.#retry('AddOffsetsToTxn', () => this.#requests.addOffsets())
       if (added !== 'NONE') return added
     }
     transaction.hasOffsets = true
     const committing = this.#retry('TxnOffsetCommit', () => {
-      return this.#requests.commitOffset(places[0]!, transaction.number)
+      return this.#requests.commitOffset(topicPartitions[0]!, transaction.number)
     })
     const outcome = await committing
     return outcome === 'NONE' ? null : outcome

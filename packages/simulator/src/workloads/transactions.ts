@@ -32,12 +32,12 @@ export interface TransactionsOptions {
   readonly log: (line: string) => void
   readonly nowMs: () => number
   /** Partitions to which no other workload writes. */
-  readonly places: readonly TopicPartition[]
-  readonly leaderOf: (place: TopicPartition) => number
+  readonly topicPartitions: readonly TopicPartition[]
+  readonly leaderOf: (topicPartition: TopicPartition) => number
   /** The read_committed readers. */
   readonly readings: readonly Reading[]
   /** Returns the committed records of the partition. Called after all brokers have stopped. */
-  readonly committed: (place: TopicPartition) => CommittedLog
+  readonly committed: (topicPartition: TopicPartition) => CommittedLog
 }
 
 const TRANSACTIONAL_IDS = ['first', 'second'] as const
@@ -86,7 +86,7 @@ export class Transactions implements Workload {
 
   check(): string[] {
     const { transactions, anomalies } = this.#history
-    const logs = this.#options.places.map(this.#options.committed)
+    const logs = this.#options.topicPartitions.map(this.#options.committed)
     const offsets = TRANSACTIONAL_IDS.flatMap((transactionalId) => {
       const due = lastCommitted(transactionalId, { logs, transactions })
       const offset = this.#offsets.get(transactionalId) ?? 0

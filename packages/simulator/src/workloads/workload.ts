@@ -39,12 +39,12 @@ export interface FinalLog extends TopicPartition {
   readonly records: readonly Seen[]
 }
 
-export type FinalLogs = (place: TopicPartition) => FinalLog
+export type FinalLogs = (topicPartition: TopicPartition) => FinalLog
 
 export function nameOf({ topic, partition }: TopicPartition): string {
   return `${topic}-${partition}`
 }
 
-export function isAt(place: TopicPartition): (other: TopicPartition) => boolean {
-  return ({ topic, partition }) => topic === place.topic && partition === place.partition
+export function isAt(topicPartition: TopicPartition): (other: TopicPartition) => boolean {
+  return ({ topic, partition }) => topic === topicPartition.topic && partition === topicPartition.partition
 }

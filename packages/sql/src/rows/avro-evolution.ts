@@ -20,9 +20,11 @@ export function namesOf(field: string): string[] {
 /** Wraps a maker so that it repeats the value of a renamed field. */
 export function withRenamedFields<T>(make: ValueMaker<T>): ValueMaker<T> {
   const record: typeof make.record = (fields) => {
-    const places = fields.flatMap((field, place) => namesOf(field).map(() => place))
+    const positions = fields.flatMap((field, position) => namesOf(field).map(() => position))
     const makeRecord = make.record(fields.flatMap(namesOf))
-    return places.length === fields.length ? makeRecord : (values) => makeRecord(places.map((place) => values[place]!))
+    return positions.length === fields.length
+      ? makeRecord
+      : (values) => makeRecord(positions.map((position) => values[position]!))
   }
   return { ...make, record }
 }

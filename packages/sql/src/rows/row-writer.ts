@@ -4,7 +4,7 @@
  */
 import { decodeText, markedEncoding } from '@ottla/base'
 import type { ConsumerRecord } from '@ottla/client/consumer'
-import { readMark, schemaHeader } from '@ottla/schemas'
+import { schemaHeader, splitSchemaId } from '@ottla/schemas'
 import { bytesJson, mayBeConnectJson, plainText } from '@ottla/schemas/display'
 import type { Projection } from '../query/projection.ts'
 import { jsonOf, type Members, stringJson } from './decoded-values.ts'
@@ -162,7 +162,7 @@ export class RowWriter {
     this.#row.partition = record.partition
     let decoded: ReturnType<Decoder> = value
     if (hasSchemaId(record, 'value')) {
-      const { schema, head, body } = readMark(value, { part: 'value', headers: record.headers })
+      const { schema, head, body } = splitSchemaId(value, { part: 'value', headers: record.headers })
       const decode = this.#values.get(schema)
       if (decode === undefined) return this.#values.load(schema)
       decoded = decode(head, body)
@@ -215,7 +215,7 @@ export class RowWriter {
   #decodeKey(key: Buffer, { partition, offset, headers }: ConsumerRecord): string | null | Promise<unknown> {
     if (this.#hasKeySchema === null) return this.#findKeySchema()
     try {
-      const { schema, head, body } = readMark(key, { part: 'key', headers })
+      const { schema, head, body } = splitSchemaId(key, { part: 'key', headers })
       const decode = this.#keys.get(schema)
       if (decode === undefined) return this.#keys.load(schema)
       const decoded = decode(head, body)

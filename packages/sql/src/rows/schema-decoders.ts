@@ -76,7 +76,7 @@ export class SchemaDecoders {
     return { schema: () => Buffer.from(`{"schema":${schema}}`), payload: () => asRow(payload) }
   }
 
-  /** Returns the decoder for a schema id as parsed by `readMark`, or undefined if `load` must be called first. */
+  /** Returns the decoder for a schema id as parsed by `splitSchemaId`, or undefined if `load` must be called first. */
   get(schema: string): Decoder | undefined {
     const decoder = this.#decoders.get(schema)
     if (decoder !== undefined) return decoder

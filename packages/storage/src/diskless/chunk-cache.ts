@@ -58,7 +58,7 @@ export class ChunkCache implements Disposable {
   readonly #options: ChunkCacheOptions
   /** Oldest first. */
   readonly #files: CacheFile[] = []
-  readonly #places = new Map<string, FileRange>()
+  readonly #ranges = new Map<string, FileRange>()
   #bytes = 0
   #nextNumber = 0
   #isOver = false
@@ -77,16 +77,16 @@ export class ChunkCache implements Disposable {
   }
 
   keep(key: string, content: Buffer): void {
-    if (this.#hasFailed || this.#isOver || this.#places.has(key)) return
+    if (this.#hasFailed || this.#isOver || this.#ranges.has(key)) return
     const size = content.length
     try {
       const bytesMax = this.#bytesMax
       if (size > bytesMax) return
       if (!this.#shrinkTo(bytesMax - size)) return
-      if (this.#places.size >= SMALL_CHUNKS_MAX + this.#bytes / CHUNK_BYTES) this.#removeOldest()
+      if (this.#ranges.size >= SMALL_CHUNKS_MAX + this.#bytes / CHUNK_BYTES) this.#removeOldest()
       const into = this.#fileFor(size, bytesMax)
       into.file.write(content, into.bytes)
-      this.#places.set(key, { in: into, position: into.bytes, size })
+      this.#ranges.set(key, { in: into, position: into.bytes, size })
       into.keys.push(key)
       into.bytes += size
       into.writtenMs = this.#options.clock.monotonicMs()
@@ -146,7 +146,7 @@ export class ChunkCache implements Disposable {
 
   #removeOldest(): void {
     const oldest = this.#files.shift()!
-    for (const key of oldest.keys) this.#places.delete(key)
+    for (const key of oldest.keys) this.#ranges.delete(key)
     this.#bytes -= oldest.bytes
     oldest.isRemoved = true
     closeIfUnused(oldest)
@@ -183,17 +183,17 @@ export class ChunkCache implements Disposable {
   }
 
   has(key: string): boolean {
-    return this.#places.has(key)
+    return this.#ranges.has(key)
   }
 
   /** Returns false if the chunk is not cached. The content of `into` is then undefined. */
   async read(key: string, into: Uint8Array, position: number): Promise<boolean> {
-    const place = this.#places.get(key)
-    if (place === undefined || position + into.length > place.size) return false
-    const { in: from } = place
+    const range = this.#ranges.get(key)
+    if (range === undefined || position + into.length > range.size) return false
+    const { in: from } = range
     from.reads++
     try {
-      return (await from.file.read(into, place.position + position)) === into.length
+      return (await from.file.read(into, range.position + position)) === into.length
     } catch (error) {
       this.#failed(error)
       return false

@@ -11,7 +11,7 @@
 import { bytesSource, hasFailed } from '@ottla/base/objects'
 import type { Uuid } from '@ottla/protocol'
 import type { TimedStore } from '../remote/timed-store.ts'
-import { deletedKey, isReference, placeOf, withoutRecords } from '../segment/diskless-reference.ts'
+import { deletedKey, isReference, locationOf, withoutRecords } from '../segment/diskless-reference.ts'
 
 const VERSION = 1
 /** The maximum number of writers in a ledger. Each start of a broker with diskless topics adds a writer, and the oldest are evicted. */
@@ -66,13 +66,13 @@ export class DeletedObjects {
   /** Returns the batches, with each reference to a deleted object replaced by an empty batch. Rejects with ObjectStoreError. */
   async emptied(batches: readonly Buffer[]): Promise<readonly Buffer[]> {
     const brokerIds = new Set(
-      batches.filter((one) => isReference(one, 0)).map((one) => placeOf(one, 0).object.brokerId),
+      batches.filter((one) => isReference(one, 0)).map((one) => locationOf(one, 0).object.brokerId),
     )
     const lists = new Map<number, Ledger>()
     for (const id of brokerIds) lists.set(id, (await this.read(id)).deleted)
     return batches.map((batch) => {
       if (!isReference(batch, 0)) return batch
-      const { brokerId, writer, number } = placeOf(batch, 0).object
+      const { brokerId, writer, number } = locationOf(batch, 0).object
       return number < (lists.get(brokerId)!.get(writer) ?? 0) ? withoutRecords(batch) : batch
     })
   }

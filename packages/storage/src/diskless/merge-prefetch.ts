@@ -8,7 +8,7 @@
 import { ObjectSourceError } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import { batchesIn } from '@ottla/protocol/records'
-import { type BatchPlace, followsInObject, isReference, placeOf } from '../segment/diskless-reference.ts'
+import { type BatchLocation, followsInObject, isReference, locationOf } from '../segment/diskless-reference.ts'
 import { readInParallel } from './parallel-reads.ts'
 import { type ReadObject, ReferencedBatches } from './referenced-batches.ts'
 
@@ -25,7 +25,7 @@ const PREFETCHED_BYTES_MAX = 16 * 1024 * 1024
 export interface PrefetchOptions extends WithProbes {
   readonly read: ReadObject
   /** Whether this part of an object is cached, so that `read` needs no object store request. */
-  readonly isCached: (place: BatchPlace) => boolean
+  readonly isCached: (location: BatchLocation) => boolean
   readonly clusterId: string
 }
 
@@ -37,7 +37,7 @@ export interface Prefetched {
 }
 
 /** The references from index `from` up to `to`, whose batches are adjacent in one object. */
-interface Run extends BatchPlace {
+interface Run extends BatchLocation {
   readonly from: number
   to: number
   size: number
@@ -80,14 +80,14 @@ function plan(batches: readonly Buffer[], { isCached, probes }: PrefetchOptions)
 function* runsOf(batches: readonly Buffer[]): Generator<Run> {
   let run: Run | null = null
   for (const [index, batch] of batches.entries()) {
-    const place = isReference(batch, 0) ? placeOf(batch, 0) : null
-    if (run !== null && place !== null && followsInObject(run, place)) {
+    const location = isReference(batch, 0) ? locationOf(batch, 0) : null
+    if (run !== null && location !== null && followsInObject(run, location)) {
       run.to++
-      run.size += place.size
+      run.size += location.size
       continue
     }
     if (run !== null) yield run
-    run = place === null ? null : { ...place, from: index, to: index + 1 }
+    run = location === null ? null : { ...location, from: index, to: index + 1 }
   }
   if (run !== null) yield run
 }

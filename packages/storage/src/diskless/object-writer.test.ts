@@ -5,7 +5,7 @@ import { type ObjectSource, ObjectStoreError } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import { type BatchPlace, objectKey } from '../segment/diskless-reference.ts'
+import { type BatchLocation, objectKey } from '../segment/diskless-reference.ts'
 import { ObjectWriter, type ObjectWriterOptions } from './object-writer.ts'
 
 const INTERVAL_MS = 250
@@ -37,23 +37,23 @@ function fixture(options: Partial<ObjectWriterOptions> = {}) {
     ...options,
   })
   const outcomes: string[] = []
-  const places = new Map<string, BatchPlace | Error>()
+  const locations = new Map<string, BatchLocation | Error>()
   const add = (text: string, partition = 0): boolean => {
-    const onResult = (outcome: BatchPlace | Error): void => {
+    const onResult = (outcome: BatchLocation | Error): void => {
       outcomes.push(text)
-      places.set(text, outcome)
+      locations.set(text, outcome)
     }
     return writer.add({ partition: `${partition}`, bytes: Buffer.from(text), onResult })
   }
   const read = async (text: string): Promise<string> => {
-    const { object, position, size } = places.get(text) as BatchPlace
+    const { object, position, size } = locations.get(text) as BatchLocation
     const key = objectKey('cluster', object)
     const { content } = await store.get(key, { position: 0, bytesMax: 1_000_000 })
     assert.equal(content.length, object.bytes)
     assert.deepEqual(cached.get(key), content)
     return content.subarray(position, position + size).toString()
   }
-  return { time, store, uploads, writer, outcomes, places, add, read }
+  return { time, store, uploads, writer, outcomes, locations, add, read }
 }
 
 describe('ObjectWriter', () => {
@@ -114,7 +114,7 @@ describe('ObjectWriter', () => {
   })
 
   test('a failed upload fails only the batches that it contains, in append order', async () => {
-    const { time, uploads, writer, outcomes, places, add, read } = fixture()
+    const { time, uploads, writer, outcomes, locations, add, read } = fixture()
     add('a1')
     await time.run(INTERVAL_MS)
     add('a2')
@@ -124,7 +124,7 @@ describe('ObjectWriter', () => {
     uploads[0]!.reject(error)
     await time.settle()
     assert.deepEqual(outcomes, ['a1', 'a2'])
-    assert.equal(places.get('a1'), error)
+    assert.equal(locations.get('a1'), error)
     const { objects, failedObjects, bytes } = writer.traffic
     assert.deepEqual([objects.value, failedObjects.value, bytes.value], [1, 1, 2])
     assert.equal(await read('a2'), 'a2')
@@ -246,7 +246,8 @@ describe('ObjectWriter', () => {
           added[partition],
         )
       }
-      for (const [text, place] of w.places) if (!(place instanceof Error)) assert.equal(await w.read(text), text)
+      for (const [text, location] of w.locations)
+        if (!(location instanceof Error)) assert.equal(await w.read(text), text)
       assert.equal(w.time.pendingTimers, 0)
     })
   })

@@ -13,7 +13,7 @@ import type { Uuid } from '@ottla/protocol'
 import { HedgedRequests, type HedgedRequestsOptions } from '../remote/hedged-requests.ts'
 import { CHUNK_BYTES } from '../remote/object-chunks.ts'
 import type { TimedStore } from '../remote/timed-store.ts'
-import { type BatchPlace, objectKey, type SharedObject } from '../segment/diskless-reference.ts'
+import { type BatchLocation, objectKey, type SharedObject } from '../segment/diskless-reference.ts'
 
 export interface ObjectWriterOptions extends HedgedRequestsOptions {
   readonly store: Pick<TimedStore, 'put'>
@@ -38,7 +38,7 @@ export interface CollectedBatch {
   /** Copied before `add` returns. */
   readonly bytes: Buffer
   /** Called once, with the batch's location or the store's error. After an error the object may exist nevertheless. Must not throw. */
-  readonly onResult: (outcome: BatchPlace | Error) => void
+  readonly onResult: (outcome: BatchLocation | Error) => void
 }
 
 interface Waiting {
@@ -46,7 +46,7 @@ interface Waiting {
   readonly bytes: Buffer
   readonly size: number
   readonly onResult: CollectedBatch['onResult']
-  outcome: BatchPlace | Error | null
+  outcome: BatchLocation | Error | null
 }
 
 /** The pending batches of one partition. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { assignOffset, batchesIn, batchSize, checkCrc } from '@ottla/protocol/records'
-import { formatReference, isReference, objectKey, placeOf, REFERENCE_BYTES } from '../segment/diskless-reference.ts'
+import { formatReference, isReference, locationOf, objectKey, REFERENCE_BYTES } from '../segment/diskless-reference.ts'
 import { testBatch } from '../testing/log-fixture.ts'
 import { ReferencedBatches } from './referenced-batches.ts'
 
@@ -18,9 +18,9 @@ function log(count: number) {
   const object = { writer: WRITER, brokerId: 3, number: 12, bytes: content.length }
   let position = 0
   const batches = originals.map((batch, at) => {
-    const place = { object, position, size: batch.length }
+    const location = { object, position, size: batch.length }
     position += batch.length
-    const stored = at % 3 === 0 ? Buffer.from(batch) : formatReference(batch, place)
+    const stored = at % 3 === 0 ? Buffer.from(batch) : formatReference(batch, location)
     assignOffset(stored, 0, 1000 + at, 7)
     assignOffset(batch, 0, 1000 + at, 7)
     return stored
@@ -42,14 +42,14 @@ test('a reference is a valid batch with the original header and the location of 
   const reference = batches[1]!
   assert.deepEqual([reference.length, batchSize(reference, 0)], [REFERENCE_BYTES, REFERENCE_BYTES])
   assert.ok(isReference(reference, 0) && !isReference(batches[0]!, 0) && checkCrc(reference, 0))
-  const place = { object, position: originals[0]!.length, size: originals[1]!.length }
-  assert.deepEqual(placeOf(reference, 0), place)
+  const location = { object, position: originals[0]!.length, size: originals[1]!.length }
+  assert.deepEqual(locationOf(reference, 0), location)
   // The reference keeps the original base offset, and the header fields after the attributes.
   assert.deepEqual(reference.subarray(0, 8), originals[1]!.subarray(0, 8))
   assert.deepEqual(reference.subarray(23, 61), originals[1]!.subarray(23, 61))
   const damaged = Buffer.from(reference)
   damaged.writeUInt32BE(object.bytes, damaged.length - 12)
-  assert.throws(() => placeOf(damaged, 0), { name: 'CorruptLogError' })
+  assert.throws(() => locationOf(damaged, 0), { name: 'CorruptLogError' })
 })
 
 test('a read of any range resolves references to the original batches, with their assigned offsets and epochs', async () => {

@@ -11,8 +11,8 @@ import type { ObjectChunks } from '../remote/object-chunks.ts'
 import {
   followsInObject,
   isReference,
+  locationOf,
   objectKey,
-  placeOf,
   readableBytes,
   restorePart,
 } from '../segment/diskless-reference.ts'
@@ -149,11 +149,11 @@ export class ReferencedBatches implements ObjectSource {
   #nextElsewhere(index: number, end: number): number {
     let next = index + 1
     if (this.#inMemory(index) !== undefined) return next
-    let last = placeOf(this.#batches[index]!, 0)
+    let last = locationOf(this.#batches[index]!, 0)
     while (next < this.#batches.length && this.#ends[next - 1]! < end && this.#inMemory(next) === undefined) {
-      const place = placeOf(this.#batches[next]!, 0)
-      if (!followsInObject(last, place)) break
-      last = place
+      const location = locationOf(this.#batches[next]!, 0)
+      if (!followsInObject(last, location)) break
+      last = location
       next++
     }
     return next
@@ -168,9 +168,9 @@ export class ReferencedBatches implements ObjectSource {
   /** Returns the range of an object that has the run's bytes, or null if its batch is in memory. */
   #locate({ from, position }: Run) {
     if (this.#inMemory(from) !== undefined) return null
-    const place = placeOf(this.#batches[from]!, 0)
-    const object = { key: objectKey(this.#clusterId, place.object), bytes: place.object.bytes }
-    return { object, position: place.position + position - this.#startOf(from) }
+    const location = locationOf(this.#batches[from]!, 0)
+    const object = { key: objectKey(this.#clusterId, location.object), bytes: location.object.bytes }
+    return { object, position: location.position + position - this.#startOf(from) }
   }
 
   /** Copies a batch that is in memory, or restores the fields that the log has assigned to the batches that were read. */

@@ -103,7 +103,7 @@ function holeText(bytes: number, next: number | null): string {
 function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedFields {
   const header = readBatchHeader(bytes, 0)
   const { attributes } = header
-  const place = describeReference(bytes, 0)
+  const reference = describeReference(bytes, 0)
   const horizon = hasDeleteHorizon(attributes) ? { deleteHorizonMs: header.baseTimestampMs } : {}
   return {
     baseOffset: header.baseOffset,
@@ -125,7 +125,7 @@ function batchFields(bytes: Buffer, position: number, isvalid: boolean): DumpedF
     crc: header.crc,
     isvalid,
     // For a batch in a diskless topic, show the location of its records in the object store.
-    ...(place === null ? {} : { records: place }),
+    ...(reference === null ? {} : { records: reference }),
   }
 }
 

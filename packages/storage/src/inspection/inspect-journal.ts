@@ -95,12 +95,12 @@ export async function* dumpJournal(file: ReadableFile, options: DumpOptions): As
     }
     const { logKey, segment, batches } = part.entry
     const { name: partition, incarnation } = parseLogKey(logKey)
-    const place = { partition, incarnation, group: part.group, segment }
-    if (batches.length === 0) yield { kind: 'entry', fields: { ...place, cancelsEarlierSegments: true } }
+    const ofEntry = { partition, incarnation, group: part.group, segment }
+    if (batches.length === 0) yield { kind: 'entry', fields: { ...ofEntry, cancelsEarlierSegments: true } }
     let { position } = part.entry
     for (const bytes of batchesIn(batches)) {
       const lines = batchLastOffset(bytes, 0) < options.offset ? [] : batchLines({ bytes, position }, options)
-      for (const line of lines) yield line.kind === 'batch' ? { ...line, fields: { ...place, ...line.fields } } : line
+      for (const line of lines) yield line.kind === 'batch' ? { ...line, fields: { ...ofEntry, ...line.fields } } : line
       position += bytes.length
     }
   }

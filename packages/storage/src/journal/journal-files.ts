@@ -148,9 +148,9 @@ export function directoriesOfLog(
 ): string[] {
   const { name, incarnation } = parseLogKey(logKey)
   const found: string[] = []
-  for (const place of [directory, ...otherDirectories].map((one) => `${one}/${name}`)) {
+  for (const candidate of [directory, ...otherDirectories].map((one) => `${one}/${name}`)) {
     try {
-      if (disk.exists(incarnation === null ? place : incarnationPath(place, incarnation))) found.push(place)
+      if (disk.exists(incarnation === null ? candidate : incarnationPath(candidate, incarnation))) found.push(candidate)
     } catch (error) {
       if (found.length === 0 || !(error instanceof DiskError)) throw error
     }

@@ -60,7 +60,7 @@ export interface SharedObject {
 
 export type ObjectName = Omit<SharedObject, 'bytes'>
 
-export interface BatchPlace {
+export interface BatchLocation {
   readonly object: SharedObject
   readonly position: number
   readonly size: number
@@ -71,7 +71,7 @@ export function isReference(buffer: Buffer, at: number): boolean {
 }
 
 /** Creates the reference to a batch that has been stored at this location. */
-export function formatReference(batch: Buffer, { object, position, size }: BatchPlace): Buffer {
+export function formatReference(batch: Buffer, { object, position, size }: BatchLocation): Buffer {
   assert(batchSize(batch, 0) === size, 'A batch location must have the size of its batch')
   const reference = Buffer.allocUnsafe(REFERENCE_BYTES)
   reference.write(object.writer, WRITER_AT, 16, 'base64url')
@@ -88,8 +88,8 @@ export function formatReference(batch: Buffer, { object, position, size }: Batch
 }
 
 /** Parses the object store location from a reference. Throws CorruptLogError if it is invalid. */
-export function placeOf(reference: Buffer, at: number): BatchPlace {
-  const place = {
+export function locationOf(reference: Buffer, at: number): BatchLocation {
+  const location = {
     object: {
       writer: reference.toString('base64url', at + WRITER_AT, at + BROKER_AT),
       brokerId: reference.readInt32BE(at + BROKER_AT),
@@ -99,26 +99,26 @@ export function placeOf(reference: Buffer, at: number): BatchPlace {
     position: reference.readUInt32BE(at + POSITION_AT),
     size: reference.readUInt32BE(at + SIZE_AT),
   }
-  const isValid = place.size >= BATCH_OVERHEAD && place.position + place.size <= place.object.bytes
+  const isValid = location.size >= BATCH_OVERHEAD && location.position + location.size <= location.object.bytes
   if (!isValid || batchSize(reference, at) !== REFERENCE_BYTES) {
     throw new CorruptLogError(
       `The reference at offset ${batchBaseOffset(reference, at)} does not contain a valid batch location`,
     )
   }
-  return place
+  return location
 }
 
-/** Whether `next` begins where `place` ends, so that one request can read both. */
-export function followsInObject(place: BatchPlace, next: BatchPlace): boolean {
-  const isSameObject = place.object.number === next.object.number && place.object.writer === next.object.writer
-  return isSameObject && next.position === place.position + place.size
+/** Whether `next` begins where `location` ends, so that one request can read both. */
+export function followsInObject(location: BatchLocation, next: BatchLocation): boolean {
+  const isSameObject = location.object.number === next.object.number && location.object.writer === next.object.writer
+  return isSameObject && next.position === location.position + location.size
 }
 
 /** A human-readable location of the batch's records, or null if the batch is not a valid reference. */
 export function describeReference(buffer: Buffer, at: number): string | null {
   if (!isReference(buffer, at) || batchSize(buffer, at) !== REFERENCE_BYTES) return null
   try {
-    const { object, position, size } = placeOf(buffer, at)
+    const { object, position, size } = locationOf(buffer, at)
     return `${size} bytes at ${position} of object ${object.brokerId}/${object.writer}/${numberText(object)}`
   } catch (error) {
     if (error instanceof CorruptLogError) return null

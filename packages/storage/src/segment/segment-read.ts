@@ -102,20 +102,20 @@ interface ReadLocation {
 function selectOrRelease(
   buffer: Buffer,
   request: ReadRequest,
-  { giveBack, ...place }: ReadLocation & { readonly giveBack: () => void },
+  { giveBack, ...location }: ReadLocation & { readonly giveBack: () => void },
 ): Selection {
   try {
-    return selectBatches(buffer, request, place)
+    return selectBatches(buffer, request, location)
   } catch (error) {
     giveBack()
     throw error
   }
 }
 
-function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadLocation): Selection {
+function selectBatches(buffer: Buffer, request: ReadRequest, location: ReadLocation): Selection {
   let from = 0
   while (from + BATCH_OVERHEAD <= buffer.length) {
-    const bytes = checkedSize(buffer, from, place)
+    const bytes = checkedSize(buffer, from, location)
     if (batchLastOffset(buffer, from) >= request.offset) break
     from += bytes
   }
@@ -129,7 +129,7 @@ function selectBatches(buffer: Buffer, request: ReadRequest, place: ReadLocation
   let to = from + firstBytes
   while (to + BATCH_OVERHEAD <= limit) {
     // Return the batches before the corrupt batch. Only a read that begins at the corrupt batch fails.
-    if (headerProblem(buffer, to, place.segment) !== null) break
+    if (headerProblem(buffer, to, location.segment) !== null) break
     const next = to + batchSize(buffer, to)
     if (next > limit || batchBaseOffset(buffer, to) >= request.maxOffset) break
     last = to

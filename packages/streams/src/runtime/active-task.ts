@@ -19,7 +19,7 @@ import { resetAdvice } from './state-checks.ts'
 const QUEUED_RECORDS_MAX = 2_000
 const FED_BYTES_MAX = 1024 * 1024
 
-export interface TaskPlace {
+export interface TaskSpec {
   readonly id: string
   readonly subtopology: Subtopology
   readonly partition: number
@@ -32,7 +32,7 @@ export interface OpeningTask {
   readonly signal: AbortSignal
 }
 
-export interface ActiveTaskOptions extends TaskPlace {
+export interface ActiveTaskOptions extends TaskSpec {
   readonly globals: GlobalTables
   /** Resolves when the catalog allows the topology to process records. */
   readonly activated: (task: OpeningTask) => Promise<void>
@@ -69,7 +69,7 @@ interface Input {
 }
 
 export class ActiveTask {
-  readonly place: TaskPlace
+  readonly spec: TaskSpec
   /** The stores by name. The map is empty until the task runs. */
   readonly stores = new Map<string, CachedStore>()
   readonly #host: TaskHost
@@ -81,7 +81,7 @@ export class ActiveTask {
 
   constructor(host: TaskHost, options: ActiveTaskOptions) {
     const { subtopology, partition } = options
-    this.place = options
+    this.spec = options
     this.#host = host
     this.#options = options
     this.#replays = subtopology.stores.map((store) => new ChangelogReplay(host, { store, partition }))
@@ -123,14 +123,14 @@ export class ActiveTask {
 
   /** The input offsets of the last commit. */
   get offsets(): NewOffset[] {
-    const { partition } = this.place
+    const { partition } = this.spec
     return this.#inputs.map(({ topic, position, reader }) => {
       return { topic, partition, ...position, topicId: reader.position.topicId }
     })
   }
 
   get metrics(): TaskMetrics {
-    const { id, partition } = this.place
+    const { id, partition } = this.spec
     if (this.#task === null) {
       return { id, status: 'restoring', watermarkMs: null, partitions: this.#replays.map(({ progress }) => progress) }
     }
@@ -195,7 +195,7 @@ export class ActiveTask {
       hasMoved ||= position.offset !== input.position.offset || position.metadata !== input.position.metadata
       input.position = position
     }
-    const changes = this.place.subtopology.stores.flatMap(({ name, changelogTopic: topic }) => {
+    const changes = this.spec.subtopology.stores.flatMap(({ name, changelogTopic: topic }) => {
       const records = checkpoint.changes.get(name)
       return records === undefined ? [] : [{ topic, store: this.stores.get(name)!, records }]
     })
@@ -228,7 +228,7 @@ export class ActiveTask {
       for (const { topic, offset } of starts) positions.set(topic, { offset, metadata: '' })
       return positions
     }
-    return await context.retry(`fetch the offsets of the task "${this.place.id}"`, fetch, { signal })
+    return await context.retry(`fetch the offsets of the task "${this.spec.id}"`, fetch, { signal })
   }
 
   #openInput(topic: string, position: InputPosition): Input {
@@ -281,7 +281,7 @@ export class ActiveTask {
     const { context } = this.#host
     const { topic, partition, offset } = input.reader.position
     const fetch = () => this.#options.fetchOffsets({ partitions: [{ topic, partition }], signal })
-    const [committed] = await context.retry(`fetch the offsets of the task "${this.place.id}"`, fetch, { signal })
+    const [committed] = await context.retry(`fetch the offsets of the task "${this.spec.id}"`, fetch, { signal })
     if (committed !== undefined && committed.offset > input.position.offset) return
     const text =
       `Cannot continue at offset ${offset} of "${topic}-${partition}": records were deleted before they were processed, or the topic ` +

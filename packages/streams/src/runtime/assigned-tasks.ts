@@ -1,6 +1,6 @@
 /** The active and standby tasks of an instance, and their local state stores. This module opens and closes tasks; instance.ts runs them. */
 import { ProtocolError } from '@ottla/protocol'
-import { ActiveTask, type ActiveTaskOptions, type TaskPlace } from './active-task.ts'
+import { ActiveTask, type ActiveTaskOptions, type TaskSpec } from './active-task.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
 import { GlobalTables } from './global-tables.ts'
@@ -17,7 +17,7 @@ import type { StoreCopy } from './state/store-copy.ts'
 const UNUSED_COPY_MS_MAX = 10 * 60_000
 const QUERIED_UNSAVED_BYTES_MAX = 512 * 1024
 
-export type AssignedTasksOptions = Omit<ActiveTaskOptions, keyof TaskPlace | 'globals'>
+export type AssignedTasksOptions = Omit<ActiveTaskOptions, keyof TaskSpec | 'globals'>
 
 interface Standby {
   readonly replays: readonly ChangelogReplay[]
@@ -30,7 +30,7 @@ export class AssignedTasks {
   readonly #options: AssignedTasksOptions
   readonly #structure: Structure
   /** All tasks of the topology, by id. */
-  readonly #places = new Map<string, TaskPlace>()
+  readonly #specs = new Map<string, TaskSpec>()
   readonly #active = new Map<string, ActiveTask>()
   readonly #standbys = new Map<string, Standby>()
   readonly #unusedSinceMs = new WeakMap<StoreCopy, number>()
@@ -50,7 +50,7 @@ export class AssignedTasks {
     for (const [index, subtopology] of subtopologies.entries()) {
       for (let partition = 0; partition < taskCount(this.#structure[index]!); partition++) {
         const id = taskId(subtopology.id, partition)
-        this.#places.set(id, { id, subtopology, partition })
+        this.#specs.set(id, { id, subtopology, partition })
       }
     }
   }
@@ -61,7 +61,7 @@ export class AssignedTasks {
 
   /** Whether all tasks of the topology run on this instance, and have finished. */
   get areFinished(): boolean {
-    return this.running.filter(({ isFinished }) => isFinished).length === this.#places.size
+    return this.running.filter(({ isFinished }) => isFinished).length === this.#specs.size
   }
 
   get areWarmUpsReady(): boolean {
@@ -83,13 +83,13 @@ export class AssignedTasks {
   }
 
   report(): Pick<MemberReport, 'structure' | 'active' | 'warm' | 'offsets'> {
-    const offsets = Array.from(this.#places.values(), (place) => {
-      return [place.id, this.#copiesOf(place).reduce((sum, { nextOffset }) => sum + nextOffset, 0)] as const
+    const offsets = Array.from(this.#specs.values(), (spec) => {
+      return [spec.id, this.#copiesOf(spec).reduce((sum, { nextOffset }) => sum + nextOffset, 0)] as const
     })
     return {
       structure: this.#structure,
       active: [...this.#active.keys()],
-      warm: [...this.#places.keys()].filter((id) => this.#isWarm(id)),
+      warm: [...this.#specs.keys()].filter((id) => this.#isWarm(id)),
       offsets: offsets.filter(([, offset]) => offset > 0),
     }
   }
@@ -100,8 +100,8 @@ export class AssignedTasks {
     const [active, standby] = [new Set(assignment.active), new Set(assignment.standby)]
     for (const id of this.#active.keys()) if (!active.has(id)) this.#close(id)
     for (const id of this.#standbys.keys()) if (!standby.has(id)) this.#close(id)
-    for (const id of active) if (!this.#active.has(id)) this.#openActive(this.#places.get(id)!)
-    for (const id of standby) if (!this.#standbys.has(id)) this.#openStandby(this.#places.get(id)!)
+    for (const id of active) if (!this.#active.has(id)) this.#openActive(this.#specs.get(id)!)
+    for (const id of standby) if (!this.#standbys.has(id)) this.#openStandby(this.#specs.get(id)!)
   }
 
   /** Drops the uncommitted work and the positions of all active tasks. `assign` or `reopen` opens them again. */
@@ -136,7 +136,7 @@ export class AssignedTasks {
   serve(name: string, { partition, request }: { partition: number; request: string }): string | null {
     const task = this.#taskOf(name, partition)
     if (task === undefined) return null
-    const definition = task.place.subtopology.stores.find((store) => store.name === name)!
+    const definition = task.spec.subtopology.stores.find((store) => store.name === name)!
     const { copy } = task.stores.get(name)!
     return definition.serve(savedView(copy, definition.codec), request)
   }
@@ -148,7 +148,7 @@ export class AssignedTasks {
     const { state, context } = this.host
     const { clock } = context.client.ports
     const ids = [...this.#assignment.active, ...this.#assignment.standby]
-    const used = new Set(ids.flatMap((id) => this.#copiesOf(this.#places.get(id)!)))
+    const used = new Set(ids.flatMap((id) => this.#copiesOf(this.#specs.get(id)!)))
     for (const { copy } of this.globals.stores.values()) used.add(copy)
     for (const copy of state.copies) {
       const sinceMs = ids.length === 0 || used.has(copy) ? undefined : this.#unusedSinceMs.get(copy)
@@ -158,10 +158,10 @@ export class AssignedTasks {
   }
 
   #taskOf(store: string, partition: number): ActiveTask | undefined {
-    return this.running.find(({ place, stores }) => place.partition === partition && stores.has(store))
+    return this.running.find(({ spec, stores }) => spec.partition === partition && stores.has(store))
   }
 
-  #copiesOf({ subtopology, partition }: TaskPlace): StoreCopy[] {
+  #copiesOf({ subtopology, partition }: TaskSpec): StoreCopy[] {
     const { state, layout } = this.host
     return subtopology.stores.flatMap(({ name: store }) => {
       return state.find({ store, partition, changelogId: layout.changelogs.get(store)!.id }) ?? []
@@ -172,13 +172,13 @@ export class AssignedTasks {
     return this.#active.get(id)?.isRunning ?? this.#standbys.get(id)?.replays.every(({ isWarm }) => isWarm) ?? false
   }
 
-  #openActive(place: TaskPlace): void {
-    const task = new ActiveTask(this.host, { ...this.#options, ...place, globals: this.globals })
-    this.#active.set(place.id, task)
-    this.#watch(task.open(), { id: place.id, signal: task.signal })
+  #openActive(spec: TaskSpec): void {
+    const task = new ActiveTask(this.host, { ...this.#options, ...spec, globals: this.globals })
+    this.#active.set(spec.id, task)
+    this.#watch(task.open(), { id: spec.id, signal: task.signal })
   }
 
-  #openStandby({ id, subtopology, partition }: TaskPlace): void {
+  #openStandby({ id, subtopology, partition }: TaskSpec): void {
     const closing = new AbortController()
     const replays = subtopology.stores.map((store) => new ChangelogReplay(this.host, { store, partition }))
     this.#standbys.set(id, { replays, closing })

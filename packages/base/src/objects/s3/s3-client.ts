@@ -32,8 +32,8 @@ const CONNECTIONS_MAX = 64
 /** The default region for S3-compatible stores. Most accept any region. */
 const OTHER_REGION = 'us-east-1'
 
-export function makeClient(library: S3Library, place: S3Location): S3Client {
-  const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = place
+export function makeClient(library: S3Library, location: S3Location): S3Client {
+  const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = location
   const connections = { keepAlive: true, maxSockets: CONNECTIONS_MAX }
   const chosen = region ?? (endpoint === null ? null : process.env['AWS_REGION'] || OTHER_REGION)
   const client = new library.S3Client({

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, afterEach, type TestContext, test } from 'node:test'
-import { placeOf, useKeys, useVariables } from '../../testing/s3-fixture.ts'
+import { locationOf, useKeys, useVariables } from '../../testing/s3-fixture.ts'
 import { S3Server } from '../../testing/s3-server.ts'
 import type { S3Location } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
@@ -34,7 +34,7 @@ async function service(t: TestContext, handler: RequestListener): Promise<string
 
 /** The credential scope of a request's signature: `KEY/DATE/REGION/…`. */
 async function signedWith(server: S3Server, options: Partial<S3Location> = {}): Promise<string[]> {
-  await using store = await S3ObjectStore.open(placeOf(server, options))
+  await using store = await S3ObjectStore.open(locationOf(server, options))
   await store.list('')
   return /Credential=([^,]+)/.exec(server.requests[0]!.headers.authorization!)![1]!.split('/')
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import { selfSigned } from '../../testing/certificates.ts'
 import { objectContract } from '../../testing/object-contract.ts'
-import { placeOf, useKeys } from '../../testing/s3-fixture.ts'
+import { locationOf, useKeys } from '../../testing/s3-fixture.ts'
 import { type Fault, S3Server } from '../../testing/s3-server.ts'
 import { bytesSource, type ObjectStore } from '../object-store.ts'
 import type { S3Location } from './s3-client.ts'
@@ -18,7 +18,7 @@ interface Fixture {
 async function unprobedFixture(t: TestContext, options: Partial<S3Location> = {}): Promise<Fixture> {
   const server = await S3Server.start()
   t.after(() => server[Symbol.asyncDispose]())
-  const store = await S3ObjectStore.open(placeOf(server, options))
+  const store = await S3ObjectStore.open(locationOf(server, options))
   t.after(() => store[Symbol.asyncDispose]())
   return { server, store }
 }
@@ -212,7 +212,7 @@ describe('S3ObjectStore', () => {
     server.failNext(rejection(403, 'AccessDenied'))
     const denied = { failure: 'denied', message: /Cannot list objects in bucket "ottla-test": AccessDenied: .*403/ }
     await assert.rejects(store.list(''), denied)
-    const other = await S3ObjectStore.open(placeOf(server, { bucket: 'missing' }))
+    const other = await S3ObjectStore.open(locationOf(server, { bucket: 'missing' }))
     t.after(() => other[Symbol.asyncDispose]())
     for (const call of [other.list(''), other.get('a', WHOLE), other.put('a', SMALL)]) {
       await assert.rejects(call, { failure: 'denied', message: /NoSuchBucket/ })
@@ -283,7 +283,7 @@ describe('S3ObjectStore', () => {
     const server = await S3Server.start({ identity })
     t.after(() => server[Symbol.asyncDispose]())
     for (const authorities of [identity.chain, selfSigned('other').chain]) {
-      const store = await S3ObjectStore.open(placeOf(server, { authorities }))
+      const store = await S3ObjectStore.open(locationOf(server, { authorities }))
       t.after(() => store[Symbol.asyncDispose]())
       if (authorities === identity.chain) await store.put('a', SMALL)
       else await assert.rejects(store.put('a', SMALL), { name: 'ObjectStoreError', message: /certificate/ })

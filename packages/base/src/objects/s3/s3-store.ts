@@ -48,14 +48,14 @@ export class S3ObjectStore implements ObjectStore {
   #probed: Promise<MatchFormat> | null = null
   readonly #calls = new Map<AbortController, Promise<unknown>>()
 
-  private constructor(library: S3Library, place: S3Location) {
+  private constructor(library: S3Library, location: S3Location) {
     this.#library = library
-    this.#client = makeClient(library, place)
-    this.#location = place
+    this.#client = makeClient(library, location)
+    this.#location = location
   }
 
-  static async open(place: S3Location): Promise<S3ObjectStore> {
-    return new S3ObjectStore(await import('@aws-sdk/client-s3'), place)
+  static async open(location: S3Location): Promise<S3ObjectStore> {
+    return new S3ObjectStore(await import('@aws-sdk/client-s3'), location)
   }
 
   async probe(): Promise<void> {
@@ -70,7 +70,7 @@ export class S3ObjectStore implements ObjectStore {
     const put = (condition: UploadOptions['condition']) => this.#upload(this.#probeKey, { source, condition, signal })
     const run = async (): Promise<MatchFormat> => {
       try {
-        return await probeWrites({ place: this.#location, put })
+        return await probeWrites({ location: this.#location, put })
       } finally {
         // Ignore a failure to delete the probe object: uploads do not need the delete permission, and later deletes report their own
         // errors.
@@ -241,7 +241,7 @@ function ignoreFinishedUpload(error: Error): void {
 type MatchFormat = (version: string) => string
 
 interface WriteProbeOptions {
-  readonly place: Pick<S3Location, 'bucket' | 'encryption'>
+  readonly location: Pick<S3Location, 'bucket' | 'encryption'>
   /** Uploads the probe object, whose key no other process uses. Resolves with its version. */
   readonly put: (condition: UploadOptions['condition']) => Promise<string>
 }
@@ -251,10 +251,10 @@ interface WriteProbeOptions {
  * headers with which brokers fence each other, Ceph rejects a matching ETag in quotes, and a bucket policy may deny requests that lack a
  * header. Rejects with `denied` and the reason if brokers cannot write to the bucket safely, or with the error of a request.
  */
-async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchFormat> {
+async function probeWrites({ location, put }: WriteProbeOptions): Promise<MatchFormat> {
   const unusable = (reason: string, cause?: unknown): ObjectStoreError =>
-    new ObjectStoreError(`Cannot use bucket "${place.bucket}": ${reason}`, 'denied', { cause })
-  if (DIRECTORY_BUCKET.test(place.bucket)) {
+    new ObjectStoreError(`Cannot use bucket "${location.bucket}": ${reason}`, 'denied', { cause })
+  if (DIRECTORY_BUCKET.test(location.bucket)) {
     throw unusable('a directory bucket (S3 Express) does not list keys in order. Use a general purpose bucket')
   }
   const accepts = async (condition: UploadOptions['condition']): Promise<boolean> => {
@@ -285,11 +285,11 @@ async function probeWrites({ place, put }: WriteProbeOptions): Promise<MatchForm
       )
     }
     if (error instanceof ObjectStoreError || failureOf(error) !== 'denied') throw error
-    throw unusable(`a test upload was rejected: ${reasonOf(error)}. ${adviceFor(place)}`, error)
+    throw unusable(`a test upload was rejected: ${reasonOf(error)}. ${adviceFor(location)}`, error)
   }
 }
 
-function adviceFor({ encryption }: WriteProbeOptions['place']): string {
+function adviceFor({ encryption }: WriteProbeOptions['location']): string {
   const check = 'Check the credentials and the bucket policy'
   return encryption === null
     ? `${check}; if it requires an encryption header, add the option "encryption" to object.store`

@@ -16,7 +16,7 @@ import { failureOf, isNamed, wasRetried } from './s3-failure.ts'
 import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
-const ID_NAME = 'ottla-upload'
+const UPLOAD_ID_HEADER = 'ottla-upload'
 /** The retry limit for conflicts: S3 briefly rejects conditional writes while another request modifies the object. */
 const CONFLICTS_MAX = 5
 /** Timeout for cleaning up after a failed upload. */
@@ -83,7 +83,7 @@ export class Upload {
     const { library, client, source, target, id, signal } = this.#options
     const content = allocateForReads(source.size)
     await readSource(source, content, 0)
-    const request = { ...target, ...this.#conditions, Body: content, Metadata: { [ID_NAME]: id } }
+    const request = { ...target, ...this.#conditions, Body: content, Metadata: { [UPLOAD_ID_HEADER]: id } }
     const command = new library.PutObjectCommand(request)
     await signContent(command, content)
     const { ETag } = await client.send(command, { abortSignal: signal })
@@ -92,7 +92,7 @@ export class Upload {
 
   async #putParts(): Promise<string> {
     const { library, client, target, id, signal } = this.#options
-    const begin = new library.CreateMultipartUploadCommand({ ...target, Metadata: { [ID_NAME]: id } })
+    const begin = new library.CreateMultipartUploadCommand({ ...target, Metadata: { [UPLOAD_ID_HEADER]: id } })
     const { UploadId } = await client.send(begin, { abortSignal: signal })
     const upload = { ...this.#location, UploadId }
     try {
@@ -131,16 +131,20 @@ export class Upload {
     return parts
   }
 
-  async #sendPart(place: UploadInProgress & { readonly PartNumber: number }, buffer: Buffer, signal: AbortSignal) {
+  async #sendPart(
+    partRequest: UploadInProgress & { readonly PartNumber: number },
+    buffer: Buffer,
+    signal: AbortSignal,
+  ) {
     const { library, client, source } = this.#options
-    const position = (place.PartNumber - 1) * PART_BYTES
+    const position = (partRequest.PartNumber - 1) * PART_BYTES
     const content = buffer.subarray(0, source.size - position)
     signal.throwIfAborted()
     await readSource(source, content, position)
-    const command = new library.UploadPartCommand({ ...place, Body: content })
+    const command = new library.UploadPartCommand({ ...partRequest, Body: content })
     await signContent(command, content)
     const { ETag, $metadata } = await client.send(command, { abortSignal: signal })
-    return { part: { PartNumber: place.PartNumber, ETag }, wasRetried: ($metadata.attempts ?? 1) > 1 }
+    return { part: { PartNumber: partRequest.PartNumber, ETag }, wasRetried: ($metadata.attempts ?? 1) > 1 }
   }
 
   /**
@@ -151,7 +155,7 @@ export class Upload {
     const { library, client, id, signal } = this.#options
     try {
       const found = await client.send(new library.HeadObjectCommand(this.#location), { abortSignal: signal })
-      return found.Metadata?.[ID_NAME] === id ? versionOf(found.ETag) : null
+      return found.Metadata?.[UPLOAD_ID_HEADER] === id ? versionOf(found.ETag) : null
     } catch {
       return null
     }

@@ -21,15 +21,15 @@ function clientOf({ load, bootstrap }: { load: (name: string) => unknown; bootst
 }
 
 export const kafkaTs: RacingClient = {
-  async producer(place) {
-    const producer = clientOf(place).createProducer({})
-    const { topic } = place
+  async producer(target) {
+    const producer = clientOf(target).createProducer({})
+    const { topic } = target
     return async (values) => await producer.send(values.map((value) => ({ topic, value })))
   },
-  async consume(place, onValue) {
-    await clientOf(place).startConsumer({
-      groupId: place.group,
-      topics: [place.topic],
+  async consume(target, onValue) {
+    await clientOf(target).startConsumer({
+      groupId: target.group,
+      topics: [target.topic],
       fromTimestamp: EARLIEST,
       onBatch: async (messages: readonly { value: string | null }[]) => {
         for (const { value } of messages) onValue(value)

@@ -35,23 +35,23 @@ function withLz4({ load }: RaceTarget): KafkaJs {
   return module
 }
 
-function clientOf(place: RaceTarget): { client: Client; module: KafkaJs } {
-  const module = withLz4(place)
-  return { client: new module.Kafka({ brokers: [place.bootstrap], logLevel: module.logLevel.NOTHING }), module }
+function clientOf(target: RaceTarget): { client: Client; module: KafkaJs } {
+  const module = withLz4(target)
+  return { client: new module.Kafka({ brokers: [target.bootstrap], logLevel: module.logLevel.NOTHING }), module }
 }
 
 export const kafkajs: RacingClient = {
-  async producer(place, codec) {
-    const { client, module } = clientOf(place)
+  async producer(target, codec) {
+    const { client, module } = clientOf(target)
     const compression = codec === 'lz4' ? module.CompressionTypes.LZ4 : module.CompressionTypes.None
     const producer = client.producer()
     await producer.connect()
-    const { topic } = place
+    const { topic } = target
     return async (values) => await producer.send({ topic, compression, messages: values.map((value) => ({ value })) })
   },
-  async consume(place, onValue) {
-    const { topic, partitions, group } = place
-    const consumer = clientOf(place).client.consumer({ groupId: group })
+  async consume(target, onValue) {
+    const { topic, partitions, group } = target
+    const consumer = clientOf(target).client.consumer({ groupId: group })
     await consumer.connect()
     await consumer.subscribe({ topics: [topic], fromBeginning: true })
     await consumer.run({ partitionsConsumedConcurrently: partitions, eachMessage: eachMessage(onValue) })
@@ -59,15 +59,15 @@ export const kafkajs: RacingClient = {
 }
 
 export const confluent: RacingClient = {
-  async producer(place, codec) {
-    const producer = confluentClient(place).producer({ kafkaJS: { compression: codec } })
+  async producer(target, codec) {
+    const producer = confluentClient(target).producer({ kafkaJS: { compression: codec } })
     await producer.connect()
-    const { topic } = place
+    const { topic } = target
     return async (values) => await producer.send({ topic, messages: values.map((value) => ({ value })) })
   },
-  async consume(place, onValue) {
-    const { topic, partitions, group } = place
-    const consumer = confluentClient(place).consumer({ kafkaJS: { groupId: group, fromBeginning: true } })
+  async consume(target, onValue) {
+    const { topic, partitions, group } = target
+    const consumer = confluentClient(target).consumer({ kafkaJS: { groupId: group, fromBeginning: true } })
     await consumer.connect()
     await consumer.subscribe({ topics: [topic] })
     await consumer.run({ partitionsConsumedConcurrently: partitions, eachMessage: eachMessage(onValue) })

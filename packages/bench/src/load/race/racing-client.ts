@@ -14,7 +14,7 @@ export interface RaceTarget {
 
 export interface RacingClient {
   /** Returns a function that sends records with these values, and resolves when all of them are acknowledged with acks=all. */
-  producer(place: RaceTarget, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
+  producer(target: RaceTarget, codec: RaceCodec): Promise<(values: readonly string[]) => Promise<unknown>>
   /** Joins a new group, and calls the function with the value of each record, from the beginning of the topic. */
-  consume(place: RaceTarget, onValue: (value: Buffer | string | null) => void): Promise<unknown>
+  consume(target: RaceTarget, onValue: (value: Buffer | string | null) => void): Promise<unknown>
 }

@@ -149,14 +149,14 @@ function partOf(
   outcomes: readonly Outcome<unknown>[],
   isMeant: (outcome: Outcome<unknown>) => boolean,
 ): PartOfCall | null {
-  const places = outcomes.flatMap((outcome, i) => (isMeant(outcome) ? [i] : []))
-  if (places.length === 0) return null
+  const indexes = outcomes.flatMap((outcome, i) => (isMeant(outcome) ? [i] : []))
+  if (indexes.length === 0) return null
   const [commands, ...others] = call.args
   return {
-    call: { ...call, args: [places.map((i) => (commands as readonly unknown[])[i]), ...others] },
+    call: { ...call, args: [indexes.map((i) => (commands as readonly unknown[])[i]), ...others] },
     complete: (later) => {
       const whole = [...outcomes]
-      for (const [n, i] of places.entries()) whole[i] = (later as Outcome<unknown>[])[n]!
+      for (const [n, i] of indexes.entries()) whole[i] = (later as Outcome<unknown>[])[n]!
       return whole
     },
   }

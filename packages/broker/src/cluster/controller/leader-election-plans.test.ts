@@ -135,7 +135,7 @@ test('elects the preferred replica only in partitions where it is eligible', () 
 })
 
 const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
-const PLACES = [{ topic: 't', index: 0 }]
+const TOPIC_PARTITIONS = [{ topic: 't', index: 0 }]
 
 test('an unclean election chooses the replica with the most complete log, and describes the log of each replica', () => {
   const image = clusterImage([{ leader: -1, isr: [], replicas: [1, 2, 3] }])
@@ -147,7 +147,7 @@ test('an unclean election chooses the replica with the most complete log, and de
   const known = new Map([[partitionKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
   const { sets, success } = planElectLeaders(
     image,
-    { election: 'unclean', partitions: PLACES },
+    { election: 'unclean', partitions: TOPIC_PARTITIONS },
     { config: CONFIG, known },
   )
   assert.equal(partitionIn(written(image, sets)).leader, 3)
@@ -161,7 +161,7 @@ test('replica log information becomes stale if the leader epoch changes or a rep
   const before = clusterImage([{ leader: -1, isr: [] }], { fenced: [3] })
   const states = new Map([1, 2].map((id) => [id, { startOffset: 0, endOffset: 9, lastEpoch: 3 }]))
   const known = new Map([[partitionKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
-  const queryOf = (image: MetadataImage) => uncleanQueries(image, PLACES, CONFIG)[0]!
+  const queryOf = (image: MetadataImage) => uncleanQueries(image, TOPIC_PARTITIONS, CONFIG)[0]!
   const isStillValid = (image: MetadataImage) => isResponseValid(queryOf(image), queryOf(before))
   assert.ok(isStillValid(before))
   assert.ok(isStillValid(clusterImage([{ leader: -1, isr: [] }], { fenced: [2, 3] })), 'broker 2 is offline')
@@ -173,7 +173,7 @@ test('replica log information becomes stale if the leader epoch changes or a rep
   )
   const later = clusterImage([{ leader: -1, isr: [], leaderEpoch: 6 }], { fenced: [3] })
   assert.ok(!isStillValid(later))
-  const plan = planElectLeaders(later, { election: 'unclean', partitions: PLACES }, { config: CONFIG, known })
+  const plan = planElectLeaders(later, { election: 'unclean', partitions: TOPIC_PARTITIONS }, { config: CONFIG, known })
   assert.deepEqual([plan.sets, plan.success[0]!.error], [[], 'ELIGIBLE_LEADERS_NOT_AVAILABLE'])
 })
 
@@ -195,16 +195,22 @@ test('a new controller delays an unclean election during its grace period, unles
   const due = (isGraceOver: boolean, seen: readonly (readonly [number, string])[]) =>
     dueElections(image, { config: CONFIG, isGraceOver, seenSessions: new Map(seen) })
   const { leaderEpoch } = image.topicsByName.get('t')!.partitions[0]!
-  const places = PLACES.map((place) => ({ ...place, topicId: TOPIC_ID, leaderEpoch, isUnclean: true, awaited: [1] }))
+  const topicPartitions = TOPIC_PARTITIONS.map((topicPartition) => ({
+    ...topicPartition,
+    topicId: TOPIC_ID,
+    leaderEpoch,
+    isUnclean: true,
+    awaited: [1],
+  }))
   assert.deepEqual(due(false, []), [])
-  assert.deepEqual(due(false, [[1, image.brokers.get(1)!.incarnation]]), places)
-  assert.deepEqual(due(true, []), places)
+  assert.deepEqual(due(false, [[1, image.brokers.get(1)!.incarnation]]), topicPartitions)
+  assert.deepEqual(due(true, []), topicPartitions)
 })
 
 test('a partition whose leader is fenced is treated as leaderless, and an election without a candidate returns an error', () => {
   const image = clusterImage([{ replicas: [1], isr: [1], leader: 1 }], { fenced: [1] })
   const errorOf = (election: ElectLeaders['election']) =>
-    planElectLeaders(image, { election, partitions: PLACES }, { config: CONFIG }).success[0]!.error
+    planElectLeaders(image, { election, partitions: TOPIC_PARTITIONS }, { config: CONFIG }).success[0]!.error
   assert.equal(errorOf('unclean'), 'ELIGIBLE_LEADERS_NOT_AVAILABLE')
   assert.equal(errorOf('preferred'), 'PREFERRED_LEADER_NOT_AVAILABLE')
 })

@@ -7,7 +7,7 @@ import { GroupOffsets } from './offsets-of-groups.ts'
 import { topicIdOf } from './testing/transcript.ts'
 
 const GROUPS = ['g', 'h']
-const PLACES = ['t', 'u'].flatMap((topic) => [0, 1].map((partition) => ({ topic, partition })))
+const TOPIC_PARTITIONS = ['t', 'u'].flatMap((topic) => [0, 1].map((partition) => ({ topic, partition })))
 
 type Offsets = GroupOffsets
 
@@ -23,7 +23,7 @@ const batch: fc.Arbitrary<Batch> = fc.oneof(
 
 function apply(offsets: Offsets, one: Batch, endOffset: number): void {
   if (one.kind === 'end') return offsets.endTransaction({ producerId: 7, outcome: one.outcome, endOffset })
-  const key = { group: GROUPS[one.at % 2]!, ...PLACES[one.at >> 1]! }
+  const key = { group: GROUPS[one.at % 2]!, ...TOPIC_PARTITIONS[one.at >> 1]! }
   const value = { offset: endOffset, leaderEpoch: -1, metadata: '', commitTimestamp: 1 }
   const record = one.kind === 'delete' ? groupTombstone('offsetCommit', key) : groupRecord('offsetCommit', key, value)
   const producerId = one.kind === 'transactional' ? 7 : -1

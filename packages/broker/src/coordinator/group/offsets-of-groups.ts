@@ -227,12 +227,12 @@ export class GroupOffsets {
 
   /** Yields one tombstone for each offset of the group. */
   *tombstones(groupId: string): Generator<CoordinatorRecord> {
-    for (const [topic, partition] of places(this.#committed, groupId)) {
+    for (const [topic, partition] of partitionsIn(this.#committed, groupId)) {
       yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
     }
     const visible = new OffsetTable()
     for (const pending of this.#pendingOf(groupId)) {
-      for (const [topic, partition] of places(pending, groupId)) {
+      for (const [topic, partition] of partitionsIn(pending, groupId)) {
         if (this.has(groupId, topic, partition) || visible.get(groupId, topic, partition)) continue
         visible.set(groupId, topic, partition, pending.get(groupId, topic, partition)!)
         yield groupTombstone('offsetCommit', { group: groupId, topic, partition })
@@ -323,7 +323,7 @@ export class GroupOffsets {
 
   #materialize(pending: OffsetTable, endOffset: number): void {
     for (const groupId of pending.groupIds()) {
-      for (const [topic, partition] of places(pending, groupId)) {
+      for (const [topic, partition] of partitionsIn(pending, groupId)) {
         const offered = pending.get(groupId, topic, partition)!
         const known = this.#committed.get(groupId, topic, partition)
         if (known && known.sequence > offered.sequence) continue
@@ -339,10 +339,11 @@ export class GroupOffsets {
   ): Generator<[topic: string, partition: number]> {
     const isGone = (table: OffsetTable, [topic, partition]: [topic: string, partition: number]): boolean =>
       gone.has(topic) && table.get(groupId, topic, partition)!.sequence < gone.get(topic)!
-    for (const place of places(this.#committed, groupId)) if (isGone(this.#committed, place)) yield place
+    for (const topicPartition of partitionsIn(this.#committed, groupId))
+      if (isGone(this.#committed, topicPartition)) yield topicPartition
     for (const pending of this.#pendingOf(groupId)) {
-      for (const place of places(pending, groupId)) {
-        if (!this.has(groupId, ...place) && isGone(pending, place)) yield place
+      for (const topicPartition of partitionsIn(pending, groupId)) {
+        if (!this.has(groupId, ...topicPartition) && isGone(pending, topicPartition)) yield topicPartition
       }
     }
   }
@@ -353,7 +354,7 @@ export function isSubscribed(group: Group, topic: string): boolean {
   return group.subscribedTopics()?.has(topic) ?? group.protocolType === 'consumer'
 }
 
-function* places(table: OffsetTable, groupId: string): Generator<[topic: string, partition: number]> {
+function* partitionsIn(table: OffsetTable, groupId: string): Generator<[topic: string, partition: number]> {
   for (const [topic, partitions] of table.topicsOf(groupId) ?? []) {
     for (const partition of partitions.keys()) yield [topic, partition]
   }

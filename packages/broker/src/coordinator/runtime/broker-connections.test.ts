@@ -11,9 +11,9 @@ import { WriteTxnMarkers } from '@ottla/protocol/apis/27-write-txn-markers.ts'
 import { MARKER_TIMEOUT_MS } from '../../partition/partition-transactions.ts'
 import { BrokerConnections } from './broker-connections.ts'
 
-const PLACE = { host: 'other', port: 9092, incarnation: 'a' }
+const ENDPOINT = { host: 'other', port: 9092, incarnation: 'a' }
 
-function linesOf(time: FakeTime, network: MemoryNetwork, addressOf = () => PLACE): BrokerConnections {
+function linesOf(time: FakeTime, network: MemoryNetwork, addressOf = () => ENDPOINT): BrokerConnections {
   return new BrokerConnections({
     network: network.join('this'),
     clock: time,
@@ -87,10 +87,10 @@ test('a restarted broker is contacted on a new connection, even if the old conne
   const network = new MemoryNetwork({ timers: time })
   const broker = await FakeBroker.start(network.join('other'), 9092)
   broker.on(WriteTxnMarkers, () => ({ markers: [] }))
-  const place = { host: 'other', port: 9092, incarnation: 'a' }
-  await using lines = linesOf(time, network, () => place)
+  const endpoint = { host: 'other', port: 9092, incarnation: 'a' }
+  await using lines = linesOf(time, network, () => endpoint)
   for (const incarnation of ['a', 'a', 'b', 'b']) {
-    place.incarnation = incarnation
+    endpoint.incarnation = incarnation
     const pending = lines.send(2, WriteTxnMarkers, { markers: [] })
     await time.settle()
     await pending

@@ -74,16 +74,16 @@ export class BrokerConnections implements AsyncDisposable {
 
   #connectionTo(brokerId: number, key: string): CachedConnection {
     const { addressOf, network, clock, timers, clientId } = this.#options
-    const place = addressOf(brokerId)
-    if (place === undefined || this.#isDisposed) throw new Error(`Broker ${brokerId} is currently unreachable`)
-    const address = `${place.host}:${place.port} ${place.incarnation}`
+    const endpoint = addressOf(brokerId)
+    if (endpoint === undefined || this.#isDisposed) throw new Error(`Broker ${brokerId} is currently unreachable`)
+    const address = `${endpoint.host}:${endpoint.port} ${endpoint.incarnation}`
     const known = this.#connections.get(key)
     if (known?.address === address) return known
     if (known !== undefined) void this.#drop(key, known)
     const end = new AbortController()
     const opened = BrokerConnection.open({
-      host: place.host,
-      port: place.port,
+      host: endpoint.host,
+      port: endpoint.port,
       network,
       clock,
       timers,

@@ -39,14 +39,14 @@ export class LeaderOffsets {
 
   /** Returns the offsets by topic id and partition. */
   async of(
-    places: ReadonlyMap<Uuid, Iterable<number>>,
+    topicPartitions: ReadonlyMap<Uuid, Iterable<number>>,
     which: keyof typeof QUERIES,
   ): Promise<(topicId: Uuid, index: number) => LeaderOffset> {
     const { brokerId, partitions, image } = this.#options
     const query = QUERIES[which]
     const known = new Map<string, LeaderOffset>()
     const remote = new Map<number, { readonly topicId: Uuid; readonly index: number }[]>()
-    for (const [topicId, indexes] of places) {
+    for (const [topicId, indexes] of topicPartitions) {
       for (const index of indexes) {
         const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? NO_LEADER
         const own = leader === brokerId ? partitions.find(topicId, index) : undefined
@@ -71,9 +71,9 @@ export class LeaderOffsets {
     const { lines, image, brokerId } = this.#options
     const { topicsById } = image()
     const byTopic = Map.groupBy(requested, ({ topicId }) => topicId)
-    const topics = Array.from(byTopic, ([topicId, places]) => ({
+    const topics = Array.from(byTopic, ([topicId, ofTopic]) => ({
       name: topicsById.get(topicId)?.name ?? '',
-      partitions: places.map(({ index }) => {
+      partitions: ofTopic.map(({ index }) => {
         // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in which its log was
         // shorter.
         const epoch = isReplica ? topicsById.get(topicId)?.partitions[index]?.leaderEpoch : undefined

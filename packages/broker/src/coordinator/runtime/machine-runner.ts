@@ -238,11 +238,11 @@ export class MachineRunner<M extends Machine> {
     const forgotten = transaction && this.#partition.transactions.forgotten(transaction)
     const rejection = forgotten && this.#mark(forgotten)
     if (rejection !== null) return rejection
-    const place = { buffer: batch, at: 0, end: batch.length }
+    const range = { buffer: batch, at: 0, end: batch.length }
     const guard = transaction?.guard === undefined ? {} : { guard: transaction.guard }
     // `internal` requests an fsync, as `acks=all` does, but does not wait for it: `wake` is called when the records are committed.
     const acks = areRecordsRepeatable ? 0 : 'internal'
-    const result = this.#partition.append({ ...place, acks, timeoutMs: Infinity, ...guard })
+    const result = this.#partition.append({ ...range, acks, timeoutMs: Infinity, ...guard })
     if (result.kind === 'rejected') {
       const mayFit = result.error === 'MESSAGE_TOO_LARGE' && codec !== CODEC_OF_LARGE
       return mayFit ? this.#write(step, CODEC_OF_LARGE) : result.error

@@ -263,9 +263,9 @@ function markerRow({ delivery, topics }: Marker): MarkersRequest['markers'][numb
   }
 }
 
-function byTopic(places: Iterable<TopicPartition>): TransactionPartitions {
+function byTopic(topicPartitions: Iterable<TopicPartition>): TransactionPartitions {
   const partitions = new Map<string, Set<number>>()
-  for (const { topic, index } of places) getOrInsert(partitions, topic, () => new Set()).add(index)
+  for (const { topic, index } of topicPartitions) getOrInsert(partitions, topic, () => new Set()).add(index)
   return partitions
 }
 

@@ -33,8 +33,8 @@ async function fixture() {
   const starts: (number | null)[] = [0, 0]
   const writer = { id: WRITER, completedNumber: 0, stillReferenced: (() => []) as ObjectWriter['stillReferenced'] }
   const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true }
-  const queryLeaders: QueryLeaders = async (places, which) => {
-    assert.ok(places.every(({ topicId }) => topicId === 'diskless'))
+  const queryLeaders: QueryLeaders = async (topicPartitions, which) => {
+    assert.ok(topicPartitions.every(({ topicId }) => topicId === 'diskless'))
     const offsets = which === 'log end' ? [...ends] : [...starts]
     await now.asked()
     return ({ index }) => offsets[index]!

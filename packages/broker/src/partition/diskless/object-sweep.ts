@@ -36,16 +36,16 @@ export const QUARANTINE_MS = 3 * 24 * 3_600_000
 /** The maximum number of partitions in one log line. */
 const NAMED_PARTITIONS_MAX = 10
 
-export interface Place {
+export interface TopicIdPartition {
   readonly topicId: Uuid
   readonly index: number
 }
 
 /** Queries the leaders for offsets of their logs. An entry is null if the leader is unavailable. */
 export type QueryLeaders = (
-  places: readonly Place[],
+  topicPartitions: readonly TopicIdPartition[],
   which: 'log end' | 'local start',
-) => Promise<(place: Place) => number | null>
+) => Promise<(topicPartition: TopicIdPartition) => number | null>
 
 export interface SweepSession {
   /** Whether the session is live according to the local clock. */
@@ -90,7 +90,7 @@ interface Candidates {
 }
 
 /** A diskless partition. Once its log starts at `endOffset`, it references none of this process's objects below `belowNumber`. */
-interface Awaited extends Place {
+interface Awaited extends TopicIdPartition {
   readonly belowNumber: number
   endOffset: number | null
 }
@@ -205,13 +205,13 @@ export class ObjectSweep {
     }
     const known = [...waiting].filter(([, { endOffset }]) => endOffset !== null)
     if (known.length === 0) return
-    const places = known.map(([, place]) => place)
+    const topicPartitions = known.map(([, topicPartition]) => topicPartition)
     // After an unclean election the log may end earlier than at the beginning of the round.
-    const endOf = await queryLeaders(places, 'log end')
-    const startOf = await queryLeaders(places, 'local start')
-    for (const [key, place] of known) {
-      const endOffset = Math.min(place.endOffset!, endOf(place) ?? Number.POSITIVE_INFINITY)
-      if ((startOf(place) ?? -1) >= endOffset && !this.#isOutOfSync(place)) waiting.delete(key)
+    const endOf = await queryLeaders(topicPartitions, 'log end')
+    const startOf = await queryLeaders(topicPartitions, 'local start')
+    for (const [key, topicPartition] of known) {
+      const endOffset = Math.min(topicPartition.endOffset!, endOf(topicPartition) ?? Number.POSITIVE_INFINITY)
+      if ((startOf(topicPartition) ?? -1) >= endOffset && !this.#isOutOfSync(topicPartition)) waiting.delete(key)
     }
   }
 
@@ -219,7 +219,7 @@ export class ObjectSweep {
    * Whether this broker has a replica outside the ISR. Its log may reference acknowledged records that the leader lacks. The replica saves
    * them from their objects before it truncates its log (storage/truncated-records.ts).
    */
-  #isOutOfSync({ topicId, index }: Place): boolean {
+  #isOutOfSync({ topicId, index }: TopicIdPartition): boolean {
     const { image, brokerId } = this.#options
     const partition = image().topicsById.get(topicId)?.partitions[index]
     return partition?.replicas.includes(brokerId) === true && !partition.isr.includes(brokerId)

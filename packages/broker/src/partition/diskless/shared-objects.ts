@@ -10,7 +10,7 @@ import { type ObjectPart, type ObjectRange, ObjectStoreError } from '@ottla/base
 import type { Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import type { Uuid } from '@ottla/metadata'
-import { type BatchPlace, objectKey, objectPrefix } from '@ottla/storage'
+import { type BatchLocation, objectKey, objectPrefix } from '@ottla/storage'
 import { ChunkCache, DeletedObjects, ObjectWriter, STREAMED_BYTES_MIN } from '@ottla/storage/diskless'
 import { CHUNK_BYTES, type TimedStore } from '@ottla/storage/remote'
 import { processIdOf } from '../remote/bucket-ownership.ts'
@@ -144,7 +144,10 @@ export class SharedObjects implements AsyncDisposable {
    * Downloads the whole chunk that contains a small range, because the merges of other partitions need the rest. With one request per object
    * and partition, the merges of a few hundred partitions would never catch up after a restart or a leader change.
    */
-  async #cacheChunkAround({ key, bytes }: SizedObject, { position, size }: Omit<BatchPlace, 'object'>): Promise<void> {
+  async #cacheChunkAround(
+    { key, bytes }: SizedObject,
+    { position, size }: Omit<BatchLocation, 'object'>,
+  ): Promise<void> {
     const number = Math.floor(position / CHUNK_BYTES)
     const id = chunkId(key, number)
     const range = { position: number * CHUNK_BYTES, bytesMax: Math.min(CHUNK_BYTES, bytes - number * CHUNK_BYTES) }
@@ -174,7 +177,7 @@ export class SharedObjects implements AsyncDisposable {
   }
 
   /** Whether `read` would currently find this range in the disk cache. */
-  isCached({ object, position, size }: BatchPlace): boolean {
+  isCached({ object, position, size }: BatchLocation): boolean {
     const key = objectKey(this.#options.image().clusterId, object)
     for (let number = Math.floor(position / CHUNK_BYTES); number * CHUNK_BYTES < position + size; number++) {
       if (!this.#cache.has(chunkId(key, number))) return false

@@ -186,7 +186,7 @@ export class LeaderEpochState {
   }
 
   /**
-   * Records a follower's fetch. Returns `refused` if the fetch comes from an earlier incarnation of the follower, or from a broker that is
+   * Records a follower's fetch. Returns `rejected` if the fetch comes from an earlier incarnation of the follower, or from a broker that is
    * not a replica.
    */
   observeFetch(fetch: FollowerFetch): 'moved' | 'as before' | 'rejected' {

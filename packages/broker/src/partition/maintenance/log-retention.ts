@@ -312,18 +312,18 @@ export class LogRetention implements AsyncDisposable {
       // Delete nothing while the partition's start offset is unknown, because that offset would advance together with the local log start
       // offset.
       if (partition.knownStartOffset === null) return 0
-      const place = { topic: partition.topicName, partition: partition.index }
+      const topicPartition = { topic: partition.topicName, partition: partition.index }
       const { checkpoints } = directory
       if (
         endOffset > partition.log.logStartOffset &&
-        checkpoints.remoteStarts.get(place.topic, place.partition) === undefined
+        checkpoints.remoteStarts.get(topicPartition.topic, topicPartition.partition) === undefined
       ) {
         // Checkpoint the partition's start offset first. Otherwise, after a crash, the partition would appear to start where the local log
         // starts.
-        checkpoints.noteRemoteStart(place, partition.logStartOffset)
+        checkpoints.noteRemoteStart(topicPartition, partition.logStartOffset)
         await checkpoints.remoteStarts.flush()
       }
-      await checkpoints.saveTier(place)
+      await checkpoints.saveTier(topicPartition)
       return endOffset
     } catch (error) {
       // The object store is unavailable, which has already been logged.

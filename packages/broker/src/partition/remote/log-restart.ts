@@ -3,7 +3,7 @@ import { DiskError } from '@ottla/base/disk'
 import { hasFailed } from '@ottla/base/objects'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { epochsBelow, producersOf, type RemoteSegment } from '@ottla/storage/remote'
-import { nameOf, placeOf, type RemoteErrors } from './remote-errors.ts'
+import { nameOf, partitionFields, type RemoteErrors } from './remote-errors.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { History, TieredPartition } from './remote-records.ts'
 
@@ -45,7 +45,7 @@ export async function restartLog(host: RestartHost, restart: Restart, leaderEpoc
     "A partition's local log is behind the object store, possibly due to a restore or a disk loss. The log will resume after the last remote record. Records that were not uploaded are lost",
     {
       event: 'tiering.log-restarted',
-      ...placeOf(partition),
+      ...partitionFields(partition),
       localEndOffset: partition.log.logEndOffset,
       logEndOffset: history.startOffset,
       ...(savedTo !== null && { savedTo }),
@@ -79,7 +79,7 @@ function notSaved(host: RestartHost, error: unknown): null {
   if (!host.partition.rules.mayLoseRecords) throw host.errors.unsaved(error)
   host.parts.logger.warn(
     'Cannot back up the local records that diverge from the object store. They will be discarded, because the topic allows unclean elections',
-    { event: 'tiering.tail-not-saved', ...placeOf(host.partition), error },
+    { event: 'tiering.tail-not-saved', ...partitionFields(host.partition), error },
   )
   return null
 }

@@ -11,7 +11,7 @@
 import { assert } from '@ottla/base'
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
 import { parseObjectName, type RemoteSegment, rejectedFrom, segmentInName, segmentsFrom } from '@ottla/storage/remote'
-import { placeOf } from './remote-errors.ts'
+import { partitionFields } from './remote-errors.ts'
 import type { RemoteLog } from './remote-log.ts'
 
 /** The age, by the store's modification time, at which an unlisted object is deleted. */
@@ -161,7 +161,7 @@ export class ObjectCleaner {
     if (aged.length === 0) return
     this.#remote.parts.logger.info('Deleted old objects that the manifest does not list', {
       event: 'tiering.quarantined-objects-deleted',
-      ...placeOf(this.#remote.partition),
+      ...partitionFields(this.#remote.partition),
       objects: aged.length,
       firstOffset: parseObjectName(aged[0]!)!.firstOffset,
     })

@@ -143,7 +143,7 @@ export class RemoteDownloads implements Disposable {
   /** In the order in which they were queued. */
   readonly #all = new Set<Download>()
   /** The sources whose reads were not queued, because of `DOWNLOADS_MAX`. */
-  readonly #refused = new Set<DownloadSource>()
+  readonly #rejected = new Set<DownloadSource>()
   #bytes = 0
   #running = 0
   /** One reader's share of the budget for each of its two downloads: the one that it reads, and the next. */
@@ -214,7 +214,7 @@ export class RemoteDownloads implements Disposable {
     const isSequential = [...source.downloads].some((one) => one.state.kind === 'done' && endOf(one) === offset)
     this.#schedule()
     if (this.#all.size >= DOWNLOADS_MAX && !this.#evictOne({ mayBeUnserved: true })) {
-      this.#refused.add(source)
+      this.#rejected.add(source)
       return null
     }
     const download: Download = {
@@ -241,8 +241,8 @@ export class RemoteDownloads implements Disposable {
   #poll(): void {
     this.#timer = null
     const nowMs = this.#options.clock.monotonicMs()
-    const waiting = new Set(this.#refused)
-    this.#refused.clear()
+    const waiting = new Set(this.#rejected)
+    this.#rejected.clear()
     for (const one of this.#all) {
       if (isPending(one) && one.requestedMs !== null) waiting.add(one.source)
       if (isExpired(one, nowMs)) this.#drop(one)
@@ -338,7 +338,7 @@ export class RemoteDownloads implements Disposable {
   [Symbol.dispose](): void {
     this.#isOver = true
     this.#timer?.cancel()
-    const waiting = new Set([...this.#refused, ...[...this.#all].filter(isPending).map(({ source }) => source)])
+    const waiting = new Set([...this.#rejected, ...[...this.#all].filter(isPending).map(({ source }) => source)])
     for (const one of this.#all) this.#drop(one)
     for (const { partition } of waiting) partition.waiters.wake()
   }

@@ -106,8 +106,8 @@ export class RemoteErrors {
       return new StoppedError(`The manifest of "${name}" belongs to a newer copy of this cluster`, { problem })
     }
     const discard = problem === 'conflict' && 'firstOffset' in details ? ` --discard-from ${details.firstOffset}` : ''
-    const place = `--cluster ${this.#parts.clusterId()} --topic ${topicName} --partition ${index}`
-    const remedy = `ottla bucket rebuild STORE ${place}${discard}`
+    const flags = `--cluster ${this.#parts.clusterId()} --topic ${topicName} --partition ${index}`
+    const remedy = `ottla bucket rebuild STORE ${flags}${discard}`
     const effect = isRecovering ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
     const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy"`
     this.#report('error', message, { event: 'tiering.stopped', problem, ...details, remedy })
@@ -155,12 +155,15 @@ export class RemoteErrors {
     const nowMs = clock.monotonicMs()
     if (store.isEnding || nowMs - this.#loggedMs[level] < LOG_INTERVAL_MS) return
     this.#loggedMs[level] = nowMs
-    logger[level](message, { event, ...taskFields('object-store'), ...placeOf(this.#partition), ...fields })
+    logger[level](message, { event, ...taskFields('object-store'), ...partitionFields(this.#partition), ...fields })
   }
 }
 
 /** Returns the fields that identify the partition in a log line. */
-export function placeOf({ topicName, index }: TieredPartition): { readonly topic: string; readonly partition: number } {
+export function partitionFields({ topicName, index }: TieredPartition): {
+  readonly topic: string
+  readonly partition: number
+} {
   return { topic: topicName, partition: index }
 }
 

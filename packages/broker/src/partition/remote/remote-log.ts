@@ -201,7 +201,7 @@ export class RemoteLog implements RemoteRecords {
     try {
       return await this.segments(options)
     } catch (error) {
-      if (this.#now === null || !(isRefused(error) || error instanceof StoppedError || error instanceof GapError))
+      if (this.#now === null || !(isRejected(error) || error instanceof StoppedError || error instanceof GapError))
         throw error
       return this.#now.view.segments
     }
@@ -242,7 +242,7 @@ export class RemoteLog implements RemoteRecords {
         const options = { leaderEpoch, isClaim: this.partition.isRecovering, isLast: attempt === WRITE_ATTEMPTS_MAX }
         if (await this.#write(view, options)) return await this.#resume(view, leaderEpoch)
       } catch (error) {
-        if (isRefused(error) || error instanceof GapError) await this.#resume(view, leaderEpoch)
+        if (isRejected(error) || error instanceof GapError) await this.#resume(view, leaderEpoch)
         throw error
       }
     }
@@ -385,7 +385,7 @@ export class RemoteLog implements RemoteRecords {
     const manifests = isClaim ? this.#claims : this.#manifests
     this.#claimedEpoch = leaderEpoch
     const stored = await manifests.write({ ...content, write, leaderEpoch }, condition).catch(async (error) => {
-      if (!(error instanceof ObjectStoreError) || isRefused(error)) throw error
+      if (!(error instanceof ObjectStoreError) || isRejected(error)) throw error
       this.parts.probes?.reach('manifest.write-failed')
       const found = await this.#read().catch(nullIfCorrupt)
       if (found?.manifest.write === write) return found
@@ -452,7 +452,7 @@ export class RemoteLog implements RemoteRecords {
 }
 
 /** Whether the error means that the store rejects writes until an operator intervenes. Its objects are still readable. */
-function isRefused(error: unknown): boolean {
+function isRejected(error: unknown): boolean {
   return hasFailed(error, 'full') || hasFailed(error, 'denied')
 }
 

@@ -119,7 +119,10 @@ export class SegmentUploader {
       if ((this.#remote.knownSegments?.at(-1)?.endOffset ?? Infinity) < partition.logStartOffset)
         this.#cleaner.scheduleScan()
       if (isValid)
-        await this.#remote.update((segments) => withCopy(segments, copied, partition.logStartOffset), leaderEpoch)
+        await this.#remote.update(
+          (segments) => withUploadedSegment(segments, copied, partition.logStartOffset),
+          leaderEpoch,
+        )
       this.#upload = null
       if (copied === null || this.#remote.knownSegments?.at(-1)?.name !== copied.name) {
         // The manifest does not list the uploaded object, for example because its records were deleted in the meantime.
@@ -299,7 +302,7 @@ async function assertIntact(segment: Segment): Promise<void> {
  * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost its disk uses the
  * start of the list as the partition's start offset.
  */
-function withCopy(
+function withUploadedSegment(
   segments: readonly RemoteSegment[],
   copied: RemoteSegment,
   logStartOffset: number,

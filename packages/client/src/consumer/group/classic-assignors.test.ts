@@ -124,7 +124,7 @@ test('sticky: members with equal subscriptions keep their partitions, up to thei
       const least = Math.floor(total / members.length)
       for (const { memberId, owned } of members) {
         const has = new Set(after.get(memberId)!.map(partitionKey))
-        const retained = owned.filter((place) => has.has(partitionKey(place))).length
+        const retained = owned.filter((topicPartition) => has.has(partitionKey(topicPartition))).length
         assert.ok(retained >= Math.min(owned.length, least))
       }
     }),
@@ -169,7 +169,9 @@ test('cooperative-sticky: a partition that another member still owns is assigned
         for (const { memberId } of members) {
           const others = members.filter((other) => other.memberId !== memberId).flatMap(({ owned }) => owned)
           const taken = new Set(others.map(partitionKey))
-          assert.ok(first.get(memberId)!.every((place: GroupPartition) => !taken.has(partitionKey(place))))
+          assert.ok(
+            first.get(memberId)!.every((topicPartition: GroupPartition) => !taken.has(partitionKey(topicPartition))),
+          )
         }
         let assignment = first
         for (let round = 2; round <= ROUNDS_MAX; round++) {
@@ -188,12 +190,12 @@ test('cooperative-sticky: a partition that another member still owns is assigned
 })
 
 test('if two members claim a partition, the member with the higher generation keeps it, and on a tie neither member does', () => {
-  const place = { topic: 'a', partition: 0 }
+  const topicPartition = { topic: 'a', partition: 0 }
   const claim = (index: number, generation: number): AssignorMember => {
-    return { ...fresh(index, ['a']), owned: [place], generation }
+    return { ...fresh(index, ['a']), owned: [topicPartition], generation }
   }
   const ownerOf = (name: AssignorName, members: readonly AssignorMember[]): string | undefined =>
-    [...ASSIGNORS[name](members, new Map([['a', 1]]))].find(([, places]) => places.length > 0)?.[0]
+    [...ASSIGNORS[name](members, new Map([['a', 1]]))].find(([, topicPartitions]) => topicPartitions.length > 0)?.[0]
   assert.equal(ownerOf('sticky', [claim(0, 1), claim(1, 2)]), 'm1')
   assert.equal(ownerOf('cooperative-sticky', [claim(0, 1), claim(1, 2)]), 'm1')
   assert.equal(ownerOf('cooperative-sticky', [claim(0, 2), claim(1, 2)]), undefined)

@@ -34,10 +34,10 @@ function roundRobinAssignor(members: readonly AssignorMember[], counts: Partitio
   const subscribers = new Subscribers(ordered)
   const isWanted = new Map(Array.from(counts.keys(), (topic) => [topic, subscribers.of(topic).length > 0]))
   let turn = 0
-  for (const place of allPartitions(counts)) {
-    if (isWanted.get(place.topic) !== true) continue
-    while (!subscribers.has(ordered[turn % ordered.length]!, place.topic)) turn++
-    shares.get(ordered[turn++ % ordered.length]!.memberId)!.push(place)
+  for (const topicPartition of allPartitions(counts)) {
+    if (isWanted.get(topicPartition.topic) !== true) continue
+    while (!subscribers.has(ordered[turn % ordered.length]!, topicPartition.topic)) turn++
+    shares.get(ordered[turn++ % ordered.length]!.memberId)!.push(topicPartition)
   }
   return shares
 }

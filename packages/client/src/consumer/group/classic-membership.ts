@@ -122,7 +122,10 @@ export class ClassicMembership implements Membership {
     const assignor = ASSIGNORS[name as AssignorName]
     if (assignor === undefined) throw groupError('lead the group', 'INCONSISTENT_GROUP_PROTOCOL')
     const shares = assignor(members, this.#topics.counts(names), hasRacks ? { racks: this.#topics.racks(names) } : {})
-    return [...shares].map(([memberId, places]) => ({ memberId, assignment: encodeAssignment(places) }))
+    return [...shares].map(([memberId, topicPartitions]) => ({
+      memberId,
+      assignment: encodeAssignment(topicPartitions),
+    }))
   }
 
   async #adopt(assigned: readonly GroupPartition[]): Promise<void> {

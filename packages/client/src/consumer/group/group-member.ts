@@ -323,8 +323,8 @@ export class GroupMember implements CallHost {
 
   #emit(type: 'assigned' | 'revoked' | 'lost', partitions: readonly GroupPartition[]): void {
     if (partitions.length === 0) return
-    const places = partitions.map(({ topic, partition }) => ({ topic, partition }))
-    this.#client.events.emit({ type, group: this.#options.group, partitions: places })
+    const topicPartitions = partitions.map(({ topic, partition }) => ({ topic, partition }))
+    this.#client.events.emit({ type, group: this.#options.group, partitions: topicPartitions })
   }
 
   #onSlow(timeoutMs: number): void {

@@ -115,8 +115,8 @@ export function fromTopics(
   return topics.flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })))
 }
 
-/** Returns the error for a commit to a partition that the member no longer owns. A null `place` means all partitions. */
-export function lostError(group: string, place: GroupPartition | null): ProtocolError {
-  const where = place === null ? 'its partitions' : `"${place.topic}-${place.partition}"`
+/** Returns the error for a commit to a partition that the member no longer owns. A null `topicPartition` means all partitions. */
+export function lostError(group: string, topicPartition: GroupPartition | null): ProtocolError {
+  const where = topicPartition === null ? 'its partitions' : `"${topicPartition.topic}-${topicPartition.partition}"`
   return groupError(`commit offsets of group "${group}"`, 'ILLEGAL_GENERATION', `the member has lost ${where}`)
 }

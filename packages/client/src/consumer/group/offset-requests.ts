@@ -183,10 +183,10 @@ export async function fetchAllOnce(coordinator: Coordinator, call: FetchCall): P
   if (failed !== undefined) throw groupError(`read offsets of group "${groupId}"`, failed)
   const byName = response.topics.map((topic) => ({ ...topic, topicId: ZERO_UUID }))
   return (response.groups[0]?.topics ?? byName).flatMap(({ name, topicId, partitions: rows }) => {
-    const place = topicId === ZERO_UUID ? { topic: name } : { topic: names.get(topicId)!, topicId }
+    const topicFields = topicId === ZERO_UUID ? { topic: name } : { topic: names.get(topicId)!, topicId }
     return rows.map(
       ({ partitionIndex: partition, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata }) => {
-        return { ...place, partition, offset, leaderEpoch, metadata: metadata ?? '' }
+        return { ...topicFields, partition, offset, leaderEpoch, metadata: metadata ?? '' }
       },
     )
   })

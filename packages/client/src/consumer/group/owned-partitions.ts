@@ -78,8 +78,8 @@ export class OwnedPartitions {
     return [...this.#byKey.values()]
   }
 
-  get(place: GroupPartition): OwnedPartition | undefined {
-    return this.#byKey.get(partitionKey(place))
+  get(topicPartition: GroupPartition): OwnedPartition | undefined {
+    return this.#byKey.get(partitionKey(topicPartition))
   }
 
   /** Whether the member still owns this partition. False if the partition was revoked or lost, even if it was later reassigned. */
@@ -87,13 +87,13 @@ export class OwnedPartitions {
     return this.get(owned) === owned && !owned.progress.isLost
   }
 
-  find(places: readonly GroupPartition[]): OwnedPartition[] {
-    return places.map((place) => this.get(place)).filter((owned) => owned !== undefined)
+  find(topicPartitions: readonly GroupPartition[]): OwnedPartition[] {
+    return topicPartitions.map((topicPartition) => this.get(topicPartition)).filter((owned) => owned !== undefined)
   }
 
   /** Adds newly assigned partitions. They are not read until `begin` is called. */
-  add(places: readonly GroupPartition[]): OwnedPartition[] {
-    const added = places.map((place) => new OwnedPartition(place, this.#options.fetcher))
+  add(topicPartitions: readonly GroupPartition[]): OwnedPartition[] {
+    const added = topicPartitions.map((topicPartition) => new OwnedPartition(topicPartition, this.#options.fetcher))
     if (this.isPaused) for (const owned of added) owned.pause()
     for (const owned of added) {
       assert(this.get(owned) === undefined, 'A partition must not be assigned twice')

@@ -5,21 +5,21 @@ import { fakeCluster, metadataResponse, settled, TOPIC_ID } from '../../testing/
 import { PartitionsAtStart } from './partitions-at-start.ts'
 
 const OTHER_ID = 'bbbbbbbbbbbbbbbbbbbbbA'
-const place = (partition: number, topic = 't') => ({ topic, partition })
+const topicPartition = (partition: number, topic = 't') => ({ topic, partition })
 
 for (const subscription of [{ topics: ['t', 'later'] }, { pattern: '.*' }])
   test(`partitions and topics created after the join are read from the beginning (subscription by ${Object.keys(subscription)})`, async () => {
     const { time, open } = await fakeCluster({ partitions: 2 })
     const atStart = await settled(time, PartitionsAtStart.load(await open(), subscription), 10_000)
-    assert.notEqual(atStart.startOf(place(1), TOPIC_ID), 'beginning')
-    assert.equal(atStart.startOf(place(2), TOPIC_ID), 'beginning')
-    assert.equal(atStart.startOf(place(0), OTHER_ID), 'beginning', 'the topic was recreated')
-    assert.equal(atStart.startOf(place(0, 'later'), OTHER_ID), 'beginning')
+    assert.notEqual(atStart.startOf(topicPartition(1), TOPIC_ID), 'beginning')
+    assert.equal(atStart.startOf(topicPartition(2), TOPIC_ID), 'beginning')
+    assert.equal(atStart.startOf(topicPartition(0), OTHER_ID), 'beginning', 'the topic was recreated')
+    assert.equal(atStart.startOf(topicPartition(0, 'later'), OTHER_ID), 'beginning')
   })
 
 test('partitions are not treated as newly created if their topic could not be described at join time', async () => {
   const { time, open, broker } = await fakeCluster()
   broker.on(Metadata, () => metadataResponse({ names: ['t'], partitions: 0, error: 'TOPIC_AUTHORIZATION_FAILED' }))
   const atStart = await settled(time, PartitionsAtStart.load(await open(), { topics: ['t'] }), 100)
-  assert.notEqual(atStart.startOf(place(5), TOPIC_ID), 'beginning')
+  assert.notEqual(atStart.startOf(topicPartition(5), TOPIC_ID), 'beginning')
 })

@@ -56,41 +56,42 @@ export class PartitionsAtStart {
       this.#known.set(name, { topicId, count, time })
     }
     const isSubscribed = matcherOf(subscription)
-    const places = existing
+    const topicPartitions = existing
       .filter(({ name }) => isSubscribed(name))
       .flatMap(({ name: topic, partitions }) =>
         partitions.map(({ partition, leader }) => ({ topic, partition, leader })),
       )
-    await this.#learnEnds(client, places, options)
+    await this.#learnEnds(client, topicPartitions, options)
   }
 
   /** Returns the start position for a partition without a committed offset. `topicId` is the topic's current id. */
-  startOf(place: GroupPartition, topicId: string): SeekTarget {
-    const known = this.#known.get(place.topic)
-    if (known === undefined || place.partition >= known.count) return 'beginning'
+  startOf(topicPartition: GroupPartition, topicId: string): SeekTarget {
+    const known = this.#known.get(topicPartition.topic)
+    if (known === undefined || topicPartition.partition >= known.count) return 'beginning'
     if (known.topicId !== topicId && known.topicId !== ZERO_UUID && topicId !== ZERO_UUID) return 'beginning'
-    return this.#offsets.get(partitionKey(place)) ?? known.time
+    return this.#offsets.get(partitionKey(topicPartition)) ?? known.time
   }
 
   /**
    * Records the committed offset of a revoked partition. If the group loses that offset, reading resumes at the recorded offset. Processed
    * but uncommitted records must be redelivered: the application may have discarded its work on them, or aborted their transaction.
    */
-  advance(place: GroupPartition, offset: number | null): void {
+  advance(topicPartition: GroupPartition, offset: number | null): void {
     // Topics created after the join are not tracked, because they are read from the beginning and their number is unbounded.
-    if (offset !== null && this.#known.has(place.topic)) this.#offsets.set(partitionKey(place), offset)
+    if (offset !== null && this.#known.has(topicPartition.topic))
+      this.#offsets.set(partitionKey(topicPartition), offset)
   }
 
   async #learnEnds(
     client: Client,
-    places: readonly (GroupPartition & { readonly leader: number })[],
+    topicPartitions: readonly (GroupPartition & { readonly leader: number })[],
     options: LookupOptions,
   ): Promise<void> {
-    for (const place of places) this.#offsets.delete(partitionKey(place))
+    for (const topicPartition of topicPartitions) this.#offsets.delete(partitionKey(topicPartition))
     const timeout = new AbortController()
     const timer = client.ports.timers.after(END_OFFSETS_WAIT_MS_MAX, () => timeout.abort())
     const signal = options.signal === undefined ? timeout.signal : AbortSignal.any([timeout.signal, options.signal])
-    const lookups = Array.from(Map.groupBy(places, ({ leader }) => leader).values(), async (some) => {
+    const lookups = Array.from(Map.groupBy(topicPartitions, ({ leader }) => leader).values(), async (some) => {
       const queries = some.map(({ topic, partition }) => ({ topic, partition, at: 'end' as const }))
       const ends = await listOffsets(client, queries, { ...options, signal })
       for (const end of ends) this.#offsets.set(partitionKey(end), end.offset)

@@ -58,7 +58,10 @@ export function cooperativeStickyAssignor(
   const isFree = (key: string, memberId: string): boolean =>
     owners.get(key) === memberId || (holders.get(key) ?? []).every((holder) => holder === memberId)
   return new Map(
-    [...shares].map(([memberId, places]) => [memberId, places.filter((one) => isFree(partitionKey(one), memberId))]),
+    [...shares].map(([memberId, topicPartitions]) => [
+      memberId,
+      topicPartitions.filter((one) => isFree(partitionKey(one), memberId)),
+    ]),
   )
 }
 
@@ -68,10 +71,15 @@ function claims(members: readonly AssignorMember[], counts: PartitionCounts): Ma
   const subscribers = new Subscribers(members)
   for (const member of members) {
     const { memberId, owned, generation } = member
-    for (const place of owned) {
-      if (!subscribers.has(member, place.topic) || place.partition >= (counts.get(place.topic) ?? 0)) continue
-      const known = best.get(partitionKey(place))
-      if (known === undefined || generation > known.generation) best.set(partitionKey(place), { memberId, generation })
+    for (const topicPartition of owned) {
+      if (
+        !subscribers.has(member, topicPartition.topic) ||
+        topicPartition.partition >= (counts.get(topicPartition.topic) ?? 0)
+      )
+        continue
+      const known = best.get(partitionKey(topicPartition))
+      if (known === undefined || generation > known.generation)
+        best.set(partitionKey(topicPartition), { memberId, generation })
       else if (generation === known.generation) known.memberId = null
     }
   }
@@ -92,25 +100,25 @@ function assign(
   const subscribers = new Subscribers(shares)
   const takers = new Map(Array.from(counts.keys(), (topic) => [topic, subscribers.of(topic)]))
   const free: GroupPartition[] = []
-  for (const place of allPartitions(counts)) {
-    const owner = byId.get(owners.get(partitionKey(place)) ?? '')
-    if (owner !== undefined) owner.retainedCount = owner.partitions.push(place)
-    else if (takers.get(place.topic)!.length > 0) free.push(place)
+  for (const topicPartition of allPartitions(counts)) {
+    const owner = byId.get(owners.get(partitionKey(topicPartition)) ?? '')
+    if (owner !== undefined) owner.retainedCount = owner.partitions.push(topicPartition)
+    else if (takers.get(topicPartition.topic)!.length > 0) free.push(topicPartition)
   }
   free.sort((a, b) => takers.get(a.topic)!.length - takers.get(b.topic)!.length)
   const near = rackLocalityOf(members, racks)
   const total = shares.reduce((sum, { partitions }) => sum + partitions.length, free.length)
   const capacity = Math.ceil(total / shares.length)
-  for (const place of free) {
-    const all = takers.get(place.topic)!
-    const some = near === null ? [] : all.filter((one) => near(one, place) && one.partitions.length < capacity)
-    smallest(some.length > 0 ? some : all).partitions.push(place)
+  for (const topicPartition of free) {
+    const all = takers.get(topicPartition.topic)!
+    const some = near === null ? [] : all.filter((one) => near(one, topicPartition) && one.partitions.length < capacity)
+    smallest(some.length > 0 ? some : all).partitions.push(topicPartition)
   }
   while (balanceOnce(shares, { subscribers, near })) {}
   return new Map(shares.map(({ memberId, partitions }) => [memberId, partitions]))
 }
 
-type RackLocality = (share: Share, place: GroupPartition) => boolean
+type RackLocality = (share: Share, topicPartition: GroupPartition) => boolean
 
 /** Returns a function that checks whether a partition has a replica in a member's rack, or null if racks do not affect the assignment. */
 function rackLocalityOf(members: readonly AssignorMember[], racks: PartitionRacks | undefined): RackLocality | null {
@@ -159,9 +167,9 @@ function indexToMove(rich: Share, poor: Share, { subscribers, near }: Rules): nu
   const from = newest >= retainedCount ? retainedCount : 0
   let [best, bestGain] = [newest, Number.NEGATIVE_INFINITY]
   for (let at = newest; at >= from; at--) {
-    const place = partitions[at]!
-    const gain = Number(near(poor, place)) - Number(near(rich, place))
-    if (gain > bestGain && subscribers.has(poor, place.topic)) [best, bestGain] = [at, gain]
+    const topicPartition = partitions[at]!
+    const gain = Number(near(poor, topicPartition)) - Number(near(rich, topicPartition))
+    if (gain > bestGain && subscribers.has(poor, topicPartition.topic)) [best, bestGain] = [at, gain]
   }
   return best
 }

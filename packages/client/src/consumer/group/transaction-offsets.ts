@@ -190,7 +190,7 @@ export class TransactionOffsets {
     )
   }
 
-  #lost(place: GroupPartition | null): ProtocolError {
-    return lostError(this.#options.group, place)
+  #lost(topicPartition: GroupPartition | null): ProtocolError {
+    return lostError(this.#options.group, topicPartition)
   }
 }

@@ -11,7 +11,7 @@ export interface Lock {
 }
 
 export class HeldRecord {
-  readonly place: SharedPartition
+  readonly topicPartition: SharedPartition
   /** The key of the record's partition, from `keyOf`. */
   readonly key: string
   readonly offset: number
@@ -27,8 +27,8 @@ export class HeldRecord {
   /** Created lazily, because few handlers use the abort signal. */
   #aborting: AbortController | null = null
 
-  constructor({ place, key, offset, lock }: Pick<HeldRecord, 'place' | 'key' | 'offset' | 'lock'>) {
-    this.place = place
+  constructor({ topicPartition, key, offset, lock }: Pick<HeldRecord, 'topicPartition' | 'key' | 'offset' | 'lock'>) {
+    this.topicPartition = topicPartition
     this.key = key
     this.offset = offset
     this.lock = lock

@@ -188,8 +188,8 @@ export class ShareSession {
     // Acknowledging a record adds its partition to the session. A partition that is no longer read must be removed again, or the broker
     // would lock records that no handler receives.
     const named = new Map(this.#known)
-    for (const [key, [first]] of sent) named.set(key, first!.held.place)
-    const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, place]) => place)
+    for (const [key, [first]] of sent) named.set(key, first!.held.topicPartition)
+    const forgotten = [...named].filter(([key]) => !now.has(key)).map(([, topicPartition]) => topicPartition)
     const request: RequestInputOf<typeof ShareFetch> = {
       ...this.#identity(this.#epoch),
       maxWaitMs: this.#waitMsOf(plan),
@@ -310,13 +310,13 @@ export class ShareSession {
     for (const { topicId, partitions: rows } of response.responses) {
       for (const row of rows) {
         const key = keyOf({ topicId, partition: row.partitionIndex })
-        const place = partitions.get(key)
-        if (place === undefined) continue
+        const topicPartition = partitions.get(key)
+        if (topicPartition === undefined) continue
         const error = errorName(row.errorCode)
         if (error !== 'NONE') errors++
-        if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(place.topic)
-        for (const { offset, deliveryCount, record } of acquiredOffsets(place, row)) {
-          const held = new HeldRecord({ place, key, offset, lock })
+        if (error === 'TOPIC_AUTHORIZATION_FAILED') this.#options.onDenied(topicPartition.topic)
+        for (const { offset, deliveryCount, record } of acquiredOffsets(topicPartition, row)) {
+          const held = new HeldRecord({ topicPartition, key, offset, lock })
           const { records } = this
           records.add(held)
           if (typeof record === 'string') records.acknowledge(held, record)
@@ -332,15 +332,20 @@ export class ShareSession {
 }
 
 function topicsOf(added: readonly AcknowledgedOffset[], sent: AcknowledgementsByPartition) {
-  const acknowledged = Array.from(sent.values(), (all) => ({ ...all[0]!.held.place, batches: batchesOf(all) }))
-  const others = added.filter((place) => !sent.has(keyOf(place))).map((place) => ({ ...place, batches: [] }))
+  const acknowledged = Array.from(sent.values(), (all) => ({ ...all[0]!.held.topicPartition, batches: batchesOf(all) }))
+  const others = added
+    .filter((topicPartition) => !sent.has(keyOf(topicPartition)))
+    .map((topicPartition) => ({ ...topicPartition, batches: [] }))
   return byTopic([...acknowledged, ...others], ({ partition: partitionIndex, batches: acknowledgementBatches }) => {
     return { partitionIndex, acknowledgementBatches }
   })
 }
 
-function byTopic<Place extends AcknowledgedOffset, Row>(places: readonly Place[], rowOf: (place: Place) => Row) {
-  const topics = Map.groupBy(places, ({ topicId }) => topicId)
+function byTopic<Partition extends AcknowledgedOffset, Row>(
+  topicPartitions: readonly Partition[],
+  rowOf: (topicPartition: Partition) => Row,
+) {
+  const topics = Map.groupBy(topicPartitions, ({ topicId }) => topicId)
   return Array.from(topics, ([topicId, all]) => ({ topicId, partitions: all.map(rowOf) }))
 }
 
@@ -360,13 +365,13 @@ interface AcquiredOffset {
  * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. Throws DecompressionError.
  */
 export function* acquiredOffsets(
-  place: SharedPartition,
+  topicPartition: SharedPartition,
   { records, acquiredRecords }: FetchedPartition,
 ): Generator<AcquiredOffset> {
   if (acquiredRecords.length === 0) return
   const { batches, endOffset } = dataBatches(records ?? Buffer.alloc(0))
   const fromOffset = acquiredRecords[0]!.firstOffset
-  const found = new SingleRecords({ ...place, fromOffset, untilOffset: Number.POSITIVE_INFINITY }, batches)
+  const found = new SingleRecords({ ...topicPartition, fromOffset, untilOffset: Number.POSITIVE_INFINITY }, batches)
   let record = found.next()
   for (const { firstOffset, lastOffset, deliveryCount } of acquiredRecords) {
     for (let offset = firstOffset; offset <= lastOffset; offset++) {

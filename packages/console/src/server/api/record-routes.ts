@@ -257,8 +257,8 @@ async function send(client: Client, topic: string, body: Readonly<Record<string,
   // unnoticed.
   await client.metadata.find(topic, { timeoutMs: TOPIC_MS_MAX, autoCreate: false })
   await using producer = new Producer(client)
-  const place = await producer.send(topic, record)
-  return { partition: place.partition, offset: place.offset }
+  const position = await producer.send(topic, record)
+  return { partition: position.partition, offset: position.offset }
 }
 
 function bytesOf(value: unknown, what: string): Buffer | null {

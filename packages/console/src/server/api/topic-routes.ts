@@ -174,8 +174,8 @@ async function describe(context: ApiContext, name: string): Promise<Topic> {
   const partitionList = topic!.partitions.map(({ partition: index, leader, replicas, isr: inSync }) => {
     const { start = null, end = null, bytes = null } = stats.get(index) ?? {}
     const part = stored.get(index)
-    const place = { index, leader: leader < 0 ? null : leader, replicas, inSync }
-    return { ...place, start, end, bytes, ...(part !== undefined && { stored: part }) }
+    const fields = { index, leader: leader < 0 ? null : leader, replicas, inSync }
+    return { ...fields, start, end, bytes, ...(part !== undefined && { stored: part }) }
   })
   return { ...summaryOf(topic!), id: topic!.topicId, partitionList }
 }

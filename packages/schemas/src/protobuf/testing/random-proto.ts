@@ -133,7 +133,7 @@ class Generator {
   #declaration(scope: string, depth: number): string {
     const choice = this.#random.below(5)
     if (choice === 0 && this.#syntax !== 'proto3')
-      return `extend ext.Base {\n${this.#field(scope, { place: 'extend', depth })}\n}`
+      return `extend ext.Base {\n${this.#field(scope, { parent: 'extend', depth })}\n}`
     const visibility = this.#syntax === '2024' ? this.#sometimes(this.#pick(['export ', 'local '])) : ''
     return visibility + (choice < 3 ? this.#enum(scope) : this.#message(scope, depth))
   }
@@ -150,8 +150,8 @@ class Generator {
       if (choice === 0 && depth < 4) return this.#declaration(scope, depth)
       if (choice === 1)
         return `map<${this.#pick([...INTEGERS, 'string', 'bool'])}, ${this.#type(scope).name}> ${this.#nameAndNumber('message')};`
-      if (choice !== 2) return this.#field(scope, { place: 'message', depth })
-      const field = (): string => this.#field(scope, { place: 'oneof', depth })
+      if (choice !== 2) return this.#field(scope, { parent: 'message', depth })
+      const field = (): string => this.#field(scope, { parent: 'oneof', depth })
       return [`oneof o_${++this.#count} {`, field(), ...this.#some(2, field), '}'].join('\n')
     })
     const ranges =
@@ -164,12 +164,12 @@ class Generator {
     )
   }
 
-  #field(scope: string, { place, depth }: { place: 'message' | 'oneof' | 'extend'; depth: number }): string {
+  #field(scope: string, { parent, depth }: { parent: 'message' | 'oneof' | 'extend'; depth: number }): string {
     const isProto2 = this.#syntax === 'proto2'
     const single = isProto2
-      ? ['optional', place === 'extend' ? 'optional' : 'required']
+      ? ['optional', parent === 'extend' ? 'optional' : 'required']
       : ['', this.#hasEdition ? '' : 'optional']
-    const label = place === 'oneof' ? '' : this.#pick([...single, 'repeated'])
+    const label = parent === 'oneof' ? '' : this.#pick([...single, 'repeated'])
     if (isProto2 && depth < 3 && this.#random.below(8) === 0) {
       const name = `G${++this.#count}`
       return `${label} group ${name} = ${100 + this.#count} ${this.#body(`${scope}.${name}`, depth + 1)}`
@@ -179,15 +179,15 @@ class Generator {
     const options = [
       value !== null && label !== 'repeated' && this.#syntax !== 'proto3' ? `default = ${value}` : '',
       isPackable ? (this.#hasEdition ? 'features.repeated_field_encoding = EXPANDED' : 'packed = true') : '',
-      place === 'extend' ? '' : this.#sometimes(`json_name = "j ${this.#count}"`),
+      parent === 'extend' ? '' : this.#sometimes(`json_name = "j ${this.#count}"`),
       this.#pick(FIELD_OPTIONS),
     ].filter((option) => option !== '' && this.#random.below(2) === 0)
-    return `${label} ${name} ${this.#nameAndNumber(place)}${options.length > 0 ? ` [${options.join(', ')}]` : ''};`
+    return `${label} ${name} ${this.#nameAndNumber(parent)}${options.length > 0 ? ` [${options.join(', ')}]` : ''};`
   }
 
-  #nameAndNumber(place: string): string {
+  #nameAndNumber(parent: string): string {
     const count = ++this.#count
-    return `f_${count} = ${place === 'extend' ? 100 + count : this.#pick([count, count, 1400 - count])}`
+    return `f_${count} = ${parent === 'extend' ? 100 + count : this.#pick([count, count, 1400 - count])}`
   }
 
   /** Returns a type and, unless it is a message type, a literal of that type. */

@@ -62,12 +62,14 @@ function verify(
 ): void {
   const subscribers = [...of.members].filter(([, { topicIds }]) => topicIds.includes(of.topics[0]!)).map(([id]) => id)
   if (subscribers.length === 0) return
-  const places = of.topics.flatMap((topic) =>
+  const topicPartitions = of.topics.flatMap((topic) =>
     Array.from({ length: of.counts.get(topic)! }, (_, i) => [topic, i] as const),
   )
-  const sharing = places.map(([topic, i]) => [...result.values()].filter((assigned) => has(assigned, topic, i)).length)
-  const expected = Math.ceil(subscribers.length / places.length)
+  const sharing = topicPartitions.map(
+    ([topic, i]) => [...result.values()].filter((assigned) => has(assigned, topic, i)).length,
+  )
+  const expected = Math.ceil(subscribers.length / topicPartitions.length)
   assert.deepEqual(new Set(sharing), new Set([expected]))
-  const loads = subscribers.map((id) => places.filter(([topic, i]) => has(result.get(id)!, topic, i)).length)
+  const loads = subscribers.map((id) => topicPartitions.filter(([topic, i]) => has(result.get(id)!, topic, i)).length)
   assert.ok(Math.max(...loads) - Math.min(...loads) <= 1, `${loads}`)
 }

@@ -34,12 +34,12 @@ export function assignShares({ members, partitionsOf }: SharingInput): Map<strin
     else others.push(memberId)
   }
   for (const { topicIds, memberIds } of spreadTogether(subscribers)) {
-    const places = topicIds.flatMap((topicId) =>
+    const partitions = topicIds.flatMap((topicId) =>
       Array.from(partitionsOf(topicId), (index) => new AssignablePartition(topicId, index)),
     )
     const sharers = memberIds.map((memberId) => new ShareAssignee(memberId))
-    spread(places, sharers, (memberId) => members.get(memberId)!.assigned)
-    for (const { memberId, places: given } of sharers) {
+    spread(partitions, sharers, (memberId) => members.get(memberId)!.assigned)
+    for (const { memberId, partitions: given } of sharers) {
       for (const { topicId, index } of given) addTo(result.get(memberId)!, topicId, index)
     }
   }
@@ -73,7 +73,7 @@ class AssignablePartition {
 
 class ShareAssignee {
   readonly memberId: string
-  readonly places = new Set<AssignablePartition>()
+  readonly partitions = new Set<AssignablePartition>()
   quota = 0
 
   constructor(memberId: string) {
@@ -81,51 +81,53 @@ class ShareAssignee {
   }
 
   get isFull(): boolean {
-    return this.places.size === this.quota
+    return this.partitions.size === this.quota
   }
 
-  take(place: AssignablePartition): void {
-    this.places.add(place)
-    place.members++
+  take(partition: AssignablePartition): void {
+    this.partitions.add(partition)
+    partition.members++
   }
 
-  drop(place: AssignablePartition): void {
-    this.places.delete(place)
-    place.members--
+  drop(partition: AssignablePartition): void {
+    this.partitions.delete(partition)
+    partition.members--
   }
 }
 
 function spread(
-  places: readonly AssignablePartition[],
+  partitions: readonly AssignablePartition[],
   sharers: readonly ShareAssignee[],
   before: (memberId: string) => TopicPartitions,
 ): void {
-  if (places.length === 0) return
-  const membersPerPlace = Math.ceil(sharers.length / places.length)
-  const retained = new Map(sharers.map((sharer) => [sharer, retainedBy(before(sharer.memberId), places)]))
-  setQuotas(sharers, { total: membersPerPlace * places.length, had: (sharer) => retained.get(sharer)!.length })
+  if (partitions.length === 0) return
+  const membersPerPartition = Math.ceil(sharers.length / partitions.length)
+  const retained = new Map(sharers.map((sharer) => [sharer, retainedBy(before(sharer.memberId), partitions)]))
+  setQuotas(sharers, { total: membersPerPartition * partitions.length, had: (sharer) => retained.get(sharer)!.length })
   for (const [sharer, had] of retained) {
-    for (const place of had) if (!sharer.isFull && place.members < membersPerPlace) sharer.take(place)
+    for (const partition of had) if (!sharer.isFull && partition.members < membersPerPartition) sharer.take(partition)
   }
   let open = sharers.filter(({ isFull }) => !isFull)
   let next = 0
-  for (const place of places) {
-    for (let tried = 0; place.members < membersPerPlace && tried < open.length; tried++) {
+  for (const partition of partitions) {
+    for (let tried = 0; partition.members < membersPerPartition && tried < open.length; tried++) {
       const sharer = open[next++ % open.length]!
-      if (sharer.isFull || sharer.places.has(place)) continue
-      sharer.take(place)
+      if (sharer.isFull || sharer.partitions.has(partition)) continue
+      sharer.take(partition)
       tried = -1
     }
     if (next > open.length) {
       open = open.filter(({ isFull }) => !isFull)
       next = 0
     }
-    while (place.members < membersPerPlace) exchange(place, sharers)
+    while (partition.members < membersPerPartition) exchange(partition, sharers)
   }
 }
 
-function retainedBy(assigned: TopicPartitions, places: readonly AssignablePartition[]): AssignablePartition[] {
-  return assigned.size === 0 ? [] : places.filter(({ topicId, index }) => assigned.get(topicId)?.has(index) === true)
+function retainedBy(assigned: TopicPartitions, partitions: readonly AssignablePartition[]): AssignablePartition[] {
+  return assigned.size === 0
+    ? []
+    : partitions.filter(({ topicId, index }) => assigned.get(topicId)?.has(index) === true)
 }
 
 /**
@@ -146,11 +148,11 @@ function setQuotas(
  * Handles the case where every member below its quota already has this partition. One such member takes over a different partition from a
  * donor that lacks this partition, and the donor receives this partition in exchange.
  */
-function exchange(place: AssignablePartition, sharers: readonly ShareAssignee[]): void {
+function exchange(partition: AssignablePartition, sharers: readonly ShareAssignee[]): void {
   const open = sharers.find(({ isFull }) => !isFull)!
-  const giver = sharers.find(({ places }) => !places.has(place))!
-  const given = giver.places.values().find((one) => !open.places.has(one))!
+  const giver = sharers.find(({ partitions }) => !partitions.has(partition))!
+  const given = giver.partitions.values().find((one) => !open.partitions.has(one))!
   giver.drop(given)
   open.take(given)
-  giver.take(place)
+  giver.take(partition)
 }

@@ -122,12 +122,15 @@ export class ShareOffsets implements Disposable {
     return this.#options.groups.read(groupId, (machine) => machine.initializedShares(groupId))
   }
 
-  async describe(groupId: string, places: TopicPartitions): Promise<(topicId: Uuid, index: number) => DescribedShare> {
+  async describe(
+    groupId: string,
+    topicPartitions: TopicPartitions,
+  ): Promise<(topicId: Uuid, index: number) => DescribedShare> {
     const shares = new Map<string, Awaited<ReturnType<ShareStates['summary']>>>()
-    await this.#each(places, async (topicId, partition) => {
+    await this.#each(topicPartitions, async (topicId, partition) => {
       shares.set(`${topicId} ${partition}`, await this.#options.states.summary({ groupId, topicId, partition }))
     })
-    const endOf = await this.#options.leaders.of(places, 'high watermark')
+    const endOf = await this.#options.leaders.of(topicPartitions, 'high watermark')
     return (topicId, index) => {
       const share = shares.get(`${topicId} ${index}`)
       return share === undefined ? UNKNOWN_SHARE : described(share, endOf(topicId, index))
@@ -179,11 +182,13 @@ export class ShareOffsets implements Disposable {
 
   /** Calls `action` for each partition. Never rejects: if `action` rejects, its error becomes that partition's outcome. */
   async #each(
-    places: TopicPartitions,
+    topicPartitions: TopicPartitions,
     action: (topicId: Uuid, index: number) => Promise<void>,
   ): Promise<ShareOutcomes> {
     const errors = new Map<string, ErrorName>()
-    const all = [...places].flatMap(([topicId, indexes]) => Array.from(indexes, (index) => ({ topicId, index })))
+    const all = [...topicPartitions].flatMap(([topicId, indexes]) =>
+      Array.from(indexes, (index) => ({ topicId, index })),
+    )
     for (let at = 0; at < all.length; at += AT_ONCE_MAX) {
       const pending = all.slice(at, at + AT_ONCE_MAX).map(async ({ topicId, index }) => {
         await action(topicId, index).catch((error: unknown) => {
