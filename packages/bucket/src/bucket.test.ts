@@ -12,7 +12,7 @@ import {
   produceOne,
   type Settings,
 } from '@ottla/broker/testing/broker-fixture.ts'
-import { DeletedTopics } from '@ottla/broker/testing/internals.ts'
+import { DeletedTopicSweep } from '@ottla/broker/testing/internals.ts'
 import type { RawClient } from '@ottla/broker/testing/raw-client.ts'
 import { openTieredBroker, TIERED_BROKER } from '@ottla/broker/testing/tiered-broker.ts'
 import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
@@ -403,7 +403,7 @@ test('a topic id can be claimed only once, and not after the unknown-topic sweep
     await store.delete(keys.slice(0, 1))
     if (keys.length > 1) throw new ObjectStoreError('Down', 'unavailable')
   }
-  const deleted = new DeletedTopics({
+  const deleted = new DeletedTopicSweep({
     store: { list: store.list.bind(store), get: store.get.bind(store), delete: interrupted },
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: new MemoryLogger(),
@@ -432,7 +432,7 @@ test('the unknown-topic sweep retains the objects of a topic that is created whi
     isCreated = true
     return store.delete(keys)
   }
-  const deleted = new DeletedTopics({
+  const deleted = new DeletedTopicSweep({
     store: { list: store.list.bind(store), get: store.get.bind(store), delete: slow },
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     logger: new MemoryLogger(),

@@ -5,13 +5,13 @@ export { isInstance, tagOf } from './exact-values.ts'
 export type { Longs } from './plain-values.ts'
 export {
   type Decode,
-  InvalidSchemaError,
   type KindOptions,
   type ReferencedSchema,
   type RegisteredSchema,
   type SchemaKind,
   type SchemaType,
   type SchemaWriter,
+  UnusableSchemaError,
 } from './schema-kind.ts'
 export { isInRange, timeText } from './time-text.ts'
 export { type StoredTime, type Temporal, uuidText, type ValueMaker } from './value-maker.ts'

@@ -63,19 +63,19 @@ export interface SchemaKind {
   writer(schema: RegisteredSchema): SchemaWriter
   /** The text to register instead of the schema's own, unless the subject already has that. Null if they are the same. */
   textForNewSubject?(schema: RegisteredSchema): string | null
-  /** Throws InvalidSchemaError, or FormatError if the schema is incompatible with the reader schema. */
+  /** Throws UnusableSchemaError, or FormatError if the schema is incompatible with the reader schema. */
   reader(written: RegisteredSchema): Decode
 }
 
 /** Thrown if a registered schema cannot be compiled. The records that use the schema may still be valid. */
-export class InvalidSchemaError extends Error {}
+export class UnusableSchemaError extends Error {}
 
-/** Returns the result of `compile`. Throws InvalidSchemaError. */
+/** Returns the result of `compile`. Throws UnusableSchemaError. */
 export function compiled<Schema>(compile: () => Schema): Schema {
   try {
     return compile()
   } catch (cause) {
-    throw new InvalidSchemaError((cause as Error).message, { cause })
+    throw new UnusableSchemaError((cause as Error).message, { cause })
   }
 }
 

@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { assert } from '../assert.ts'
 import { realTime } from '../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from './network.ts'
-import { type ReadBuffers, Reader } from './read-buffers.ts'
+import { type ReadBuffers, ReadSizer } from './read-buffers.ts'
 import { reuseReadBuffers, takenBytesOf } from './socket-internals.ts'
 import { handshakeProblem } from './tls/handshake-problem.ts'
 
@@ -35,7 +35,7 @@ export class ConnectionOnSocket implements Connection {
   readonly #socket: Socket
   /** The TCP socket: `#socket` itself, or its underlying socket if it uses TLS. */
   readonly #carrier: Socket
-  #reader: Reader | null = null
+  #reader: ReadSizer | null = null
   #error: Error | null = null
   #isEnding = false
   #isPaused = false
@@ -59,7 +59,7 @@ export class ConnectionOnSocket implements Connection {
     socket.on('data', (bytes: Buffer) => this.#deliver(bytes))
     if (buffers === null) return
     // Only plaintext connections use large reads, because TLS delivers one record of at most 16 KiB at a time.
-    if (carrier === socket) this.#reader = new Reader(buffers)
+    if (carrier === socket) this.#reader = new ReadSizer(buffers)
     reuseReadBuffers(socket, {
       nextBuffer: () => this.#nextBuffer(buffers),
       onRead: (length, buffer) => this.#onRead(buffer.subarray(0, length)),

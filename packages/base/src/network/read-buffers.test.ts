@@ -4,7 +4,7 @@ import net from 'node:net'
 import { test } from 'node:test'
 import { deferred } from '../deferred.ts'
 import { NodeNetwork } from './node-network.ts'
-import { LARGE_READERS_MAX, ReadBuffers, Reader, SMALL_READ_BYTES, SMALL_READS_MAX } from './read-buffers.ts'
+import { LARGE_READERS_MAX, ReadBuffers, ReadSizer, SMALL_READ_BYTES, SMALL_READS_MAX } from './read-buffers.ts'
 
 const CLIENTS = LARGE_READERS_MAX + 10
 const SENT_BYTES = 200_000
@@ -40,7 +40,7 @@ test('limits the size of the first read on each connection when many clients sen
 
 test('uses large reads for a bounded number of high-volume connections', () => {
   const buffers = new ReadBuffers(512 * 1024)
-  const readers = Array.from({ length: LARGE_READERS_MAX + 1 }, () => new Reader(buffers))
+  const readers = Array.from({ length: LARGE_READERS_MAX + 1 }, () => new ReadSizer(buffers))
   const [first, last] = [readers[0]!, readers.at(-1)!]
   for (const reader of readers) reader.hasRead(SMALL_READ_BYTES)
   assert.equal(first.buffer.length, 512 * 1024)

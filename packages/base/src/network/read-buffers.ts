@@ -28,7 +28,7 @@ export class ReadBuffers {
 }
 
 /** Chooses the read size of one connection. */
-export class Reader {
+export class ReadSizer {
   readonly #buffers: ReadBuffers
   #smallReads = 0
   /** The buffer for the next read. */

@@ -14,7 +14,7 @@ import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } 
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { BucketOwnership, type BucketOwnershipOptions } from './remote/bucket-ownership.ts'
-import { DeletedTopics } from './remote/deleted-topics.ts'
+import { DeletedTopicSweep } from './remote/deleted-topics.ts'
 import { RemoteDownloads } from './remote/remote-downloads.ts'
 import { RemoteLog } from './remote/remote-log.ts'
 import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
@@ -79,7 +79,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   readonly #shared: SharedObjects
   #timer: Timer | null = null
   #sweptMs = Number.NEGATIVE_INFINITY
-  readonly #deletedTopics: DeletedTopics
+  readonly #deletedTopics: DeletedTopicSweep
   readonly #catalog: TopicCatalog
   readonly #folders = new TopicFolders()
   /** Whether this process owned the bucket at the last call of `poll`. */
@@ -96,7 +96,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#store = new FencedStore(store, { ...options, intervalMs: () => this.#intervalMs })
     this.#track(probeAtStartup(this.#store, options.logger))
     const hasTopic = (folder: Uuid): Promise<boolean> => this.#isInUse(folder)
-    this.#deletedTopics = new DeletedTopics({ ...options, store: this.#store, hasTopic })
+    this.#deletedTopics = new DeletedTopicSweep({ ...options, store: this.#store, hasTopic })
     this.#catalog = new TopicCatalog({ ...options, store: this.#store, hasTopic, mayWrite: options.session.confirm })
     const readsMax = () => config().int('remote.log.reader.threads')
     const fetchWaitMs = () => config().int('remote.fetch.max.wait.ms')

@@ -9,7 +9,6 @@ import {
   type Decode,
   FormatError,
   guidHeader,
-  InvalidSchemaError,
   isInstance,
   type KindOptions,
   type RegisteredSchema,
@@ -19,6 +18,7 @@ import {
   schemaHeader,
   splitSchemaId,
   tagOf,
+  UnusableSchemaError,
   withId,
 } from '@ottla/schemas'
 import { SchemaRegistryError } from '../errors.ts'
@@ -191,7 +191,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     try {
       return kind.reader(await this.#schemaOf(response))
     } catch (error) {
-      if (error instanceof InvalidSchemaError) {
+      if (error instanceof UnusableSchemaError) {
         throw new SchemaRegistryError(`Cannot compile schema ${nameOf(path)}: ${error.message}`, 'invalid', {
           cause: error,
         })

@@ -46,7 +46,7 @@ import type {
   SourceSegment,
 } from './compaction-job.ts'
 import { OffsetMap } from './offset-map.ts'
-import { RemovedTombstones } from './removed-tombstones.ts'
+import { TombstoneRemoval } from './removed-tombstones.ts'
 import { type BatchDecision, BatchRetention, recordsOf } from './retained-batch.ts'
 
 type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
@@ -76,7 +76,7 @@ class Compaction {
     tombstonesRetained: 0,
     keys: 0,
   }
-  readonly #deletions: RemovedTombstones
+  readonly #deletions: TombstoneRemoval
   /** The offset map contains all keys up to and including this offset. */
   #mappedOffset: number
 
@@ -92,7 +92,7 @@ class Compaction {
       keysMax: input.endOffset - input.firstDirtyOffset,
     })
     this.#aborted = this.#readAborted()
-    this.#deletions = new RemovedTombstones(input, this.#stats)
+    this.#deletions = new TombstoneRemoval(input, this.#stats)
   }
 
   *run(): Steps<CompactionResult> {

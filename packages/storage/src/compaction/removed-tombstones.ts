@@ -5,7 +5,7 @@
 import { batchAttributes, batchBaseTimestamp, batchLastOffset, hasDeleteHorizon } from '@ottla/protocol/records'
 import type { CompactionInput, CompactionStats } from './compaction-job.ts'
 
-export class RemovedTombstones {
+export class TombstoneRemoval {
   readonly #input: Pick<CompactionInput, 'nowMs' | 'tombstonesDueMs'>
   readonly #stats: CompactionStats
   /** All removed tombstones and markers are below this offset. */

@@ -39,7 +39,7 @@ import {
 import { CorruptLogError } from '../log-errors.ts'
 import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
-import type { RemovedTombstones } from './removed-tombstones.ts'
+import type { TombstoneRemoval } from './removed-tombstones.ts'
 
 /** A record can grow in two places: its size field (a varint) can get longer, and a one-byte timestamp delta can become a full varlong. */
 const RECORD_GROWTH_BYTES_MAX = 5 + 10
@@ -54,7 +54,7 @@ export interface RetentionOptions {
   readonly nowMs: number
   readonly deleteRetentionMs: number
   readonly decompressedBytesMax: number
-  readonly deletions: RemovedTombstones
+  readonly deletions: TombstoneRemoval
   readonly stats: CompactionStats
 }
 

@@ -8,13 +8,13 @@ import { concatenated } from '../task/checkpoints.ts'
 import { partitionOfBytes } from '../task/key-formats.ts'
 import { PackMerger } from '../task/packs.ts'
 import type { InputPosition, StateAccess, Subtopology, Task, TaskEvent, Topology } from '../topology.ts'
-import { MemoryStore } from './memory-store.ts'
+import { MemoryStateStore } from './memory-store.ts'
 
 /** A task, with the state that survives its restart. */
 export interface MemoryTask {
   readonly subtopology: Subtopology
   readonly partition: number
-  readonly stores: ReadonlyMap<string, MemoryStore>
+  readonly stores: ReadonlyMap<string, MemoryStateStore>
   positions: ReadonlyMap<string, InputPosition>
   woken: Deferred<void>
   wasWoken: boolean
@@ -39,19 +39,19 @@ export class MemoryCluster implements StateAccess {
   /** The records of each topic in append order, both for the whole topic and per partition. */
   readonly #logs = new Map<string, { all: ConsumerRecord[]; partitions: ConsumerRecord[][] }>()
   #appendCount = 0
-  readonly #globalStores: ReadonlyMap<string, MemoryStore>
+  readonly #globalStores: ReadonlyMap<string, MemoryStateStore>
   /** The number of records that each global table has applied. */
   readonly #appliedCounts = new Map<string, number>()
 
   constructor(topology: Topology, countOf: (topic: string) => number) {
     this.#topology = topology
     this.#countOf = countOf
-    this.#globalStores = new Map(topology.globalTables.map(({ name, codec }) => [name, new MemoryStore(codec)]))
+    this.#globalStores = new Map(topology.globalTables.map(({ name, codec }) => [name, new MemoryStateStore(codec)]))
     this.#counts = topology.partitionCounts(new Map(topology.sourceTopics.map((topic) => [topic, countOf(topic)])))
     this.tasks = topology.subtopologies.flatMap((subtopology) => {
       const length = Math.max(...subtopology.inputs.map((topic) => this.#counts.get(topic)!))
       return Array.from({ length }, (_, partition) => {
-        const stores = new Map(subtopology.stores.map(({ name, codec }) => [name, new MemoryStore(codec)]))
+        const stores = new Map(subtopology.stores.map(({ name, codec }) => [name, new MemoryStateStore(codec)]))
         return {
           subtopology,
           partition,

@@ -3,7 +3,7 @@ import { firstIndex } from '@ottla/base'
 import { UnstorableError } from '../operators/barriers.ts'
 import type { Change, Store, StoreCodec, StoreKey, StoreRange } from '../topology.ts'
 
-export class MemoryStore implements Store {
+export class MemoryStateStore implements Store {
   readonly #codec: StoreCodec
   /** The keys of the store in ascending order. */
   #keys: StoreKey[] = []

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Counter } from './counts-by-key.ts'
+import { CountsByKey } from './counts-by-key.ts'
 
 test('removes a key when its count reaches 0, and never lets a count become negative', () => {
-  const counter = new Counter<string>()
+  const counter = new CountsByKey<string>()
   counter.add('a', 2)
   counter.add('b')
   counter.add('a', -1)

@@ -1,7 +1,7 @@
 import { assert } from '@ottla/base'
 
 /** Counts how often each key occurs. Keys whose count drops to 0 are removed. */
-export class Counter<K> {
+export class CountsByKey<K> {
   readonly #counts = new Map<K, number>()
 
   add(key: K, count = 1): void {
@@ -23,8 +23,8 @@ export class Counter<K> {
     return this.#counts.keys()
   }
 
-  copy(): Counter<K> {
-    const copy = new Counter<K>()
+  copy(): CountsByKey<K> {
+    const copy = new CountsByKey<K>()
     for (const [key, count] of this.#counts) copy.add(key, count)
     return copy
   }

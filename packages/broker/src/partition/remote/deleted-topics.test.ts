@@ -5,7 +5,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { TopicImage } from '@ottla/metadata'
 import { DESCRIPTOR_NAME, formatDescriptor } from '@ottla/storage/remote'
-import { DeletedTopics } from './deleted-topics.ts'
+import { DeletedTopicSweep } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000
 
@@ -17,7 +17,7 @@ async function fixture(folders: readonly string[]) {
   const logger = new MemoryLogger()
   const now = { ms: 0, isReloaded: false, tierId: '', configs: new Map([['remote.log.delete.on.disable', 'true']]) }
   let topicsById = new Map<string, TopicImage>()
-  const deleted = new DeletedTopics({
+  const deleted = new DeletedTopicSweep({
     store: objects,
     clock: { monotonicMs: () => now.ms, wallMs: () => now.ms },
     logger,

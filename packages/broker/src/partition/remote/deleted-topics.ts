@@ -33,7 +33,7 @@ const MISSING_MS_MAX = 3 * 24 * 3_600_000
 /** The maximum number of observed deletions that are tracked. Beyond this number, the oldest deleted topics are treated as missing. */
 const SEEN_MAX = 100_000
 
-export class DeletedTopics {
+export class DeletedTopicSweep {
   readonly #options: DeletedTopicsOptions
   readonly #folders = new TopicFolders()
   #topics: MetadataImage['topicsById'] | null = null

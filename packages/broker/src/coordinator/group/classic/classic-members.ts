@@ -9,7 +9,7 @@ import type { ErrorName, RequestOf, ResponseInputOf } from '@ottla/protocol'
 import type { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import type { SyncGroup } from '@ottla/protocol/apis/14-sync-group.ts'
 import type { Ticket } from '../../runtime/state-machine.ts'
-import { Counter } from '../counts-by-key.ts'
+import { CountsByKey } from '../counts-by-key.ts'
 
 /**
  * A protocol that the member supports, with metadata for the group leader. For consumers, the protocol name is an assignor name.
@@ -61,7 +61,7 @@ export class Members {
   readonly #byId = new Map<string, ClassicMember>()
   readonly #idByInstance = new Map<string, string>()
   /** How many members support each protocol. */
-  readonly #support = new Counter<string>()
+  readonly #support = new CountsByKey<string>()
   #waitingCount = 0
   /** Member ids that were returned with MEMBER_ID_REQUIRED and have not been used yet. */
   readonly pending = new Set<string>()
@@ -269,7 +269,7 @@ export function ownCopy(bytes: Buffer): Buffer {
   return copy
 }
 
-function countProtocols(support: Counter<string>, protocols: readonly MemberProtocol[], change: 1 | -1): void {
+function countProtocols(support: CountsByKey<string>, protocols: readonly MemberProtocol[], change: 1 | -1): void {
   for (const { name } of protocols) support.add(name, change)
 }
 
@@ -279,7 +279,7 @@ function countProtocols(support: Counter<string>, protocols: readonly MemberProt
  * protocol: a JoinGroup that would leave no common protocol has already been rejected.
  */
 export function selectProtocol(choices: readonly (readonly MemberProtocol[])[]): string {
-  const support = new Counter<string>()
+  const support = new CountsByKey<string>()
   for (const protocols of choices) countProtocols(support, protocols, 1)
   const votes = new Map<string, number>()
   for (const protocols of choices) {

@@ -2,7 +2,7 @@
 import type { Uuid } from '@ottla/metadata'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
-import type { Counter } from '../counts-by-key.ts'
+import type { CountsByKey } from '../counts-by-key.ts'
 import { groupRecord, groupTombstone } from '../group-records.ts'
 import { type MemberRecords, MembersDraft } from '../members-draft.ts'
 import type { GroupState, ResolvedRegex } from './consumer-group-state.ts'
@@ -60,7 +60,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     return drafted === undefined ? this.state.resolved.get(regex) : (drafted ?? undefined)
   }
 
-  regexes(): Counter<string> {
+  regexes(): CountsByKey<string> {
     const regexes = this.state.regexes.copy()
     this.#countChanges(({ regex }, change) => (regex === '' ? undefined : regexes.add(regex, change)))
     return regexes
@@ -77,7 +77,7 @@ export class GroupDraft extends MembersDraft<Member, TopicPartitions> {
     return names
   }
 
-  assignorVotes(): Counter<string> {
+  assignorVotes(): CountsByKey<string> {
     const votes = this.state.assignorVotes.copy()
     this.#memberChanges(({ serverAssignor }, change) =>
       serverAssignor === null ? undefined : votes.add(serverAssignor, change),

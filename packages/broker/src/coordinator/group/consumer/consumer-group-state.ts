@@ -5,7 +5,7 @@
 import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/metadata'
 import { fromList, NO_PARTITIONS, type TopicPartitions } from '../assignors/topic-partitions.ts'
-import { Counter } from '../counts-by-key.ts'
+import { CountsByKey } from '../counts-by-key.ts'
 import { FIRST_EPOCH } from '../group.ts'
 import type { GroupRecord, GroupRecordOf } from '../group-records.ts'
 import { NO_EPOCHS } from './assignment-epochs.ts'
@@ -51,11 +51,11 @@ export class GroupState {
   readonly resolved = new Map<string, ResolvedRegex>()
   readonly owners = new PartitionOwners()
   /** The number of members per subscription. Equal subscriptions are interned. */
-  readonly subscriptions = new Counter<Subscription>()
-  readonly regexes = new Counter<string>()
-  readonly assignorVotes = new Counter<string>()
+  readonly subscriptions = new CountsByKey<Subscription>()
+  readonly regexes = new CountsByKey<string>()
+  readonly assignorVotes = new CountsByKey<string>()
   /** For each topic, the number of distinct subscriptions and resolved regular expressions that include it. */
-  readonly topics = new Counter<string>()
+  readonly topics = new CountsByKey<string>()
   groupEpoch = FIRST_EPOCH
   /** The hash of the subscribed topics' metadata at the group's epoch. */
   metadataHash = 0n
@@ -67,7 +67,7 @@ export class GroupState {
   hasPartitionMetadata = false
   classicMemberCount = 0
   /** How many classic members support each protocol. */
-  readonly classicProtocols = new Counter<string>()
+  readonly classicProtocols = new CountsByKey<string>()
   readonly #interned = new Map<string, Subscription>()
   readonly #topicsChanged: TopicsListener
 

@@ -5,7 +5,7 @@
 import { assert } from '@ottla/base'
 import type { CoordinatorRecord } from '../../runtime/state-machine.ts'
 import { fromList, NO_PARTITIONS, type TopicPartitions } from '../assignors/topic-partitions.ts'
-import { Counter } from '../counts-by-key.ts'
+import { CountsByKey } from '../counts-by-key.ts'
 import { FIRST_EPOCH } from '../group.ts'
 import { type GroupRecord, groupTombstone } from '../group-records.ts'
 import { assignmentOf, metadataOf, newMember, type ShareMember } from './share-member.ts'
@@ -19,7 +19,7 @@ export class ShareGroupState {
   readonly members = new Map<string, ShareMember>()
   readonly targets = new Map<string, TopicPartitions>()
   /** How many members subscribe to each topic. */
-  readonly topics = new Counter<string>()
+  readonly topics = new CountsByKey<string>()
   stored: StoredPartitions = NOTHING_STORED
   groupEpoch = FIRST_EPOCH
   /** The hash of the subscribed topics' metadata at the group's epoch. */
@@ -83,7 +83,7 @@ export class ShareGroupState {
   /** For tests and the simulator: asserts the invariants that hold between events. */
   verify(): void {
     assert(this.assignmentEpoch <= this.groupEpoch, 'The assignment epoch must not exceed the group epoch')
-    const topics = new Counter<string>()
+    const topics = new CountsByKey<string>()
     for (const { memberId, epoch, topicNames } of this.members.values()) {
       assert(epoch <= this.groupEpoch, `The epoch of member "${memberId}" must not exceed the group epoch`)
       for (const name of topicNames) topics.add(name)
