@@ -1,11 +1,10 @@
 /** Parses the file of `ottla apply`, which declares topics, users and ACLs. docs/operate/apply.md describes the format. */
-import { decodeText } from '@ottla/base'
 import type { Acl, UserCredential } from '@ottla/client/admin'
-import { parseDocument } from 'yaml'
-import { parseKnown, UsageError } from '../arguments.ts'
+import { parseKnown } from '../arguments.ts'
 import { PARTITIONS_MAX, REPLICAS_MAX } from '../command-options.ts'
 import { aclsOf, checkedAcl } from '../commands/acl.ts'
 import { Fields } from './fields.ts'
+import { parseYaml } from './yaml.ts'
 
 export interface DeclaredTopic {
   readonly name: string
@@ -61,22 +60,6 @@ export function parseDeclaration(bytes: Buffer, path: string): Declaration {
   }
   const warnings = [...new Set(rules?.flatMap((rule) => rule.warnings))]
   return { topics, users, acls: rules?.flatMap((rule) => rule.acls) ?? null, warnings }
-}
-
-/**
- * The failsafe schema keeps every scalar as text, so that a topic named 007 and a 64-bit setting stay as they were written. Null is the
- * exception: generated JSON has it for a missing value, and it must not become the name "null".
- */
-function parseYaml(bytes: Buffer, path: string): unknown {
-  try {
-    const document = parseDocument(decodeText(bytes).text, { schema: 'failsafe', customTags: ['null'], merge: true })
-    const [problem] = [...document.errors, ...document.warnings]
-    if (problem !== undefined) throw problem
-    return document.toJS({ mapAsMap: true })
-  } catch (error) {
-    // The first line has the reason and the position. The others quote the file.
-    throw new UsageError(`Cannot read ${path}: ${(error as Error).message.split('\n')[0]!.replace(/:$/, '')}`)
-  }
 }
 
 function topicOf(fields: Fields): DeclaredTopic {
