@@ -206,6 +206,14 @@ test('a JSON time has its type, unless the query only prints it or is invalid fo
   assert.match(await ottla(['sql', 'select hour(seen), nothing from visits'], { code: 1 }), /"nothing" not found/)
 })
 
+test('a JSON time column that begins with "infinity" is text, with a warning', async () => {
+  await fill('leases', ['{"ends":"infinity","plan":"infinity"}', '{"ends":"2026-05-01T20:00:00Z","plan":"basic"}'])
+  const lines = await csv('select min(ends) from leases')
+  assert.match(lines[0]!, /is read as text, because its strings do not all have one ISO 8601 form/)
+  assert.equal(lines.at(-1), '2026-05-01T20:00:00Z')
+  assert.deepEqual(await csv('select min(plan) as first from leases'), ['first', 'basic'])
+})
+
 test('a LIMIT does not change the types of a large topic, unless the scan is partial', async () => {
   await createTopics(client, [{ name: 'large', partitions: 1 }])
   const records = Array.from({ length: 10_000 }, () => ({ value: `{"n":1,"pad":"${'x'.repeat(60)}"}` }))

@@ -38,6 +38,8 @@ const DOUBLE_DIGITS_MAX = 17
 const INT64_DIGITS = 19
 /** The strings that DuckDB may read as dates or times. A column of only such strings starts with one, so the first string is enough to warn. */
 const TIME_TEXT = /^(\d{1,4}-\d\d?-\d{1,4}([T ]\d\d?:.*)?|\d\d?:\d\d(:[\d.]+)?)$/
+/** These words occur among times, as in PostgreSQL, but also among other words, so the next string decides. */
+const TIME_WORD = /^([+-]?infinity|epoch)$/i
 export const EMPTY_VALUE = 'the value is empty'
 export const TOO_MANY_COLUMNS = `the table would have more than ${COLUMNS_MAX} columns`
 
@@ -135,7 +137,8 @@ export class JsonCopier {
       const end = skipString(bytes, at)
       if (shape?.hasTimeText === null) {
         this.#validate()
-        shape.hasTimeText = TIME_TEXT.test(bytes.toString('latin1', at + 1, end - 1))
+        const text = bytes.toString('latin1', at + 1, end - 1)
+        if (!TIME_WORD.test(text)) shape.hasTimeText = TIME_TEXT.test(text)
       }
       return end
     }

@@ -83,7 +83,7 @@ export class Shape {
   isTyped = false
   /** Whether a time was truncated to microseconds. */
   hasLostNanos = false
-  /** Whether the first JSON string looks like a date or time. Null until there is one. */
+  /** Whether the first JSON string, apart from words such as "infinity", looks like a date or time. Null until there is one. */
   hasTimeText: boolean | null = null
   /** The digits that the schemas declare and that the values are written with. */
   readonly digits: Digits = { integer: 0, scale: 0 }
