@@ -8,21 +8,19 @@ import { Gauge } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
 import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
-import { hasHistory, hasManifestPages, type MetadataImage, type Uuid } from '@ottla/metadata'
+import type { MetadataImage, Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
-import { type HedgedRequestsOptions, ObjectChunks, probeAtStartup, TimedStore } from '@ottla/storage/remote'
+import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
 import { SharedObjects, type SharedObjectsOptions } from './diskless/shared-objects.ts'
 import { BucketOwnership, type BucketOwnershipOptions } from './remote/bucket-ownership.ts'
 import { DeletedTopicSweep } from './remote/deleted-topics.ts'
-import { RemoteDownloads } from './remote/remote-downloads.ts'
 import { RemoteLog } from './remote/remote-log.ts'
-import { OpenedSegments, type RemoteParts } from './remote/remote-parts.ts'
+import { makeRemoteParts, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { TopicFolders } from './remote/topic-folders.ts'
-import { ReplicationQuota } from './throttle/replication-quota.ts'
 
 export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, 'store' | 'stored'> {
   readonly store: ObjectStore
@@ -92,49 +90,23 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   constructor(options: ObjectRemoteStorageOptions) {
     this.#options = options
-    const { store, cacheBytesMax, config } = options
-    this.#store = new FencedStore(store, { ...options, intervalMs: () => this.#intervalMs })
+    this.#store = new FencedStore(options.store, { ...options, intervalMs: () => this.#intervalMs })
     this.#track(probeAtStartup(this.#store, options.logger))
     const hasTopic = (folder: Uuid): Promise<boolean> => this.#isInUse(folder)
     this.#deletedTopics = new DeletedTopicSweep({ ...options, store: this.#store, hasTopic })
     this.#catalog = new TopicCatalog({ ...options, store: this.#store, hasTopic, mayWrite: options.session.confirm })
-    const readsMax = () => config().int('remote.log.reader.threads')
-    const fetchWaitMs = () => config().int('remote.fetch.max.wait.ms')
-    const readBlocks = options.openSegments
-    const chunks = new ObjectChunks({
-      store: { get: (key, range) => this.#shared.chunk(key, range) },
-      clock: options.clock,
-      bytesMax: cacheBytesMax,
-      readsMax,
-      waitingMax: config().int('remote.log.reader.max.pending.tasks'),
-    })
-    const stored = (key: string, parts: readonly Buffer[]): void => chunks.keep(key, parts)
+    const stored = (key: string, parts: readonly Buffer[]): void => this.#parts.chunks.keep(key, parts)
     const session = { ...options.session, isLive: () => this.ownsBucket && options.session.isLive() }
     this.#shared = new SharedObjects({ ...options, store: this.#store, stored, session })
-    this.#parts = {
+    this.#parts = makeRemoteParts({
       ...options,
       store: this.#store,
       isForeign: () => this.#store.ownership.isForeign,
       claimStore: this.#store.withoutWaiting,
-      chunks,
-      readBlocks,
-      opened: new OpenedSegments(chunks, options.clock),
-      downloads: new RemoteDownloads({ ...options, bytesMax: cacheBytesMax / 2, readBlocks, readsMax, fetchWaitMs }),
-      readShared: (object, into, position) => this.#shared.read(object, into, position),
-      isSharedCached: (location) => this.#shared.isCached(location),
-      distrustShared: () => this.#shared.dropCache(),
-      deletedShared: this.#shared.deleted,
-      clusterId: () => options.image().clusterId,
-      hasTierIds: () => hasHistory(options.image().features),
-      segmentsPerPage: () =>
-        hasManifestPages(options.image().features) ? config().int('internal.remote.log.chapter.segments') : Infinity,
-      copyQuota: new ReplicationQuota(),
-      fetchQuota: new ReplicationQuota(),
+      shared: this.#shared,
       advanceLogStart: async ({ topicId, index }, offset) => void (await options.deleteRecords(topicId, index, offset)),
       runSoon: (partition) => this.#track(this.#runSoon(partition)),
-      mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),
-      fetchWaitMs,
-    }
+    })
   }
 
   open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {

@@ -7,7 +7,7 @@ import type { LogSettings } from '@ottla/storage'
 import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PromiseWaiter } from '../partition/leader/acknowledgements.ts'
 import type { AckRequest, Acks, AppendResult } from '../partition/leader/partition-requests.ts'
-import { Partition, type PartitionCluster } from '../partition/partition.ts'
+import { Partition, type PartitionCluster, type PartitionOptions } from '../partition/partition.ts'
 import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
 import { brokerConfig } from './broker-fixture.ts'
@@ -28,15 +28,12 @@ export interface Produced {
   outcome: string
 }
 
-interface PartitionFixtureOptions {
+interface PartitionFixtureOptions extends Partial<Omit<PartitionOptions, 'cluster' | 'log'>> {
   readonly settings?: Partial<LogSettings>
   readonly parts?: LogFixture
   /** The log's directory. Fixtures that share their dependencies must use different directories. */
   readonly directory?: string
-  readonly topicId?: string
-  readonly image?: PartitionImage
   readonly config?: BrokerConfig
-  readonly failedEpoch?: number
   readonly cluster?: Partial<PartitionCluster>
 }
 
@@ -51,21 +48,22 @@ export class PartitionFixture {
   }
 
   static async open(options: PartitionFixtureOptions = {}) {
-    const parts = options.parts ?? new LogFixture({ settings: options.settings ?? {}, random: seededRandom(3) })
+    const { parts: given, settings = {}, directory = DIRECTORY, config, cluster, ...overrides } = options
+    const parts = given ?? new LogFixture({ settings, random: seededRandom(3) })
     const opening = Partition.open({
       saveCleanOffset: async () => {},
       truncatedRecords: new TruncatedRecords(parts, '/data'),
-      cluster: { ...aloneInCluster(), ...options.cluster },
-      ...(options.failedEpoch === undefined ? {} : { failedEpoch: options.failedEpoch }),
-      topicId: options.topicId ?? 'A'.repeat(22),
+      cluster: { ...aloneInCluster(), ...cluster },
+      topicId: 'A'.repeat(22),
       topicName: 't',
-      image: options.image ?? LEADER,
+      image: LEADER,
       localBrokerId: 1,
       clock: parts.time,
       timers: parts.time,
-      rules: partitionRules(options.config ?? brokerConfig(), { configs: new Map() }),
+      rules: partitionRules(config ?? brokerConfig(), { configs: new Map() }),
       scratch: new Scratch(),
-      log: { ...parts.options, directory: options.directory ?? DIRECTORY },
+      log: { ...parts.options, directory },
+      ...overrides,
     })
     return new PartitionFixture(parts, await parts.finished(opening))
   }

@@ -3,24 +3,19 @@
  * time. The clock does not advance, and a replica accesses the object store only when the test triggers it.
  */
 import assert from 'node:assert/strict'
-import { seededRandom } from '@ottla/base'
 import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { PartitionImage } from '@ottla/metadata'
-import { batchBaseOffset, batchLeaderEpoch, Scratch } from '@ottla/protocol/records'
+import { batchBaseOffset, batchLeaderEpoch } from '@ottla/protocol/records'
 import { RemoteLogError } from '@ottla/storage'
-import { ObjectChunks, TimedStore } from '@ottla/storage/remote'
 import { LogFixture, NOW_MS, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { Partition } from '../partition/partition.ts'
-import { RemoteDownloads } from '../partition/remote/remote-downloads.ts'
+import type { Partition } from '../partition/partition.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
-import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
-import { TruncatedRecords } from '../partition/storage/truncated-records.ts'
-import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
 import { partitionRules } from '../partition/topic-rules.ts'
 import { brokerConfig } from './broker-fixture.ts'
-import { aloneInCluster } from './no-cluster.ts'
+import { PartitionFixture } from './partition-fixture.ts'
+import { remotePartsOn } from './remote-parts-fixture.ts'
 
 const ENDLESS = { deletes: true, retentionMs: -1, retentionBytes: -1 }
 const UNTIERED = { ...partitionRules(brokerConfig(), { configs: new Map() }), retention: ENDLESS }
@@ -71,15 +66,13 @@ export class ReplicaPair {
   }
 
   async #open(id: number, { directory, isReopened }: { directory: string; isReopened: boolean }): Promise<void> {
-    const parts = this.#parts
-    const remoteParts = this.#remoteParts(id)
-    const opening = Partition.open({
-      ...{ topicId: 'topic', topicName: 't', localBrokerId: id, image: this.image, rules: this.#rules, isReopened },
-      ...{ clock: parts.time, timers: parts.time, scratch: new Scratch(), log: { ...parts.options, directory } },
+    const remoteParts = remotePartsOn(this.#storeOf(id), { logs: this.#parts, seed: ++this.#serial, metadataLevel: 1 })
+    const { partition } = await PartitionFixture.open({
+      ...{ parts: this.#parts, directory, isReopened, topicId: 'topic', localBrokerId: id },
+      image: this.image,
+      rules: this.#rules,
       highWatermark: this.#replicas.get(id)?.highWatermark ?? 0,
-      saveCleanOffset: async () => {},
-      truncatedRecords: new TruncatedRecords(parts, '/data'),
-      cluster: { ...aloneInCluster(), lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
+      cluster: { lowerCheckpoints: async () => {}, logStartMoved() {}, epochNeeded() {} },
       remoteStorage: {
         open: (tiered) => {
           const remote = new RemoteLog(tiered, remoteParts)
@@ -88,43 +81,18 @@ export class ReplicaPair {
         },
       },
     })
-    this.#replicas.set(id, await parts.finished(opening))
+    this.#replicas.set(id, partition)
   }
 
-  #remoteParts(id: number): RemoteParts {
-    const { time: clock, time: timers, logger, openSegments: readBlocks } = this.#parts
+  /** A replica can read from the store only while it is connected. */
+  #storeOf(id: number): ObjectStore {
     const get: ObjectStore['get'] = async (...args) => {
       if (this.#connectedId !== id) throw new ObjectStoreError('Unreachable', 'unavailable')
       return this.#objects.get(...args)
     }
     const names = ['put', 'list', 'delete', 'removeUploads'] as const
     const others = Object.fromEntries(names.map((name) => [name, this.#objects[name].bind(this.#objects)]))
-    const store = new TimedStore({ ...others, get } as unknown as ObjectStore, { clock, timers })
-    const chunks = new ObjectChunks({ store, clock, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
-    const unexpected = (): never => assert.fail('No topic is diskless, and nothing expires')
-    return {
-      ...{ store, clock, timers, logger, readBlocks, chunks, opened: new OpenedSegments(chunks, clock) },
-      downloads: new RemoteDownloads({
-        clock,
-        timers,
-        readBlocks,
-        bytesMax: 0,
-        readsMax: () => 4,
-        fetchWaitMs: () => 500,
-      }),
-      ...{ readShared: unexpected, isSharedCached: unexpected, distrustShared: unexpected },
-      ...{ deletedShared: { emptied: unexpected }, advanceLogStart: unexpected },
-      ...{ copyQuota: new ReplicationQuota(), fetchQuota: new ReplicationQuota() },
-      claimStore: store,
-      isForeign: () => false,
-      random: seededRandom(++this.#serial),
-      clusterId: () => 'cluster',
-      hasTierIds: () => false,
-      segmentsPerPage: () => Number.POSITIVE_INFINITY,
-      mergeIntervalMs: () => 600_000,
-      fetchWaitMs: () => 500,
-      runSoon: () => {},
-    }
+    return { ...others, get } as unknown as ObjectStore
   }
 
   publish(change: Partial<PartitionImage> = {}): void {

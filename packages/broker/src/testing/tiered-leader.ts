@@ -5,15 +5,13 @@ import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { systemTimers } from '@ottla/base/time'
 import type { ReadLease, ReadRequest } from '@ottla/storage'
-import { MANIFEST_NAME, ManifestObjects, ObjectChunks, TimedStore } from '@ottla/storage/remote'
+import { MANIFEST_NAME, ManifestObjects } from '@ottla/storage/remote'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
-import { RemoteDownloads } from '../partition/remote/remote-downloads.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
-import { OpenedSegments, type RemoteParts } from '../partition/remote/remote-parts.ts'
 import type { TieredPartition } from '../partition/remote/remote-records.ts'
 import { RemoteWriter } from '../partition/remote/remote-writer.ts'
-import { ReplicationQuota } from '../partition/throttle/replication-quota.ts'
+import { remotePartsOn } from './remote-parts-fixture.ts'
 
 export const PREFIX = 'cluster/topic/0/'
 export const ENDLESS = { deletes: true, retentionMs: -1, retentionBytes: -1 }
@@ -34,37 +32,6 @@ export async function leader(
   const log = await fixture.finished(fixture.open())
   for (let i = 0; i <= segments; i++) fixture.append(log, { leaderEpoch: Math.min(leaderEpoch, 1) })
   await fixture.finished(log.whenSynced())
-  const { time: clock, time: timers, logger, openSegments: readBlocks } = fixture
-  const store = new TimedStore(objects, { clock, timers })
-  const chunks = new ObjectChunks({ store, clock, bytesMax: 8_000_000, readsMax: () => 4, waitingMax: 4 })
-  const parts: RemoteParts = {
-    ...{ store, clock, timers, logger, readBlocks, chunks },
-    claimStore: store,
-    isForeign: () => false,
-    random: seededRandom(leaderEpoch),
-    clusterId: () => 'cluster',
-    hasTierIds: () => true,
-    segmentsPerPage: () => 2,
-    opened: new OpenedSegments(chunks, clock),
-    downloads: new RemoteDownloads({
-      clock,
-      timers,
-      readBlocks,
-      bytesMax: 0,
-      readsMax: () => 4,
-      fetchWaitMs: () => 500,
-    }),
-    mergeIntervalMs: () => 600_000,
-    readShared: async () => assert.fail('no topic is diskless'),
-    isSharedCached: () => assert.fail('no topic is diskless'),
-    distrustShared: () => assert.fail('no topic is diskless'),
-    deletedShared: { emptied: async () => assert.fail('no topic is diskless') },
-    copyQuota: new ReplicationQuota(),
-    fetchQuota: new ReplicationQuota(),
-    fetchWaitMs: () => 500,
-    runSoon: () => {},
-    advanceLogStart: async () => assert.fail('nothing expires'),
-  }
   const partition: TieredPartition = {
     ...{ topicId: 'topic', topicName: 't', index: 0, log, leaderEpoch, rules: RULES, isLeader: true },
     highWatermark: log.logEndOffset,
@@ -85,7 +52,10 @@ export async function leader(
     needsEpochAbove: () => {},
     restartAfter: async () => assert.fail('the log must not be restarted'),
   }
-  const remote = new RemoteLog(partition, parts)
+  const remote = new RemoteLog(
+    partition,
+    remotePartsOn(objects, { logs: fixture, seed: leaderEpoch, metadataLevel: 5 }),
+  )
   const writer = new RemoteWriter(remote)
   return {
     fixture,

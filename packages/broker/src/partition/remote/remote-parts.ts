@@ -1,19 +1,16 @@
 /** The dependencies that all tiered partitions of one broker share. */
 import { BoundedMap, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import type { ObjectPart, ObjectRange } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
 import type { Clock, Timers } from '@ottla/base/time'
+import type { BrokerConfig } from '@ottla/config'
+import { hasHistory, hasManifestPages, type MetadataImage } from '@ottla/metadata'
 import type { BlockPool } from '@ottla/storage'
 import type { DeletedObjects, PrefetchOptions, ReadObject } from '@ottla/storage/diskless'
-import {
-  CACHED_MS_MAX,
-  type ObjectChunks,
-  OpenedSegment,
-  type RemoteSegment,
-  type TimedStore,
-} from '@ottla/storage/remote'
-import type { ReplicationQuota } from '../throttle/replication-quota.ts'
-import type { RemoteDownloads } from './remote-downloads.ts'
+import { CACHED_MS_MAX, ObjectChunks, OpenedSegment, type RemoteSegment, type TimedStore } from '@ottla/storage/remote'
+import { ReplicationQuota } from '../throttle/replication-quota.ts'
+import { RemoteDownloads } from './remote-downloads.ts'
 import type { TieredPartition } from './remote-records.ts'
 
 export interface RemoteParts extends WithProbes {
@@ -54,6 +51,55 @@ export interface RemoteParts extends WithProbes {
   readonly runSoon: (partition: TieredPartition) => void
   /** Durably advances the partition's start offset. */
   readonly advanceLogStart: (partition: TieredPartition, offset: number) => Promise<void>
+}
+
+export interface RemotePartsOptions
+  extends Pick<RemoteParts, 'store' | 'claimStore' | 'isForeign' | 'runSoon' | 'advanceLogStart'>,
+    Pick<RemoteParts, 'clock' | 'timers' | 'random' | 'logger' | 'probes'> {
+  readonly openSegments: BlockPool
+  readonly cacheBytesMax: number
+  readonly config: () => BrokerConfig
+  readonly image: () => Pick<MetadataImage, 'clusterId' | 'features'>
+  /** See shared-objects.ts. */
+  readonly shared: {
+    readonly chunk: (key: string, range: Omit<ObjectRange, 'signal'>) => Promise<Pick<ObjectPart, 'content'>>
+    readonly read: ReadObject
+    readonly isCached: PrefetchOptions['isCached']
+    readonly dropCache: () => void
+    readonly deleted: RemoteParts['deletedShared']
+  }
+}
+
+export function makeRemoteParts(options: RemotePartsOptions): RemoteParts {
+  const { clock, config, image, shared, cacheBytesMax, openSegments: readBlocks } = options
+  const readsMax = () => config().int('remote.log.reader.threads')
+  const fetchWaitMs = () => config().int('remote.fetch.max.wait.ms')
+  const chunks = new ObjectChunks({
+    store: { get: (key, range) => shared.chunk(key, range) },
+    clock,
+    bytesMax: cacheBytesMax,
+    readsMax,
+    waitingMax: config().int('remote.log.reader.max.pending.tasks'),
+  })
+  return {
+    ...options,
+    chunks,
+    readBlocks,
+    opened: new OpenedSegments(chunks, clock),
+    downloads: new RemoteDownloads({ ...options, bytesMax: cacheBytesMax / 2, readBlocks, readsMax, fetchWaitMs }),
+    readShared: (object, into, position) => shared.read(object, into, position),
+    isSharedCached: (location) => shared.isCached(location),
+    distrustShared: () => shared.dropCache(),
+    deletedShared: shared.deleted,
+    clusterId: () => image().clusterId,
+    hasTierIds: () => hasHistory(image().features),
+    segmentsPerPage: () =>
+      hasManifestPages(image().features) ? config().int('internal.remote.log.chapter.segments') : Infinity,
+    copyQuota: new ReplicationQuota(),
+    fetchQuota: new ReplicationQuota(),
+    mergeIntervalMs: () => config().int('diskless.merge.interval.ms'),
+    fetchWaitMs,
+  }
 }
 
 /** The maximum number of open segments in the cache. Each has up to 112 KB of indexes. */
