@@ -84,7 +84,7 @@ test('a replica that is removed before its log is open leaves no files', async (
 test('a failed log that is removed is no longer counted as offline, and is not reopened', async () => {
   for (const delayMs of [0, 5]) {
     const syncDelaysMs: number[] = []
-    const one = new PartitionsFixture({ syncDelaysMs })
+    const one = new PartitionsFixture({ syncDelayMs: () => syncDelaysMs.shift() ?? 0 })
     await one.open([HERE])
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })

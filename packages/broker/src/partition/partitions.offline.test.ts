@@ -264,7 +264,7 @@ test('retries a repeatedly failing log with increasing backoff, and resets the b
 
 test('a log reopened by a topic change during a directory probe stays online', async () => {
   const syncDelaysMs: number[] = []
-  const one = new PartitionsFixture({ syncDelaysMs })
+  const one = new PartitionsFixture({ syncDelayMs: () => syncDelaysMs.shift() ?? 0 })
   one.start()
   one.disk.failNext({ operation: 'makeDirectory', path: '/data/t-0', code: 'ENOSPC' })
   one.publish([{ id: 'T' }])
@@ -285,7 +285,7 @@ test('a log reopened by a topic change during a directory probe stays online', a
 test('a shutdown is unclean if a log that failed to open is still offline or being retried', async () => {
   for (const meets of ['the probe', 'the opening']) {
     const syncDelaysMs: number[] = []
-    const one = new PartitionsFixture({ syncDelaysMs })
+    const one = new PartitionsFixture({ syncDelayMs: () => syncDelaysMs.shift() ?? 0 })
     one.start()
     one.disk.failNext({ operation: 'makeDirectory', path: '/data/t-0', code: 'ENOSPC' })
     one.publish([{ id: 'T' }, { id: 'U', name: 'u' }])
@@ -309,7 +309,7 @@ test('a shutdown is unclean if a log that failed to open is still offline or bei
 test('a topic may be deleted while its failed log is being reopened', async () => {
   for (const delayMs of [0, 5]) {
     const syncDelaysMs: number[] = []
-    const one = new PartitionsFixture({ syncDelaysMs })
+    const one = new PartitionsFixture({ syncDelayMs: () => syncDelaysMs.shift() ?? 0 })
     await one.open([{ id: 'T' }, { id: 'U', name: 'u' }])
     await one.append(one.find('T'), { count: 2 })
     one.disk.failNext({ operation: 'write', code: 'ENOSPC' })

@@ -80,7 +80,7 @@ test('applies a changed producer.id.expiration.ms to open logs, whether their pr
 
 test('opens all logs even if the fsyncs of their directories complete out of order', async () => {
   const syncDelaysMs: number[] = []
-  const one = new PartitionsFixture({ syncDelaysMs })
+  const one = new PartitionsFixture({ syncDelayMs: () => syncDelaysMs.shift() ?? 0 })
   await one.open([{ id: 'T', partitions: 3 }])
   for (let index = 0; index < 3; index++) await one.append(one.find('T', index))
   one.start()

@@ -3,15 +3,11 @@
  * broker on the same disk, after a crash or a shutdown.
  */
 import assert from 'node:assert/strict'
-import { type Random, seededRandom } from '@ottla/base'
-import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
-import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { emptyImage, type ImageChange, type MetadataImage, type TopicImage } from '@ottla/metadata'
+import type { Random } from '@ottla/base'
+import type { ImageChange } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { partitionOfKey } from '@ottla/protocol/persisted/key-partition.ts'
 import { BatchBuilder, type BatchFields, type Codec } from '@ottla/protocol/records'
-import { OpenSegments, TailBudget } from '@ottla/storage'
 import type { ControllerClient } from '../cluster/commands/controller-client.ts'
 import { Coordinator } from '../coordinator/runtime/coordinator.ts'
 import {
@@ -27,14 +23,11 @@ import {
   type TransactionEnd,
 } from '../coordinator/runtime/state-machine.ts'
 import type { Partition } from '../partition/partition.ts'
-import { Partitions } from '../partition/partitions.ts'
-import { LogDirectory } from '../partition/storage/log-directories.ts'
-import { brokerConfig } from './broker-fixture.ts'
 import { noCluster } from './no-cluster.ts'
+import { NOW_MS, PartitionsFixture, type TestTopic } from './partitions-fixture.ts'
 
 export const TOPIC = '__toy_state'
 export const COMMIT_TIMEOUT_MS = 5000
-const NOW_MS = 1_700_000_000_000
 
 /**
  * A state machine that stores a map of strings. The records of a transaction take effect when it commits. The requests in `waiting` stay
@@ -145,30 +138,35 @@ export interface TopicState {
 }
 
 export class CoordinatorFixture {
-  readonly time = new FakeTime({ wallMs: NOW_MS })
-  readonly random: Random
-  readonly disk: MemoryDisk
-  readonly logger = new MemoryLogger()
+  readonly #broker: PartitionsFixture
   readonly #options: FixtureOptions
   /** The state machines that the current broker has created, in order of creation. */
   machines: { readonly index: number; readonly machine: ToyMachine }[] = []
   makeMachine: (index: number) => ToyMachine = () => new ToyMachine()
   readonly session = { epoch: 1, isLive: true, isExpired: false }
   readonly imageFreshness = { currentAtMs: Number.POSITIVE_INFINITY, refresh: () => {} }
-  partitions!: Partitions
   coordinator!: Coordinator<ToyMachine>
-  #directory: LogDirectory | null = null
-  #image: MetadataImage = emptyImage
 
   constructor(options: FixtureOptions = {}) {
     this.#options = options
-    this.random = seededRandom(`fixture ${options.seed ?? 1}`)
-    const delayMs = options.syncDelayMs
-    this.disk = new MemoryDisk({
-      random: this.random,
-      clock: this.time,
-      ...(delayMs && { syncDelay: { timers: this.time, delayMs: () => delayMs(this.random) } }),
-    })
+    this.#broker = new PartitionsFixture({ seed: `fixture ${options.seed ?? 1}`, syncDelayMs: options.syncDelayMs })
+    this.#broker.cluster = { ...noCluster(), session: this.session, imageFreshness: this.imageFreshness }
+  }
+
+  get time() {
+    return this.#broker.time
+  }
+  get random() {
+    return this.#broker.random
+  }
+  get disk() {
+    return this.#broker.disk
+  }
+  get logger() {
+    return this.#broker.logger
+  }
+  get partitions() {
+    return this.#broker.partitions
   }
 
   /** Creates a fixture with one partition, and waits until the partition is loaded. */
@@ -181,32 +179,14 @@ export class CoordinatorFixture {
 
   /** Starts a new broker on the same disk. Unless it was stopped, the previous broker is abandoned, as after kill -9. */
   start(): void {
-    const { disk, time, logger } = this
-    this.#directory?.[Symbol.dispose]()
-    const syncs = new SyncQueue(disk)
-    this.#directory = LogDirectory.open(disk, '/data', { random: seededRandom('directories'), syncs })
     this.machines = []
-    this.#image = emptyImage
-    const partitions = new Partitions({
-      cluster: { ...noCluster(), session: this.session, imageFreshness: this.imageFreshness },
-      brokerId: 1,
-      disk,
-      directories: [this.#directory],
-      clock: time,
-      timers: time,
-      logger,
-      random: seededRandom('jitter'),
-      syncs,
-      tail: new TailBudget(1 << 20),
-      openSegments: new OpenSegments(),
-      onFailure: () => {},
-      onOpened: (partition) => coordinator.opened(partition),
-    })
+    this.#broker.start({ onOpened: (partition) => coordinator.opened(partition) })
+    const { time, logger, partitions } = this
     const coordinator = new Coordinator<ToyMachine>({
       topicName: TOPIC,
       controller: {} as ControllerClient,
-      config: brokerConfig,
-      image: () => this.#image,
+      config: () => this.#broker.config,
+      image: () => this.#broker.image,
       brokerId: 1,
       partitions,
       clock: time,
@@ -218,7 +198,6 @@ export class CoordinatorFixture {
         return { commitTimeoutMs: COMMIT_TIMEOUT_MS, codec, appendsUnderMinIsr }
       },
     })
-    this.partitions = partitions
     this.coordinator = coordinator
   }
 
@@ -232,19 +211,12 @@ export class CoordinatorFixture {
 
   async stop(): Promise<void> {
     await this.time.until(this.coordinator[Symbol.asyncDispose]())
-    await this.time.until(this.partitions[Symbol.asyncDispose]())
+    await this.#broker.stop()
   }
 
   publish(topic: TopicState | null = {}): void {
-    const images = topic === null ? [] : [topicImage(topic, this.#options.configs ?? {})]
-    this.#image = {
-      ...emptyImage,
-      revision: this.#image.revision + 1,
-      topicsById: new Map(images.map((image) => [image.id, image])),
-      topicsByName: new Map(images.map((image) => [image.name, image])),
-    }
-    this.partitions.publish(this.#image, brokerConfig())
-    this.coordinator.publish(this.#image)
+    this.#broker.publish(topic === null ? [] : [testTopic(topic, this.#options.configs ?? {})])
+    this.coordinator.publish(this.#broker.image)
   }
 
   /** Waits until no partition is loading. */
@@ -273,7 +245,7 @@ export class CoordinatorFixture {
 
   /** Returns a key that maps to this partition. */
   #keyIn(index: number): string {
-    const count = this.#image.topicsByName.get(TOPIC)?.partitions.length ?? 1
+    const count = this.#broker.image.topicsByName.get(TOPIC)?.partitions.length ?? 1
     for (let key = 0; ; key++) if (partitionOfKey(String(key), count) === index) return String(key)
   }
 
@@ -285,9 +257,7 @@ export class CoordinatorFixture {
   }
 
   partition(index = 0, id = 'A'): Partition {
-    const partition = this.partitions.find(idOf(id), index)
-    assert.ok(partition, `Partition ${index} is open`)
-    return partition
+    return this.#broker.find(id, index)
   }
 
   /**
@@ -334,28 +304,7 @@ function errorOf(error: unknown): ErrorName | string {
   return error instanceof ProtocolError ? error.error : String(error)
 }
 
-function idOf(text: string): string {
-  return text.padEnd(22, 'x')
-}
-
-function topicImage(topic: TopicState, configs: { readonly [name: string]: string }): TopicImage {
-  const {
-    id = 'A',
-    partitions = 1,
-    leader = 1,
-    leaderEpoch = 0,
-    replicas = [1],
-    isr = [1],
-    minInSyncReplicas = 1,
-  } = topic
-  const replica = { replicas, isr, leader, leaderEpoch, partitionEpoch: leaderEpoch }
+function testTopic({ minInSyncReplicas = 1, ...topic }: TopicState, configs: TestTopic['configs']): TestTopic {
   const all = { 'min.insync.replicas': String(minInSyncReplicas), ...configs }
-  return {
-    id: idOf(id),
-    name: TOPIC,
-    internal: true,
-    revision: 1,
-    configs: new Map(Object.entries(all)),
-    partitions: Array.from({ length: partitions }, (_, index) => ({ index, ...replica })),
-  }
+  return { id: 'A', name: TOPIC, internal: true, leader: 1, isr: [1], ...topic, configs: all }
 }

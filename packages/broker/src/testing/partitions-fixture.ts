@@ -1,6 +1,6 @@
 /** The fixture for multi-partition tests. It runs one broker's partitions with a fake clock, on a disk that survives restarts. */
 import assert from 'node:assert/strict'
-import { seededRandom } from '@ottla/base'
+import { type Random, seededRandom } from '@ottla/base'
 import { DiskError, type DiskFile, MemoryDisk, SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
@@ -10,7 +10,7 @@ import { OpenSegments, TailBudget } from '@ottla/storage'
 import { type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PromiseWaiter } from '../partition/leader/acknowledgements.ts'
 import type { Partition } from '../partition/partition.ts'
-import { Partitions } from '../partition/partitions.ts'
+import { Partitions, type PartitionsOptions } from '../partition/partitions.ts'
 import type { ClusterPorts } from '../partition/replication/replication.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import { brokerConfig } from './broker-fixture.ts'
@@ -22,21 +22,26 @@ export interface TestTopic {
   readonly id: string
   readonly name?: string
   readonly partitions?: number
-  /** The replicas of each partition, the first being the leader. Default: only this broker, which has ID 1. */
+  /** The replicas of each partition. Default: only this broker, which has ID 1. */
   readonly replicas?: readonly number[]
+  /** Default: the first replica. */
+  readonly leader?: number
+  readonly internal?: boolean
   /** The in-sync replicas. Defaults to all replicas. */
   readonly isr?: readonly number[]
   readonly leaderEpoch?: number
+  /** Default: the leader epoch. */
+  readonly partitionEpoch?: number
   readonly configs?: { readonly [name: string]: string }
 }
 
 function topicImage({ id, name = 't', partitions = 1, configs = {}, ...topic }: TestTopic): TopicImage {
-  const { replicas = [1], isr = replicas, leaderEpoch = 0 } = topic
-  const replica = { replicas, isr, leader: replicas[0]!, leaderEpoch, partitionEpoch: leaderEpoch }
+  const { replicas = [1], isr = replicas, leader = replicas[0]!, leaderEpoch = 0, internal = false } = topic
+  const replica = { replicas, isr, leader, leaderEpoch, partitionEpoch: topic.partitionEpoch ?? leaderEpoch }
   return {
     id: idOf(id),
     name,
-    internal: false,
+    internal,
     revision: 1,
     configs: new Map(Object.entries(configs)),
     partitions: Array.from({ length: partitions }, (_, index) => ({ index, ...replica })),
@@ -47,9 +52,18 @@ export function idOf(text: string): string {
   return text.padEnd(22, 'x')
 }
 
+export interface PartitionsFixtureOptions {
+  readonly paths?: readonly string[]
+  readonly seed?: string
+  /** How long each fsync takes. By default it completes immediately. */
+  readonly syncDelayMs?: ((random: Random) => number) | undefined
+}
+
 /** The partitions of one broker on a disk that survives restarts. */
 export class PartitionsFixture {
   readonly time = new FakeTime({ wallMs: NOW_MS })
+  /** The source of the disk's faults. */
+  readonly random: Random
   readonly disk: MemoryDisk
   readonly logger = new MemoryLogger()
   readonly paths: readonly string[]
@@ -58,24 +72,23 @@ export class PartitionsFixture {
   cluster: ClusterPorts = noCluster()
   partitions!: Partitions
   directories!: LogDirectory[]
+  image = emptyImage
   readonly #journalRandom = seededRandom('keys')
 
-  constructor(options: { paths?: readonly string[]; syncDelaysMs?: number[]; seed?: string } = {}) {
-    this.paths = options.paths ?? ['/data']
-    const delays = options.syncDelaysMs ?? []
-    const syncDelay = { timers: this.time, delayMs: () => delays.shift() ?? 0 }
-    this.disk = new MemoryDisk({
-      random: seededRandom(options.seed ?? '1'),
-      clock: this.time,
-      ...(options.syncDelaysMs === undefined ? {} : { syncDelay }),
-    })
+  constructor({ paths = ['/data'], seed = '1', syncDelayMs }: PartitionsFixtureOptions = {}) {
+    this.paths = paths
+    const random = seededRandom(seed)
+    this.random = random
+    const slowness = syncDelayMs && { syncDelay: { timers: this.time, delayMs: () => syncDelayMs(random) } }
+    this.disk = new MemoryDisk({ random, clock: this.time, ...slowness })
   }
 
   /** Restarts the broker on the same disk. If the previous instance was not stopped, this simulates a crash (kill -9). */
-  start(): void {
+  start(overrides: Partial<PartitionsOptions> = {}): void {
     for (const directory of this.directories ?? []) directory[Symbol.dispose]()
     const { disk, time, logger } = this
     this.failures = []
+    this.image = emptyImage
     const syncs = new SyncQueue(disk, { directories: this.paths })
     this.directories = this.paths.map((path) =>
       LogDirectory.open(disk, path, { random: seededRandom('directories'), syncs }),
@@ -94,6 +107,7 @@ export class PartitionsFixture {
       tail: new TailBudget(1 << 20),
       openSegments: new OpenSegments(),
       onFailure: (error) => void this.failures.push(error),
+      ...overrides,
     })
   }
 
@@ -103,16 +117,15 @@ export class PartitionsFixture {
     { isReloaded = false } = {},
   ): void {
     const images = topics.map(topicImage)
-    this.partitions.publish(
-      {
-        ...emptyImage,
-        isReloaded,
-        configs,
-        topicsById: new Map(images.map((image) => [image.id, image])),
-        topicsByName: new Map(images.map((image) => [image.name, image])),
-      },
-      this.config,
-    )
+    this.image = {
+      ...emptyImage,
+      revision: this.image.revision + 1,
+      isReloaded,
+      configs,
+      topicsById: new Map(images.map((image) => [image.id, image])),
+      topicsByName: new Map(images.map((image) => [image.name, image])),
+    }
+    this.partitions.publish(this.image, this.config)
   }
 
   /** Opens the journals, as with `log.journal=true`. Must be called between `start` and `publish`. */
@@ -131,8 +144,8 @@ export class PartitionsFixture {
   }
 
   /** Starts the broker's partition layer, and opens the partitions of these topics. */
-  async open(topics: readonly TestTopic[]): Promise<void> {
-    this.start()
+  async open(topics: readonly TestTopic[], overrides: Partial<PartitionsOptions> = {}): Promise<void> {
+    this.start(overrides)
     this.publish(topics)
     await this.until(this.partitions.opened())
     await this.until(this.partitions.renameStrays())

@@ -1,62 +1,27 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred, seededRandom } from '@ottla/base'
-import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { deferred } from '@ottla/base'
 import type { Probes, WithProbes } from '@ottla/base/probes'
-import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { emptyImage, type MetadataImage, type TopicImage } from '@ottla/metadata'
-import { OpenSegments, TailBudget } from '@ottla/storage'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
-import { Partitions } from '../../partition/partitions.ts'
-import { LogDirectory } from '../../partition/storage/log-directories.ts'
-import { brokerConfig } from '../../testing/broker-fixture.ts'
-import { noCluster } from '../../testing/no-cluster.ts'
+import { PartitionsFixture } from '../../testing/partitions-fixture.ts'
 import type { MarkersRequest, MarkersResponse } from './marker-delivery.ts'
 import { TRANSACTION_TOPIC, TransactionCoordinator } from './transaction-coordinator.ts'
 
 const ID = 'app'
 
-function topic(id: string, name: string, leader: number): TopicImage {
-  const replica = { replicas: [leader], isr: [leader], leader, leaderEpoch: 0, partitionEpoch: 0 }
-  const partitions = [{ index: 0, ...replica }]
-  return { id: id.padEnd(22, 'x'), name, internal: false, revision: 1, configs: new Map(), partitions }
-}
-
 /** A coordinator with one partition. Broker 2 leads the topic `t`, and responds to markers when the test allows it. */
 async function fixture({ probes }: WithProbes = {}) {
-  const time = new FakeTime({ wallMs: 1_700_000_000_000 })
-  const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
-  const logger = new MemoryLogger()
-  const topics = [topic('A', TRANSACTION_TOPIC, 1), topic('B', 't', 2)]
-  const image: MetadataImage = {
-    ...emptyImage,
-    revision: 1,
-    topicsById: new Map(topics.map((one) => [one.id, one])),
-    topicsByName: new Map(topics.map((one) => [one.name, one])),
-  }
-  const ports = { brokerId: 1, clock: time, timers: time, logger }
-  const syncs = new SyncQueue(disk)
-  const partitions = new Partitions({
-    ...ports,
-    cluster: noCluster(),
-    disk,
-    directories: [LogDirectory.open(disk, '/data', { random: seededRandom(2), syncs })],
-    random: seededRandom(3),
-    syncs,
-    tail: new TailBudget(1 << 20),
-    openSegments: new OpenSegments(),
-    onFailure: () => {},
-    onOpened: (partition) => coordinator.opened(partition),
-  })
+  const broker = new PartitionsFixture()
+  broker.start({ onOpened: (partition) => coordinator.opened(partition) })
+  const { time, disk, logger, partitions } = broker
   const responses: (() => void)[] = []
   const coordinator = new TransactionCoordinator({
-    ...ports,
+    ...{ brokerId: 1, clock: time, timers: time, logger },
     partitions,
     controller: {} as ControllerClient,
     producerIds: { next: async () => 7 },
-    config: brokerConfig,
-    image: () => image,
+    config: () => broker.config,
+    image: () => broker.image,
     finalized: () => 0,
     probes,
     writeMarkers: (_, { markers }: MarkersRequest) => {
@@ -69,8 +34,11 @@ async function fixture({ probes }: WithProbes = {}) {
       return promise
     },
   })
-  partitions.publish(image, brokerConfig())
-  coordinator.publish(image)
+  broker.publish([
+    { id: 'A', name: TRANSACTION_TOPIC },
+    { id: 'B', name: 't', replicas: [2] },
+  ])
+  coordinator.publish(broker.image)
   await time.run(100)
   const done = async <T>(pending: Promise<T>): Promise<T> => {
     await time.run(1)

@@ -1,83 +1,44 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
-import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
-import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { EventLoopThreads } from '@ottla/base/threads'
-import { emptyImage, type TopicImage } from '@ottla/metadata'
 import { readRecords } from '@ottla/protocol/records'
-import { OpenSegments, TailBudget } from '@ottla/storage'
+import { TailBudget } from '@ottla/storage'
 import { keyedBatch } from '@ottla/storage/testing/compaction-fixture.ts'
 import { readBatches } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../../testing/broker-fixture.ts'
-import { noCluster } from '../../testing/no-cluster.ts'
+import { NOW_MS, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import type { Partition } from '../partition.ts'
-import { Partitions } from '../partitions.ts'
-import { LogDirectory } from '../storage/log-directories.ts'
 import { LogCleaner } from './log-cleaner.ts'
 
-const NOW_MS = 1_700_000_000_000
 const BACKOFF_MS = 15_000
 const COMPACTED = { 'cleanup.policy': 'compact', 'internal.segment.bytes': '400' }
 
-const ALONE = { replicas: [1], isr: [1], leader: 1, leaderEpoch: 0, partitionEpoch: 0 }
-
-function topic(name: string, configs: { readonly [name: string]: string }, replica = ALONE): TopicImage {
-  return {
-    id: name.padEnd(22, 'x'),
-    name,
-    internal: false,
-    revision: 1,
-    configs: new Map(Object.entries({ ...COMPACTED, ...configs })),
-    partitions: [{ index: 0, ...replica } as TopicImage['partitions'][number]],
-  }
+function topic(name: string, configs: { readonly [name: string]: string }): TestTopic {
+  return { id: name, name, configs: { ...COMPACTED, ...configs } }
 }
 
-class Fixture {
-  readonly time = new FakeTime({ wallMs: NOW_MS })
-  readonly disk = new MemoryDisk({ random: seededRandom(1), clock: this.time })
-  readonly logger = new MemoryLogger()
-  readonly settings: { readonly [name: string]: string }
+class Fixture extends PartitionsFixture {
   /** The dynamic broker settings, which tests change while the cleaner is running. */
   dynamic: { readonly [name: string]: string } = {}
-  directory!: LogDirectory
-  partitions!: Partitions
   cleaner!: LogCleaner
 
   constructor(settings: { readonly [name: string]: string } = {}) {
-    this.settings = settings
+    super()
+    this.config = brokerConfig(settings)
   }
 
-  async start(topics: readonly TopicImage[]): Promise<void> {
-    const { disk, time, logger } = this
-    const syncs = new SyncQueue(disk)
-    this.directory = LogDirectory.open(disk, '/data', { random: seededRandom('directory'), syncs })
-    this.partitions = new Partitions({
-      cluster: noCluster(),
-      brokerId: 1,
-      disk,
-      directories: [this.directory],
-      clock: time,
-      timers: time,
-      logger,
-      random: seededRandom('jitter'),
-      syncs,
+  override async open(topics: readonly TestTopic[]): Promise<void> {
+    await super.open(topics, {
       tail: new TailBudget(1 << 16),
-      openSegments: new OpenSegments(),
       onGone: (partition) => this.cleaner.forget(partition),
       onFailure: (error) => assert.fail(String(error)),
     })
     this.cleaner = this.cleanerOf(() => this.partitions.all())
-    this.publish(topics)
-    await this.until(this.partitions.opened())
-    await this.partitions.renameStrays()
     this.cleaner.start()
   }
 
   cleanerOf(all: () => Iterable<Partition>): LogCleaner {
-    const { disk, time, logger, partitions } = this
-    const config = brokerConfig(this.settings)
+    const { disk, time, logger, partitions, config } = this
     return new LogCleaner({
       partitions: { all, isMoving: () => false, checkpointsOf: (partition) => partitions.checkpointsOf(partition) },
       clock: time,
@@ -89,26 +50,11 @@ class Fixture {
     })
   }
 
-  publish(topics: readonly TopicImage[]): void {
-    const topicsById = new Map(topics.map((image) => [image.id, image]))
-    const topicsByName = new Map(topics.map((image) => [image.name, image]))
-    this.partitions.publish({ ...emptyImage, topicsById, topicsByName }, brokerConfig(this.settings))
-  }
-
   /** Stops the broker. With `isClean`, the shutdown is clean, so logs are opened lazily after the next start. */
-  async stop({ isClean = false } = {}): Promise<void> {
+  override async stop({ isClean = false } = {}): Promise<void> {
     await this.until(this.cleaner[Symbol.asyncDispose]())
-    await this.until(this.partitions[Symbol.asyncDispose]())
-    if (isClean) this.directory.endUse(1)
-    this.directory[Symbol.dispose]()
-  }
-
-  until<T>(promise: Promise<T>): Promise<T> {
-    return this.time.until(promise)
-  }
-
-  find(name: string): Partition {
-    return this.partitions.find(name.padEnd(22, 'x'), 0)!
+    await super.stop()
+    if (isClean) this.directories[0]!.endUse(1)
   }
 
   /** Writes each record as a separate batch. About four batches fill a segment. */
@@ -153,7 +99,7 @@ function times(count: number, text: string): string[] {
 
 test('compacts a log above the minimum dirty ratio, and checkpoints the cleaner offset in Kafka’s format', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(20, 'a='))
   const before = fixture.bytes('t')
   await fixture.round()
@@ -168,7 +114,7 @@ test('compacts a log above the minimum dirty ratio, and checkpoints the cleaner 
 test('skips a log below the minimum dirty ratio, and later resumes compaction at the checkpoint, even after a restart', async () => {
   const fixture = new Fixture()
   const topics = [topic('t', { 'min.cleanable.dirty.ratio': '0.5' })]
-  await fixture.start(topics)
+  await fixture.open(topics)
   await fixture.write(
     't',
     times(20, 'k=').map((text, index) => text.replace('k', `k${index}`)),
@@ -176,7 +122,7 @@ test('skips a log below the minimum dirty ratio, and later resumes compaction at
   await fixture.round()
   assert.equal(fixture.cleaner.runs.value, 1)
   await fixture.stop()
-  await fixture.start(topics)
+  await fixture.open(topics)
   await fixture.write('t', ['k0=new'])
   await fixture.round()
   assert.equal(fixture.cleaner.runs.value, 0, 'only one twentieth of the log is dirty')
@@ -190,7 +136,7 @@ test('skips a log below the minimum dirty ratio, and later resumes compaction at
 
 test('cleans the dirtiest log first, and all eligible logs in one round', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('clean', {}), topic('dirty', {}), topic('deleted', { 'cleanup.policy': 'delete' })])
+  await fixture.open([topic('clean', {}), topic('dirty', {}), topic('deleted', { 'cleanup.policy': 'delete' })])
   await fixture.write('clean', times(8, 'a='))
   await fixture.round()
   await fixture.write('clean', times(40, 'a='))
@@ -207,7 +153,7 @@ test('cleans the dirtiest log first, and all eligible logs in one round', async 
 
 test('records younger than min.compaction.lag.ms are not compacted', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.open([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), NOW_MS - 60_000)
   await fixture.write('t', times(8, 'b='), NOW_MS)
   await fixture.round()
@@ -220,7 +166,7 @@ test('records younger than min.compaction.lag.ms are not compacted', async () =>
 
 test('uses the segment’s modification time as the age of records without a timestamp', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.open([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), -1)
   await fixture.round()
   assert.equal(fixture.checkpoint(), '')
@@ -232,7 +178,7 @@ test('uses the segment’s modification time as the age of records without a tim
 
 test('a record with a future timestamp blocks compaction no longer than min.compaction.lag.ms', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
+  await fixture.open([topic('t', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' })])
   await fixture.write('t', times(8, 'a='), NOW_MS + 1e12)
   await fixture.write('t', times(8, 'b='))
   await fixture.round()
@@ -245,7 +191,7 @@ test('a record with a future timestamp blocks compaction no longer than min.comp
 
 test('compacts a record older than max.compaction.lag.ms, even in the active segment', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', { 'max.compaction.lag.ms': '60000', 'min.cleanable.dirty.ratio': '1' })])
+  await fixture.open([topic('t', { 'max.compaction.lag.ms': '60000', 'min.cleanable.dirty.ratio': '1' })])
   const { log } = fixture.find('t')
   const batch = keyedBatch([{ key: 'a', value: '1' }])
   log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
@@ -261,13 +207,13 @@ test('compacts a record older than max.compaction.lag.ms, even in the active seg
 
 const KEEPING = { 'delete.retention.ms': '1000', 'min.cleanable.dirty.ratio': '0' }
 
-function replicated(isr: number[], partitionEpoch: number): TopicImage {
-  return topic('t', KEEPING, { ...ALONE, replicas: [1, 2], isr, partitionEpoch })
+function replicated(isr: number[], partitionEpoch: number): TestTopic {
+  return { ...topic('t', KEEPING), replicas: [1, 2], isr, partitionEpoch }
 }
 
 test('removes an expired tombstone only while all replicas are in sync, including those being added by a reassignment', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', KEEPING)])
+  await fixture.open([topic('t', KEEPING)])
   await fixture.write('t', ['a=1', 'a='])
   await fixture.round()
   fixture.publish([replicated([1], 1)])
@@ -286,7 +232,7 @@ test('removes an expired tombstone only while all replicas are in sync, includin
 
 test('retains a tombstone for an offline replica for at most three days, and writes a checkpoint before removing the tombstone', async () => {
   const fixture = new Fixture({ 'log.cleaner.backoff.ms': '7200000' })
-  await fixture.start([topic('t', KEEPING)])
+  await fixture.open([topic('t', KEEPING)])
   const cleanAfter = async (record: string) => {
     await fixture.write('t', [record])
     const cleaning = fixture.cleaner.clean()
@@ -311,7 +257,7 @@ test('retains a tombstone for an offline replica for at most three days, and wri
 
 test('an uncleanable log is reported and skipped, and other logs are still compacted', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('broken', {}), topic('whole', {})])
+  await fixture.open([topic('broken', {}), topic('whole', {})])
   await fixture.write('broken', times(8, 'a='))
   await fixture.write('whole', times(8, 'a='))
   const file = fixture.disk.open('/data/broken-0/00000000000000000000.log')
@@ -328,7 +274,7 @@ test('an uncleanable log is reported and skipped, and other logs are still compa
 
 test('a compaction that failed on a full disk is retried', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(8, 'a='))
   fixture.disk.failNext({ operation: 'write', path: '/data/t-0/00000000000000000000.log.cleaned', code: 'ENOSPC' })
   await fixture.round()
@@ -342,15 +288,15 @@ test('a compaction that failed on a full disk is retried', async () => {
 
 test('deleting a topic during its compaction succeeds, and does not affect a new topic with the same name', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
   const cleaning = fixture.cleaner.clean()
   for (let turns = 0; turns < 3; turns++) fixture.time.turn()
   fixture.publish([])
-  fixture.publish([{ ...topic('t', {}), id: 'second'.padEnd(22, 'x') }])
+  fixture.publish([{ ...topic('t', {}), id: 'second' }])
   await fixture.until(cleaning)
   await fixture.until(fixture.partitions.opened())
-  const second = fixture.partitions.find('second'.padEnd(22, 'x'), 0)!
+  const second = fixture.find('second')
   assert.equal(second.log.logEndOffset, 0)
   assert.equal(fixture.cleaner.runs.value, 0)
   assert.equal(fixture.cleaner.uncleanableCount, 0)
@@ -359,7 +305,7 @@ test('deleting a topic during its compaction succeeds, and does not affect a new
 
 test('retains all records if compaction is disabled for a topic while its log is being compacted', async () => {
   const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
   const bytes = fixture.bytes('t')
   const cleaning = fixture.cleaner.clean()
@@ -373,13 +319,13 @@ test('retains all records if compaction is disabled for a topic while its log is
 
 test('the cleaner does not compact when disabled, and leaks no files or timers when stopped', async () => {
   const off = new Fixture({ 'log.cleaner.enable': 'false' })
-  await off.start([topic('t', {})])
+  await off.open([topic('t', {})])
   await off.write('t', times(8, 'a='))
   await off.time.run(BACKOFF_MS * 3)
   assert.equal(off.cleaner.runs.value, 0)
   await off.stop()
   const stopped = new Fixture()
-  await stopped.start([topic('t', {})])
+  await stopped.open([topic('t', {})])
   await stopped.write('t', times(40, 'a='))
   stopped.time.advance(BACKOFF_MS)
   stopped.time.turn()
@@ -390,7 +336,7 @@ test('the cleaner does not compact when disabled, and leaks no files or timers w
 
 test('compaction reads no faster than log.cleaner.io.max.bytes.per.second', async () => {
   const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '1000' })
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
   const bytes = fixture.bytes('t')
   const cleaning = fixture.cleaner.clean()
@@ -405,7 +351,7 @@ test('compaction reads no faster than log.cleaner.io.max.bytes.per.second', asyn
 for (const factor of ['90', '1', '0', '-1', '1000']) {
   test(`log.cleaner.io.buffer.load.factor=${factor} does not break compaction`, async () => {
     const fixture = new Fixture({ 'log.cleaner.io.buffer.load.factor': factor })
-    await fixture.start([topic('t', {})])
+    await fixture.open([topic('t', {})])
     await fixture.write('t', times(40, 'a='))
     await fixture.round()
     assert.deepEqual([fixture.cleaner.runs.value, fixture.cleaner.uncleanableCount], [1, 0])
@@ -415,7 +361,7 @@ for (const factor of ['90', '1', '0', '-1', '1000']) {
 
 test('log.cleaner.io.max.bytes.per.second=0 means no limit', async () => {
   const fixture = new Fixture({ 'log.cleaner.io.max.bytes.per.second': '0' })
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', times(40, 'a='))
   await fixture.round()
   assert.equal(fixture.cleaner.runs.value, 1)
@@ -424,7 +370,7 @@ test('log.cleaner.io.max.bytes.per.second=0 means no limit', async () => {
 
 test('log.cleaner.threads=0 pauses a running cleaner, and log.cleaner.threads=1 resumes it', async () => {
   const fixture = new Fixture({ 'log.cleaner.threads': '0' })
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   for (const [threads, runs] of [
     ['0', 0],
     ['1', 1],
@@ -440,14 +386,14 @@ test('log.cleaner.threads=0 pauses a running cleaner, and log.cleaner.threads=1 
 
 test('skips a log that is truncated while the cleaner is selecting logs to compact', async () => {
   const fixture = new Fixture()
-  await fixture.start([topic('t', {})])
+  await fixture.open([topic('t', {})])
   await fixture.write('t', ['a=1', 'b=1', 'c=1', 'd=1', 'e=1', 'f=1', 'g=1', 'h=1'])
   await fixture.round()
   await fixture.write('t', times(12, 'z='))
   const partition = fixture.find('t')
   const { log } = partition
   const truncateMeanwhile = async () => {
-    fixture.directory.checkpoints.cleanerOffsets.set('t', 0, 4)
+    fixture.directories[0]!.checkpoints.cleanerOffsets.set('t', 0, 4)
     await log.changes.truncateTo(4)
     for (const key of ['a', 'b', 'c', 'd', ...times(8, 'x')]) {
       log.append(keyedBatch([{ key, value: '2' }]), 0, { leaderEpoch: 1, appendTimeMs: NOW_MS })
@@ -474,7 +420,7 @@ test('reads producer state only for logs with a sealed segment, and yields to th
   const fixture = new Fixture()
   const names = times(4, 'long').concat(times(4, 'short'))
   const topics = names.map((name) => topic(name, { 'min.cleanable.dirty.ratio': '1' }))
-  await fixture.start(topics)
+  await fixture.open(topics)
   for (const name of names) {
     const batch = keyedBatch([{ key: 'a', value: '1' }], { producerId: 7, producerEpoch: 0, baseSequence: 0 })
     const { log } = fixture.find(name)
@@ -483,7 +429,7 @@ test('reads producer state only for logs with a sealed segment, and yields to th
     await fixture.until(log.whenSynced())
   }
   await fixture.stop({ isClean: true })
-  await fixture.start(topics)
+  await fixture.open(topics)
   const { disk, time } = fixture
   const readFile = disk.readFile.bind(disk)
   let readInTurn = 0

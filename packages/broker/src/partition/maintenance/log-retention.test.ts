@@ -391,7 +391,7 @@ test('a log start offset that DeleteRecords sets in the middle of a segment surv
 })
 
 test('rejects advancing the log start offset while a follower is truncating its log', async () => {
-  const one = new PartitionsFixture({ syncDelaysMs: [] })
+  const one = new PartitionsFixture({ syncDelayMs: () => 0 })
   const U = { id: 'U', name: 'u' }
   await one.open([{ id: 'T', replicas: [2, 1], isr: [2] }, U])
   const [followed, led] = [one.find('T'), one.find('U')]
