@@ -1,5 +1,5 @@
 /**
- * `npm test`: runs the tiers of test-tiers.ts, fastest first. The next tier starts on idle cores while the last jobs of the previous tier
+ * `npm test`: runs the tiers of test-tiers.ts in their order. The next tier starts on idle cores while the last jobs of the previous tier
  * finish. Failures are printed when they happen, and do not stop the run. Exit code 1 if anything has failed.
  *
  *   run-tests.ts              all tiers
@@ -16,6 +16,8 @@ import { entriesOf, processesOf, ROOT, TIER_NAMES, type TierName, testFiles } fr
 
 /** The timeout of a job. It only guards against hangs. */
 const JOB_MS_MAX = 15 * 60_000
+/** Tests with real processes alternate between work and waiting, so cores stay idle unless more jobs run than fit on average. */
+const OVERCOMMIT = 1.25
 const PARENT_CHECK_INTERVAL_MS = 500
 
 const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), cores: 1 }))
@@ -45,8 +47,8 @@ const BUILT_PACKAGE = {
 const PREPARATIONS: Readonly<Record<TierName, readonly Job[]>> = {
   unit: [],
   e2e: [BUILD],
-  simulation: [],
   compat: [BUILD, INSTALL],
+  simulation: [],
 }
 
 function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
@@ -85,10 +87,9 @@ function plan(args: readonly string[]): Tier[] {
     const checks = name === 'unit' && isWhole ? CHECKS : []
     return { name, jobs: [...checks, ...testJobsOf(name, isWhole ? all : wantedFiles)] }
   })
-  // The build and the installation run concurrently, after the unit tests, which need neither.
+  // The build and the installation start first, so that no later tier waits for them.
   const preparations = new Set(tiers.flatMap(({ jobs }) => jobs).flatMap(({ after = [] }) => after))
-  const [unit, ...later] = tiers
-  return [unit!, { name: 'setup', jobs: [...preparations] }, ...later].filter(({ jobs }) => jobs.length > 0)
+  return [{ name: 'setup', jobs: [...preparations] }, ...tiers].filter(({ jobs }) => jobs.length > 0)
 }
 
 function fromRoot(path: string): string {
@@ -111,7 +112,7 @@ setMaxListeners(0, interruption.signal)
 for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.abort(new Error(name)))
 if (process.env['npm_lifecycle_event'] !== undefined) abortWithoutParent(interruption)
 await new JobPool({
-  cores: availableParallelism(),
+  cores: availableParallelism() * OVERCOMMIT,
   cwd: ROOT,
   jobMsMax: JOB_MS_MAX,
   signal: interruption.signal,

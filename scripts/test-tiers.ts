@@ -12,7 +12,7 @@ import { dirname, matchesGlob, sep } from 'node:path'
 
 export const ROOT = dirname(import.meta.dirname)
 
-export type TierName = 'unit' | 'e2e' | 'simulation' | 'compat'
+export type TierName = 'unit' | 'e2e' | 'compat' | 'simulation'
 
 export interface Entry {
   /** If an entry has a name, its files share one process. Otherwise each file runs in its own process. */
@@ -35,7 +35,7 @@ function within(folder: string, ...names: readonly string[]): string[] {
   return names.map((name) => `${folder}/${name}`)
 }
 
-/** The test tiers, fastest first. */
+/** The test tiers, in the order in which they start. */
 export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // Unit tests start no child process and connect to no other host. test-hermetic.ts enforces this.
   unit: [
@@ -128,24 +128,14 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
         'packages/ottla/src/code-cache',
         'packages/protocol/src/records/crc32c',
       ],
+      cores: 0.7,
     },
     {
       name: 'scripts',
       files: within('scripts', 'console-schemas', 'docs', 'interop', 'prepare', 'reference', 'run-tests', 'tidy'),
     },
+    { files: within('tests/e2e', 'job-queue-features', 'tutorial'), cores: 0.4 },
     { files: ['tests/e2e/*', 'tests/{compat,chaos,support}/**/*'] },
-  ],
-  // Simulation tests inject seeded faults in simulated time.
-  simulation: [
-    { files: ['packages/simulator/src/search/scenarios'], cores: 2 },
-    { files: ['packages/simulator/src/main'] },
-    { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
-    { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
-    { files: ['packages/cli/src/link-promotion'] },
-    {
-      name: 'log crashes',
-      files: ['packages/broker/src/testing/log-crash/seed-run', 'packages/storage/src/recovery/crash'],
-    },
   ],
   // Compatibility tests need other programs (tests/support/debian.ts) or the npm registry.
   compat: [
@@ -165,14 +155,11 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'browser, hosts',
       files: ['tests/compat/console', 'tests/compat/gateway', 'tests/compat/gateway-proxy', 'tests/chaos/hosts/hosts'],
+      cores: 0.5,
     },
     // These tests share a process because both install the oldest supported Node into the same folder.
-    { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions') },
-    {
-      name: 'kills',
-      files: [...within('tests/chaos', 'crash/crash', 'secured/secured'), 'tests/compat/transactions/kills'],
-      cores: 0.8,
-    },
+    { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions'), cores: 0.8 },
+    { files: ['tests/chaos/crash/crash'], cores: 0.8 },
     {
       name: 'other clients',
       files: [
@@ -198,7 +185,20 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.6,
     },
-    { files: within('tests/compat', 'round-trip', 'manual-languages') },
+    { files: within('tests/compat', 'round-trip', 'manual-languages'), cores: 0.7 },
+  ],
+  // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run ends.
+  simulation: [
+    { name: 'simulator: scenarios', files: ['packages/simulator/src/*'] },
+    { files: ['packages/simulator/src/main'] },
+    {
+      name: 'log crashes',
+      files: ['packages/broker/src/testing/log-crash/seed-run', 'packages/storage/src/recovery/crash'],
+    },
+    { name: 'simulator: search', files: ['packages/simulator/src/*/**/*'] },
+    { files: ['packages/cli/src/link-promotion'] },
+    // This test is last, because it spreads short runs over the cores.
+    { files: ['packages/simulator/src/search/scenarios'], cores: 2 },
   ],
 }
 
