@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { stripTypeScriptTypes } from 'node:module'
 import { dirname } from 'node:path'
 import { before, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -54,9 +55,14 @@ async function writeProgram({ place, code }: CodeBlock, cluster: TestCluster): P
   const name = place.replaceAll(/\W/g, '-')
   writeFileSync(user.of(`${name}-context.js`), withAddresses(contextFor(code), cluster))
   const program = `import { close as closeContext } from './${name}-context.js'; ${withAddresses(code, cluster)}`
-  writeFileSync(user.of(`${name}.ts`), `${program}\nawait closeContext()\n`)
-  if (!/^\s*@\w+\(/m.test(code)) return `${name}.ts`
+  const source = `${program}\nawait closeContext()\n`
+  if (!/^\s*@\w+\(/m.test(code)) {
+    // This is Node's own type stripping. Loading it in each example's process would take longer than most examples.
+    writeFileSync(user.of(`${name}.js`), stripTypeScriptTypes(source))
+    return `${name}.js`
+  }
   // Node does not run decorators.
+  writeFileSync(user.of(`${name}.ts`), source)
   const external = (id: string): boolean => /^(@nestjs|ottla|node:|\.\/)/.test(id)
   const transform = { decorator: { legacy: true } }
   await Rolldown.build({ input: user.of(`${name}.ts`), external, transform, output: { file: user.of(`${name}.js`) } })

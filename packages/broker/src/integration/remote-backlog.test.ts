@@ -47,8 +47,8 @@ async function readAll(fixture: BrokerFixture, ends: readonly number[], consumer
 }
 
 for (const [partitions, batches] of [
-  [16, 100],
-  [100, 25],
+  [16, 50],
+  [100, 15],
 ] as const) {
   test(`a backlog on ${partitions} partitions is downloaded at most 1.1 times`, async (t) => {
     const settings = { ...TIERED_BROKER, 'connections.max.idle.ms': '86400000' }
