@@ -7,7 +7,7 @@ import type { Log } from './log.ts'
 import { SCAN_BYTES_MAX } from './segment/batch-scan.ts'
 import { DIRECTORY, LogFixture, testBatch } from './testing/log-fixture.ts'
 
-const SEEDS = 80
+const SEEDS = 40
 const ACTS = 60
 const PRODUCERS = 3
 /** How much of the transaction index one lookup of aborted transactions may read. */

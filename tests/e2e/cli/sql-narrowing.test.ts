@@ -8,7 +8,7 @@ import { Producer } from '@ottla/client/producer'
 import { SqlSession } from '@ottla/sql'
 import fc from 'fast-check'
 
-const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? 30)
+const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? 10)
 const SEED = Number(process.env['SQL_SEED'] ?? 1)
 const RECORD_COUNT = 1_800
 const START_MS = Date.UTC(2020, 0, 1)

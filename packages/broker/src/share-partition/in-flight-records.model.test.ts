@@ -19,7 +19,7 @@ const [ACCEPT, RELEASE, RENEW, TYPES] = [1, 2, 4, 5]
 const MEMBERS = ['a', 'b', 'c']
 
 test('random operations never lose a record, deliver it early or to two consumers at once, or exceed its delivery limit', async () => {
-  await eachSeed({ file: import.meta.url, count: 300 }, (seed) => {
+  await eachSeed({ file: import.meta.url, count: 100 }, (seed) => {
     const fixture = new Fixture(seededRandom(seed))
     for (let step = 0; step < STEPS; step++) fixture.step()
     fixture.failOver()

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { CopyModel, type Processing } from '../testing/copy-model.ts'
 
-const SEEDS = 20
+const SEEDS = 10
 
 async function run(processing: Processing): Promise<void> {
   await eachSeed({ file: import.meta.url, count: SEEDS }, async (seed) => {

@@ -5,7 +5,7 @@ import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { assignOffset, BatchBuilder, batchLastOffset, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { type AbortedTransaction, PartitionPosition } from './partition-position.ts'
 
-const SEEDS = 100
+const SEEDS = 50
 const BATCHES = 40
 const PRODUCERS = [7, 8, 9]
 

@@ -11,43 +11,53 @@ import { modelFiles } from './model-files.ts'
 import { SCENARIOS } from './scenarios.ts'
 import { Worker } from './worker.ts'
 
-/** The number of fixed seeds per scenario. */
-const SEEDS = 12
+/** The number of fixed seeds per scenario. `npm run fuzz` runs more. */
+const SEEDS = 3
+/** The test of determinism compares two processes. */
+const WORKERS_MIN = 2
 const WORKERS_MAX = 4
 
-const workers = Array.from({ length: Math.min(WORKERS_MAX, availableParallelism()) }, () => new Worker())
+const workerCount = Math.min(WORKERS_MAX, Math.max(WORKERS_MIN, availableParallelism()))
+const workers = Array.from({ length: workerCount }, () => new Worker())
 after(() => {
   for (const worker of workers) worker[Symbol.dispose]()
 })
 
-async function assertNoAnomaly(cases: readonly Case[]): Promise<void> {
-  const waiting = [...cases]
-  const results: Result[] = []
-  const work = async (worker: Worker): Promise<void> => {
-    for (let one = waiting.shift(); one !== undefined; one = waiting.shift()) results.push(await worker.run(one))
-  }
-  await Promise.all(workers.map(work))
+function assertNoAnomaly(results: readonly Result[]): void {
   const failures = results.flatMap(({ case: one, anomalies }) =>
     anomalies.slice(0, 1).map((text) => `${text}\n${replayCommand(one)}`),
   )
   assert.deepEqual(failures, [])
 }
 
-for (const { name: focus } of SCENARIOS) {
-  test(`${focus}: runs with the fixed seeds and the regression seeds have no anomalies`, async () => {
-    const fixed = Array.from({ length: SEEDS }, (_, index) => ({ focus, seed: index + 1 }))
-    await assertNoAnomaly([...fixed, ...regressions().filter((one) => one.focus === focus)])
-  })
-}
-
-test('a simulation is deterministic regardless of which simulations ran earlier in the process', async () => {
-  using fresh = new Worker()
-  for (const { name: focus } of SCENARIOS) {
-    const run = async (worker: Worker) => ({ ...(await worker.run({ focus, seed: 1 }, { isReplay: true })), cpuMs: 0 })
-    const [first, second] = await Promise.all([run(fresh), run(workers[0]!)])
-    assert.ok(first.transcript.length > 0)
-    assert.deepEqual(first, second)
+test('runs with the first seed have no anomalies, and do not depend on which simulations ran earlier in the process', async () => {
+  const replay = async (worker: Worker, focuses: readonly string[]): Promise<Result[]> => {
+    const results: Result[] = []
+    for (const focus of focuses)
+      results.push({ ...(await worker.run({ focus, seed: 1 }, { isReplay: true })), cpuMs: 0 })
+    return results
   }
+  const names = SCENARIOS.map(({ name }) => name)
+  const [forward, backward] = await Promise.all([replay(workers[0]!, names), replay(workers[1]!, names.toReversed())])
+  assertNoAnomaly(forward)
+  for (const result of forward) {
+    assert.ok(result.transcript.length > 0)
+    assert.deepEqual(result, backward.pop())
+  }
+})
+
+// One queue has the runs of all scenarios, so that no worker waits for the last run of a scenario.
+test('runs with the other fixed seeds and the regression seeds have no anomalies', async () => {
+  const waiting = SCENARIOS.flatMap(({ name: focus }): Case[] => [
+    ...Array.from({ length: SEEDS - 1 }, (_, index) => ({ focus, seed: index + 2 })),
+    ...regressions().filter((one) => one.focus === focus),
+  ])
+  const results: Result[] = []
+  const work = async (worker: Worker): Promise<void> => {
+    for (let one = waiting.shift(); one !== undefined; one = waiting.shift()) results.push(await worker.run(one))
+  }
+  await Promise.all(workers.map(work))
+  assertNoAnomaly(results)
 })
 
 test('every regression seed, planted bug and known fault refers to an existing scenario or test file', () => {

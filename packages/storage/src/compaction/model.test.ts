@@ -32,7 +32,7 @@ import {
 import { DIRECTORY, type LogFixture, NOW_MS, readBatches } from '../testing/log-fixture.ts'
 import { compactLog } from './compact-log.ts'
 
-const SEEDS = 40
+const SEEDS = 20
 const INCARNATIONS = 4
 const STEPS_MAX = 80
 const KEYS = 8

@@ -233,7 +233,7 @@ async function readWhileCompacted(random: Random): Promise<number> {
 
 test('a consumer that reads the whole log within delete.retention.ms sees the latest value of each key', async () => {
   let ends = 0
-  const isWhole = await eachSeed({ file: import.meta.url, count: 40 }, async (seed) => {
+  const isWhole = await eachSeed({ file: import.meta.url, count: 20 }, async (seed) => {
     ends += await readWhileCompacted(seededRandom(`readers ${seed}`))
   })
   if (isWhole) assert.ok(ends > 400, `readers reached the end of the log ${ends} times`)

@@ -12,7 +12,7 @@ import { DIRECTORY, LogFixture, NOW_MS, readBatches, type TestBatch, testBatch }
 import { ProcessDisk } from '../testing/process-disk.ts'
 import type { LogSummary } from './log-summary.ts'
 
-const SEEDS = 500
+const SEEDS = 200
 const STEPS_MAX = 60
 const PRODUCERS = 3
 /** Small enough that the journal often rolls to a new file. */

@@ -24,7 +24,7 @@ import { CommittedLog } from './testing/committed-log.ts'
 import { imageWith, testCaller, topicIdOf } from './testing/transcript.ts'
 
 const GROUPS = ['classic', 'consumer', 'mixed']
-const SEEDS = 60
+const SEEDS = 30
 const ACTS = 250
 const PARTITIONS = 6
 

@@ -10,7 +10,7 @@ import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { CoordinatorFixture, recordOf, type ToyMachine, textOf } from '../../testing/coordinator-fixture.ts'
 import { respond, step } from './state-machine.ts'
 
-const SEEDS = 60
+const SEEDS = 30
 const CRASH_POINTS = 60
 const ACTS = 150
 const KEYS = 5

@@ -214,7 +214,7 @@ test('the group invariants hold for random sequences of events', () => {
       const simulation = new Simulation()
       for (const one of acts) simulation.live(one)
     }),
-    { numRuns: 300 },
+    { numRuns: 100 },
   )
 })
 

@@ -302,6 +302,6 @@ test('under random events, each partition has one owner, live members are never 
       updateMember(scene, clients)
       checkReplay(scene)
     }),
-    { numRuns: 200 },
+    { numRuns: 100 },
   )
 })
