@@ -4,8 +4,11 @@ import { isPeer, PEERS } from './systems/all.ts'
 import type { SystemName } from './systems/system-under-test.ts'
 
 export interface BenchOptions {
-  /** How results.md is produced: `measure` runs the workloads, and `render` only renders the saved samples. Null for any other run. */
-  readonly page: 'measure' | 'render' | null
+  /**
+   * How results.md is produced: `measure` runs the workloads, `render` only renders the saved samples, and `recorded` replaces only the
+   * measurements of `recorded/`. Null for any other run.
+   */
+  readonly page: 'measure' | 'render' | 'recorded' | null
   /** The brokers to compare Ottla against. */
   readonly against: readonly SystemName[]
   /** Whether to do short runs without repetitions. A quick run also has fewer workloads, unless `only` selects them. */
@@ -36,7 +39,7 @@ export class UsageError extends Error {
 
 export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--only REGEX] [--repeat N] [--json FILE]
                         [--minutes N] [--data DIR] [--history-gb N] [--list] [--modules]
-       npm run bench:page -- [--render] [--markdown FILE] [the options above]
+       npm run bench:page -- [--render | --recorded] [--markdown FILE] [the options above]
   --against NAMES  other brokers to measure as well, separated by commas: ${PEERS.join(', ')}
   --quick          fewer rows and short runs, once each; the results are not exact
   --only REGEX     runs only rows whose name matches (see --list)
@@ -49,6 +52,7 @@ export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--onl
   --modules        prints how much each module adds to a broker's start, in ms and MB
 bench:page measures the rows of packages/bench/results.md and writes it. With --only, it replaces those rows in the saved samples.
   --render         measures nothing, and writes the page from the saved samples
+  --recorded       measures nothing, and replaces only the page's tables of packages/bench/recorded
   --markdown FILE  writes the page to this file instead`
 
 const REPEAT_DEFAULT = 3
@@ -66,15 +70,17 @@ export function parseBenchArguments(argv: readonly string[]): BenchOptions {
     repeat,
     minutes,
     render,
+    recorded,
     'history-gb': history,
     ...flags
   } = parseOptions(argv.slice(isPage ? 1 : 0))
   const { quick = false, json = null, markdown = null, data = null, list = false, modules = false } = flags
-  if (!isPage && (render || markdown !== null))
-    throw new UsageError('--render and --markdown are options of bench:page')
+  if (!isPage && (render || recorded || markdown !== null))
+    throw new UsageError('--render, --recorded and --markdown are options of bench:page')
+  const unmeasured = recorded ? 'recorded' : 'render'
   const peers = against === undefined ? [] : parsePeers(against)
   return {
-    page: isPage ? (render ? 'render' : 'measure') : null,
+    page: isPage ? (render || recorded ? unmeasured : 'measure') : null,
     against: isPage ? [...new Set(['kafka' as const, ...peers])] : peers,
     minutes: minutes === undefined ? null : parseMinutes(minutes),
     quick,
@@ -101,6 +107,7 @@ function parseOptions(argv: readonly string[]) {
         json: { type: 'string' },
         markdown: { type: 'string' },
         render: { type: 'boolean' },
+        recorded: { type: 'boolean' },
         minutes: { type: 'string' },
         data: { type: 'string' },
         'history-gb': { type: 'string' },

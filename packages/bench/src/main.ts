@@ -13,6 +13,7 @@ import { InterruptedError, interruption, listenForInterruption } from './interru
 import { describeMachine } from './machine.ts'
 import { renderPage } from './page/page.ts'
 import { pageGroups } from './page/page-rows.ts'
+import { readRecorded, withRecorded } from './page/recorded.ts'
 import { checkSameSetup, mergeReports, readReport } from './page/saved-report.ts'
 import { sourceFile } from './paths.ts'
 import { peersCommand } from './peers/peers-command.ts'
@@ -29,6 +30,7 @@ import type { SystemUnderTest } from './systems/system-under-test.ts'
 /** The default location for broker data. Unlike `/tmp`, which may be a tmpfs, it persists across reboots and is therefore on disk. */
 const PARENT_DIRECTORY = '/var/tmp'
 const PAGE_SAMPLES = `${PARENT_DIRECTORY}/ottla-bench-page.json`
+const PAGE = sourceFile('../results.md')
 
 const streams = processStdio()
 const ports = { clock: systemClock, timers: systemTimers, disk: new NodeDisk() }
@@ -43,6 +45,10 @@ async function bench(options: BenchOptions): Promise<number> {
   }
   if (options.page === 'render') {
     publish(readSaved(options), options)
+    return 0
+  }
+  if (options.page === 'recorded') {
+    writePage(ports.disk.readFile(PAGE).toString(), options)
     return 0
   }
   const directory = `${options.data ?? PARENT_DIRECTORY}/ottla-bench-${process.pid}`
@@ -109,11 +115,16 @@ function save(report: Report, { json, page }: BenchOptions): void {
   if (path !== null) ports.disk.replaceFile(path, Buffer.from(`${JSON.stringify(reportData(report), null, 2)}\n`))
 }
 
-function publish(report: Report, { page, markdown }: BenchOptions): void {
+function publish(report: Report, options: BenchOptions): void {
   const others = report.results.filter((result) => !(isGrowth(result) || isRace(result)) || result.samples.length === 0)
   const tables = renderGrowth(report.results) + renderRace(report.results)
   streams.write(`\n${renderReport({ ...report, results: others })}\n${tables}`)
-  if (page !== null) ports.disk.replaceFile(markdown ?? sourceFile('../results.md'), Buffer.from(renderPage(report)))
+  if (options.page !== null) writePage(renderPage(report), options)
+}
+
+function writePage(page: string, { markdown }: BenchOptions): void {
+  const recorded = readRecorded(ports.disk, sourceFile('../recorded'))
+  ports.disk.replaceFile(markdown ?? PAGE, Buffer.from(withRecorded(page, recorded)))
 }
 
 async function entryOf({ name, describe, settings, topicConfigs }: SystemUnderTest): Promise<Entry> {
