@@ -61,7 +61,10 @@ export interface RegistryFormatOptions {
   readonly register?: boolean
   /** References to the schemas whose types the given schema uses. */
   readonly references?: readonly SchemaReference[]
-  /** Where an outgoing record carries its schema id. Both locations are supported when reading. Default: `value`. */
+  /**
+   * Where an outgoing record carries its schema id. With `headers`, the schema's GUID is in `__value_schema_id` or `__key_schema_id`. Both
+   * locations are supported when reading. Default: `value`.
+   */
   readonly idIn?: 'value' | 'headers'
 }
 

@@ -55,7 +55,10 @@ export interface AvroOptions extends RegistryFormatOptions {
 }
 
 export interface ProtobufOptions extends AvroOptions {
-  /** The message to use if the file defines several, with or without its package. Default: the first message. */
+  /**
+   * The message to use if the file defines several, with or without its package. A simple name selects a top-level message before a nested
+   * one. Default: the first message.
+   */
   readonly message?: string
   /**
    * The keys of decoded values. `json`: protoc's JSON names, such as `addressLine1`. `legacy`: those of Ottla 0.2.0, such as

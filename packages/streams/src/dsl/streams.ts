@@ -54,7 +54,10 @@ export interface HandlerOptions extends FailureOptions {
 }
 
 export interface ExpiryOptions {
-  /** Deletes a row when its key has had no record for this long in event time, and emits a tombstone. Default: never. */
+  /**
+   * Deletes a row when its key has had no record for this long in event time, and emits a tombstone. A new `ttl` also applies to existing
+   * rows. Default: never.
+   */
   readonly ttl?: Duration
 }
 

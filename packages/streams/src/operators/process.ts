@@ -72,7 +72,10 @@ export interface ProcessOptions<K, V, S, Out> extends FailureOptions {
   readonly version?: string
   /** The number of asynchronous handlers in flight for each partition. Calls for the same key never overlap. Default: 1. */
   readonly concurrency?: number
-  /** Deletes a key's state, lists and maps when it has had no record for this long in event time. Its timers remain. Default: never. */
+  /**
+   * Deletes a key's state, lists and maps when it has had no record for this long in event time. Its timers remain. If it is added later,
+   * it applies to a key from its next record on. Default: never.
+   */
   readonly ttl?: Duration
   onRecord(value: V, context: ProcessContext<K, S, Out>): void | PromiseLike<void>
   /** Called when event time reaches a timer. `context.timestampMs` is the timer's time. */
