@@ -72,6 +72,8 @@ export interface FetchParams {
   readonly sessionEpoch?: number
   /** How many partitions the request lists. All of them are served by the one real partition. */
   readonly partitions?: number
+  /** The fetch offset of each listed partition. Default: `offset`. */
+  readonly offsets?: readonly number[]
   /** If true, sends an incremental fetch that lists no partitions, so that the partitions of the fetch session are used. */
   readonly namesNone?: boolean
 }
@@ -313,7 +315,11 @@ function requestOf(params: FetchParams): RequestOf<typeof Fetch> {
   const named = {
     topic: version < 13 ? 't' : '',
     topicId: version < 13 ? ZERO_UUID : TOPIC_ID,
-    partitions: Array.from({ length: params.partitions ?? 1 }, (_, index) => ({ ...partition, partition: index })),
+    partitions: Array.from({ length: params.partitions ?? 1 }, (_, index) => ({
+      ...partition,
+      partition: index,
+      fetchOffset: params.offsets?.[index] ?? partition.fetchOffset,
+    })),
   }
   return {
     clusterId: null,

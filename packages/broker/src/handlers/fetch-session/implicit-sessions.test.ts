@@ -18,7 +18,7 @@ import {
   produceOne,
   produceRequest,
 } from '../../testing/broker-fixture.ts'
-import { FetchFixture, responseOf } from '../../testing/fetch-fixture.ts'
+import { FetchFixture, responseOf, SHARE_BYTES } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import type { RawClient } from '../../testing/raw-client.ts'
 
@@ -103,6 +103,28 @@ test('an idle partition is fenced by a new leader epoch, also while the fetch wa
   const waiting = fixture.begin({ currentLeaderEpoch: 1, maxWaitMs: 500 })
   await fixture.publish({ ...LEADER, leaderEpoch: 2, partitionEpoch: 2 })
   assert.equal(errorName(responseOf(waiting)!.errorCode), 'FENCED_LEADER_EPOCH')
+})
+
+test('a partition that is removed while the fetch waits for memory does not become idle', async () => {
+  const fixture = await FetchFixture.open({ tailBytesMax: 200_000 })
+  for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
+  // The first partition needs a file read, and the second is caught up.
+  const request = { partitions: 2, offsets: [0, 60] }
+  fixture.share.takeNow(SHARE_BYTES)
+  const waiting = fixture.begin(request)
+  await fixture.log.time.settle()
+  assert.equal(responseOf(waiting), undefined)
+  fixture.isHere = false
+  fixture.partition.resign()
+  fixture.share.give(SHARE_BYTES)
+  await fixture.log.time.settle()
+  waiting.release()
+  const { response } = await fixture.fetch(request)
+  // The fixture's metadata lists only the first partition.
+  assert.deepEqual(
+    response!.responses[0]!.partitions.map(({ errorCode }) => errorName(errorCode)),
+    ['NOT_LEADER_OR_FOLLOWER', 'UNKNOWN_TOPIC_OR_PARTITION'],
+  )
 })
 
 test('a sessionless fetch sees the last stable offset move', async () => {

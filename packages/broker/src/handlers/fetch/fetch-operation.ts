@@ -277,6 +277,8 @@ export class FetchOperation implements PartitionFetch {
     if (this.#readingBytes > 0) await this.#finish(reading, due)
     else this.#results.push(...(reading as PartitionResult[]))
     this.isObserved = true
+    // A partition that changes during the following waits must not become idle with the result that it had before.
+    if (firstFileRead !== null || this.#hasSkipped) for (const target of due) target.listen()
     if (firstFileRead !== null) await this.#readOversized(firstFileRead)
     if (this.#readBytes > this.#limitBytes) this.#dropExcess()
     if (this.#hasSkipped) await this.#readSkipped()
