@@ -236,6 +236,44 @@ test('the total number of partitions in all sessions is bounded, and capacity is
   assert.notEqual(started(start(0, 0, { partitions })).sessionId, 0)
 })
 
+test('a consumer gets a session once a slot is free, however often the full cache has refused it', () => {
+  const { start, begin } = fixture(1)
+  const { sessionId } = begin(0)
+  const request = { connection: { connectionId: 0, closed: new AbortController().signal }, partitions: [partition(0)] }
+  for (let count = 0; count < 20; count++) assert.equal(started(start(0, 0, request)).sessionId, 0)
+  start(sessionId, -1)
+  assert.notEqual(started(start(0, 0, request)).sessionId, 0)
+})
+
+test('neither a real nor an implicit session keeps a name that is too long for a topic', () => {
+  for (const length of [249, 250]) {
+    const { start, begin } = fixture()
+    const connection = { connectionId: 0, closed: new AbortController().signal }
+    const request = { connection, partitions: [partition(0, { topicName: 'x'.repeat(length) })] }
+    const first = started(start(0, -1, request)).partitions
+    const implicit = first === started(start(0, -1, request)).partitions
+    const created = started(start(0, 0, request)).sessionId !== 0
+    const extended = start(begin(0).sessionId, 1, request).kind === 'started'
+    assert.deepEqual([implicit, created, extended], Array(3).fill(length === 249), `${length} characters`)
+  }
+})
+
+test('the partitions of all implicit sessions are bounded, and a closed connection frees its share', () => {
+  const { start } = fixture()
+  const partitions = Array.from({ length: 4_000 }, (_, i) => partition(i))
+  const closers = Array.from({ length: 26 }, () => new AbortController())
+  const isKept = (index: number): boolean => {
+    const request = { connection: { connectionId: -index, closed: closers[index]!.signal }, partitions }
+    const first = started(start(0, -1, request)).partitions
+    assert.equal(first.listed.length, partitions.length)
+    return first === started(start(0, -1, request)).partitions
+  }
+  for (let index = 0; index < 25; index++) assert.ok(isKept(index))
+  assert.equal(isKept(25), false)
+  closers[0]!.abort()
+  assert.ok(isKept(25))
+})
+
 test('with zero slots configured, a follower is granted a session and a consumer is not', () => {
   const { start, begin } = fixture(0)
   assert.notEqual(started(start(0, 0, { isFollower: true, partitions: [partition(0)] })).sessionId, 0)

@@ -11,6 +11,7 @@ import { SessionCapacity } from '../../quotas/session-capacity.ts'
 import { type FetchPartition, type FetchPartitionName, SessionPartitions } from './session-partitions.ts'
 
 const INT32_MAX = 0x7fff_ffff
+const TOPIC_NAME_LENGTH_MAX = 249
 /** A request with this epoch creates a new session, and closes the existing session if it has a session id. */
 const INITIAL_EPOCH = 0
 /** A request with this epoch is sessionless, and closes the existing session if it has a session id. */
@@ -99,7 +100,9 @@ export class FetchSessions {
   #begin(request: FetchSessionRequest): SessionStart {
     const isAdmitted = request.isFollower || this.#implicit.admitsSession(request.connection)
     const session = isAdmitted ? this.#create(request) : null
-    return session === null ? this.#sessionless(request) : started(session, { incremental: false })
+    if (session === null) return this.#sessionless(request)
+    if (!request.isFollower) this.#implicit.openedSession(request.connection)
+    return started(session, { incremental: false })
   }
 
   #sessionless({ connection, isFollower, partitions: requested }: FetchSessionRequest): SessionStart {
@@ -108,7 +111,8 @@ export class FetchSessions {
   }
 
   #create(request: FetchSessionRequest): Session | null {
-    if (this.#capacity.isTooLarge(request.partitions.length) || !this.#evictFor(request)) return null
+    if (this.#capacity.isTooLarge(request.partitions.length) || hasOverlongName(request.partitions)) return null
+    if (!this.#evictFor(request)) return null
     const now = this.#options.clock.monotonicMs()
     const session: Session = {
       id: this.#newId(),
@@ -140,7 +144,8 @@ export class FetchSessions {
     for (const partition of request.partitions) session.partitions.addOrUpdate(partition)
     for (const partition of request.forgotten) session.partitions.forget(partition)
     this.#capacity.change(session.partitions.count - before)
-    if (this.#capacity.isTooLarge(session.partitions.count) || this.#capacity.isFull()) {
+    const isTooLarge = this.#capacity.isTooLarge(session.partitions.count) || hasOverlongName(request.partitions)
+    if (isTooLarge || this.#capacity.isFull()) {
       this.#end(session)
       return { kind: 'rejected', error: 'FETCH_SESSION_ID_NOT_FOUND' }
     }
@@ -217,6 +222,11 @@ export class FetchSessions {
   }
 }
 
+/** No session keeps a name that is too long for a topic. `SessionCapacity` counts only entries, and a name in a request may have 32 KB. */
+function hasOverlongName(partitions: readonly FetchPartition[]): boolean {
+  return partitions.some(({ topicName }) => topicName.length > TOPIC_NAME_LENGTH_MAX)
+}
+
 function isLessImportant(a: Session, b: Session): boolean {
   return a.isFollower === b.isFollower ? a.partitions.count < b.partitions.count : b.isFollower
 }
@@ -271,7 +281,8 @@ class ImplicitSessions {
     const state = this.#stateOf(connection)
     if (state === null || state.partitions?.isFetching === true) return SessionPartitions.ofOneFetch(requested)
     const kept = state.partitions?.count ?? 0
-    if (this.#capacity.isTooLarge(requested.length) || this.#capacity.isFull(requested.length - kept)) {
+    const isTooLarge = this.#capacity.isTooLarge(requested.length) || hasOverlongName(requested)
+    if (isTooLarge || this.#capacity.isFull(requested.length - kept)) {
       this.#drop(state)
       return SessionPartitions.ofOneFetch(requested)
     }
@@ -282,9 +293,14 @@ class ImplicitSessions {
   }
 
   /** Called when a consumer requests a session. Returns false if it should not get one. */
-  admitsSession(connection: FetchConnection): boolean {
+  admitsSession({ connectionId }: FetchConnection): boolean {
+    return (this.#connections.get(connectionId)?.unusedSessions ?? 0) < UNUSED_SESSIONS_MAX
+  }
+
+  /** Called when a consumer was granted a session. A request that a full cache has refused does not count as an unused session. */
+  openedSession(connection: FetchConnection): void {
     const state = this.#stateOf(connection)
-    return state === null || state.unusedSessions++ < UNUSED_SESSIONS_MAX
+    if (state !== null) state.unusedSessions++
   }
 
   /** Called when a connection continues or closes a session, which shows that its client supports sessions. */

@@ -77,3 +77,10 @@ test('a request that adds partitions to a pending fetch omits other session chan
   session.handleResponse(9)
   assert.deepEqual(nextRequest(session), { epoch: 3, named: [[0, 6]], forgotten: [] })
 })
+
+test('a partition is not listed again only because its high watermark has changed', () => {
+  const session = new ReplicaSession()
+  nextRequest(session, entry(0, 5))
+  session.handleResponse(9)
+  assert.deepEqual(nextRequest(session, { ...entry(0, 5), highWatermark: 5 }).named, [])
+})
