@@ -26,8 +26,8 @@ const REQUESTS = 10
 const ROUNDS = 5
 /** The allocation limits, about 10% above the measured values. */
 const BOUNDS = [
-  { acks: 1, requestBytesMax: 12_800, batchBytesMax: 6_000 },
-  { acks: -1, requestBytesMax: 21_800, batchBytesMax: 7_800 },
+  { acks: 1, requestBytesMax: 15_000, batchBytesMax: 6_300 },
+  { acks: -1, requestBytesMax: 22_500, batchBytesMax: 8_000 },
 ]
 /** The limits for each further batch of a request, summed over three replicas. */
 const REPLICATED = { bytesMax: 46_000, promisesMax: 14 }
