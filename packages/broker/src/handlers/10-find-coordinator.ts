@@ -36,7 +36,7 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
   const handle: Handler<typeof FindCoordinator> = (context, request) => {
     const keys = context.apiVersion < BATCHES_FROM ? [request.key] : request.coordinatorKeys
     const found = keys.map((key) => find(parts, context, { keyType: request.keyType, key }))
-    return Promise.all(found).then((places) => shaped(context, keys, places))
+    return Promise.all(found).then((results) => shaped(context, keys, results))
   }
   return serve(FindCoordinator, handle, failedReply, hasPermanentError)
 }
@@ -45,15 +45,15 @@ export function findCoordinator(parts: Parts): ServedApi<typeof FindCoordinator>
  * Builds the response for the request version. As in Kafka, the error message on success is "NONE" for a single key, and empty in a batched
  * response.
  */
-function shaped({ apiVersion }: RequestContext, keys: readonly string[], places: readonly Found[]): Response {
+function shaped({ apiVersion }: RequestContext, keys: readonly string[], results: readonly Found[]): Response {
   if (apiVersion < BATCHES_FROM) {
-    const [{ error, ...place }] = places as [Found]
+    const [{ error, ...coordinator }] = results as [Found]
     const text = error === 'NONE' ? 'NONE' : errorMessage(error)
-    return { ...place, errorCode: errorCode(error), errorMessage: text }
+    return { ...coordinator, errorCode: errorCode(error), errorMessage: text }
   }
-  const coordinators = places.map(({ error, ...place }, i) => ({
+  const coordinators = results.map(({ error, ...coordinator }, i) => ({
     key: keys[i]!,
-    ...place,
+    ...coordinator,
     errorCode: errorCode(error),
     errorMessage: error === 'NONE' ? '' : errorMessage(error),
   }))

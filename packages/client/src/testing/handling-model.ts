@@ -203,7 +203,7 @@ export class HandlingModel {
     if (stay === undefined) return this.#expect(false, `${name} was delivered from an unassigned partition`)
     this.#expect(stay.handlers === 0, `${name} was delivered while a handler of its partition was running`)
     this.#expect(
-      !consumer.paused.some((place) => place.partition === partition),
+      !consumer.paused.some((paused) => paused.partition === partition),
       `${name} was delivered from a paused partition`,
     )
     const due = stay.next ?? this.#fixture.committed.get(partition) ?? 0
@@ -238,7 +238,7 @@ export class HandlingModel {
     this.#expect(key?.toString() === (keyOf(offset) ?? undefined), `${name} has an unexpected key`)
     this.#expect(stay.handlers < KEYS_MAX, `${name} was delivered beyond the concurrency limit`)
     this.#expect(
-      !consumer.paused.some((place) => place.partition === partition),
+      !consumer.paused.some((paused) => paused.partition === partition),
       `${name} was delivered from a paused partition`,
     )
     stay.next ??= this.#fixture.committed.get(partition) ?? 0
