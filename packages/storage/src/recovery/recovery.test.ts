@@ -188,3 +188,25 @@ test('a stray empty segment at offset 0 does not reset the log start offset', as
     assert.deepEqual([logStartOffset, logEndOffset], cleanShutdown ? [27, 28] : [0, 0])
   }
 })
+
+for (const cleanShutdown of [true, false]) {
+  test(`a log opens although its segments are evicted at every step (clean shutdown: ${cleanShutdown})`, async () => {
+    const fixture = new LogFixture({ settings: { indexIntervalBytes: 100, segmentBytes: 1000 } })
+    const log = await fixture.finished(fixture.open())
+    for (let i = 0; i < 20; i++) {
+      fixture.append(log, { count: 2, valueBytes: 50 })
+      await fixture.finished(log.whenSynced())
+    }
+    await fixture.finished(log[Symbol.asyncDispose]())
+    const evict = async (): Promise<void> => {
+      for (let step = 0; step < 10_000; step++) {
+        fixture.openSegments.unloadIdle()
+        fixture.openSegments.unloadIdle()
+        await null
+      }
+    }
+    const opening = fixture.open({ cleanShutdown, recoveryPoint: cleanShutdown ? 40 : 0 })
+    const [reopened] = await fixture.finished(Promise.all([opening, evict()]))
+    assert.equal((await fixture.finished(readBatches(reopened))).length, 20)
+  })
+}

@@ -274,18 +274,8 @@ class Recovery {
   /** Returns the log end offset after a clean close, or null if the active segment shows that the close was not clean. */
   async #readEnd(): Promise<number | null> {
     const active = this.#segments.at(-1)!
-    const { logFiles, indexIntervalBytes } = this.#options
-    try {
-      await logFiles.openSegments.acquire(active, indexIntervalBytes)
-      active.activate()
-      active.unpin()
-      await active.verifyChecksums({ from: active.offsetIndex.lastPosition, to: active.bytes })
-    } catch (error) {
-      if (error instanceof CorruptLogError) return null
-      throw error
-    }
-    const { endOffset, position } = await active.readEnd()
-    if (position !== active.bytes || endOffset < this.#recoveryPoint) return null
+    const endOffset = await this.#endOffsetOf(active)
+    if (endOffset === null || endOffset < this.#recoveryPoint) return null
     const { producers, snapshots, leaderEpochs } = this.#derived
     const snapshot = snapshots.load(producers, endOffset)
     if (snapshot === null && (this.#segments.length > 1 || active.bytes > UNSTORED_BYTES_MAX)) {
@@ -298,6 +288,22 @@ class Recovery {
     await this.#rebuildEpochs(this.#segments.length)
     leaderEpochs.truncateFromEnd(endOffset + 1)
     return endOffset
+  }
+
+  /** Returns null if the segment's last batches are corrupt. The segment stays pinned, because other logs that open meanwhile may evict it. */
+  async #endOffsetOf(active: Segment): Promise<number | null> {
+    const { logFiles, indexIntervalBytes } = this.#options
+    try {
+      await logFiles.openSegments.acquire(active, indexIntervalBytes)
+      using _ = { [Symbol.dispose]: () => active.unpin() }
+      active.activate()
+      await active.verifyChecksums({ from: active.offsetIndex.lastPosition, to: active.bytes })
+      const { endOffset, position } = await active.readEnd()
+      return position === active.bytes ? endOffset : null
+    } catch (error) {
+      if (error instanceof CorruptLogError) return null
+      throw error
+    }
   }
 
   /** All batches below this offset were fsynced before this recovery. A gap below it is caused by compaction or corruption. */
