@@ -39,6 +39,9 @@ const REQUESTS = {
     },
   ),
   ottla_fetch_sessions: gauge('Incremental fetch sessions.'),
+  ottla_uncached_fetches_total: counter(
+    'Fetches without a session that had to read all their partitions, because the cache of implicit sessions had no room for them.',
+  ),
 } as const
 
 const REPLICATION = {

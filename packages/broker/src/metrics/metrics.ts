@@ -79,6 +79,7 @@ export function metricsText(sources: MetricSources): string {
     ),
     clientMetrics(connections),
     metric('ottla_fetch_sessions', fetchSessions.count),
+    metric('ottla_uncached_fetches_total', fetchSessions.uncachedCount),
     metric('ottla_groups', groups.groups),
     metric('ottla_committed_offsets', groups.offsets),
     metric('ottla_partitions', held.count),

@@ -259,7 +259,7 @@ test('neither a real nor an implicit session keeps a name that is too long for a
 })
 
 test('the partitions of all implicit sessions are bounded, and a closed connection frees its share', () => {
-  const { start } = fixture()
+  const { start, sessions } = fixture()
   const partitions = Array.from({ length: 4_000 }, (_, i) => partition(i))
   const closers = Array.from({ length: 26 }, () => new AbortController())
   const isKept = (index: number): boolean => {
@@ -270,6 +270,7 @@ test('the partitions of all implicit sessions are bounded, and a closed connecti
   }
   for (let index = 0; index < 25; index++) assert.ok(isKept(index))
   assert.equal(isKept(25), false)
+  assert.equal(sessions.uncachedCount, 2)
   closers[0]!.abort()
   assert.ok(isKept(25))
 })

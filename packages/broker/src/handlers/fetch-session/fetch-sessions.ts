@@ -4,7 +4,7 @@
  *
  * Losing a session is harmless, because the client receives FETCH_SESSION_ID_NOT_FOUND and creates a new session.
  */
-import { assert, type Random } from '@ottla/base'
+import { assert, Counter, type Random } from '@ottla/base'
 import type { Clock } from '@ottla/base/time'
 import type { ErrorName } from '@ottla/protocol'
 import { SessionCapacity } from '../../quotas/session-capacity.ts'
@@ -85,6 +85,11 @@ export class FetchSessions {
 
   get count(): number {
     return this.#sessions.size
+  }
+
+  /** The number of sessionless fetches for which no implicit session could be kept. */
+  get uncachedCount(): number {
+    return this.#implicit.uncached.value
   }
 
   start(request: FetchSessionRequest): SessionStart {
@@ -268,6 +273,7 @@ interface ConnectionState {
  * idle when it reports a change (`PartitionListener`), when the request for it changes, or when the reader does (`FetchReader`).
  */
 class ImplicitSessions {
+  readonly uncached = new Counter()
   readonly #connections = new Map<number, ConnectionState>()
   /** Separate from the capacity of real sessions, so that an implicit session never displaces one. */
   readonly #capacity: SessionCapacity
@@ -284,6 +290,7 @@ class ImplicitSessions {
     const isTooLarge = this.#capacity.isTooLarge(requested.length) || hasOverlongName(requested)
     if (isTooLarge || this.#capacity.isFull(requested.length - kept)) {
       this.#drop(state)
+      this.uncached.add()
       return SessionPartitions.ofOneFetch(requested)
     }
     state.partitions ??= new SessionPartitions()
