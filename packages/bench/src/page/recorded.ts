@@ -8,8 +8,8 @@ import { markdownTable } from '../report.ts'
 
 export interface Recorded {
   readonly title: string
-  /** The command that repeats the measurement. */
-  readonly command: string
+  /** The command that repeats the measurement; null if its script is not in the repository. */
+  readonly command: string | null
   readonly machine: string
   /** Markdown. */
   readonly method: string
@@ -32,9 +32,10 @@ export function readRecorded(disk: Disk, directory: string): Recorded[] {
 }
 
 function checked(recorded: Recorded): Recorded {
-  const required = ['title', 'command', 'machine', 'method', 'columns', 'rows'] as const
+  const required = ['title', 'machine', 'method', 'columns', 'rows'] as const
   const missing = required.find((field) => !recorded[field]?.length)
   if (missing !== undefined) throw new Error(`"${missing}" is missing or empty`)
+  if (recorded.command === undefined) throw new Error('"command" is missing')
   const uneven = recorded.rows.findIndex(({ length }) => length !== recorded.columns.length)
   if (uneven >= 0) throw new Error(`row ${uneven + 1} must have ${recorded.columns.length} cells`)
   return recorded
@@ -42,10 +43,10 @@ function checked(recorded: Recorded): Recorded {
 
 /** Appends the measurements to the page, in place of any that it has. */
 export function withRecorded(page: string, all: readonly Recorded[]): string {
-  const sections = all.map(
-    ({ title, command, machine, method, columns, rows }) =>
-      `### ${title}\n\n${method}\n\nCommand: \`${command}\`. Machine: ${machine}.\n\n${markdownTable([columns, ...rows])}`,
-  )
-  const introduction = 'These figures come from separate runs of the named commands, and are stored in `recorded/`.\n'
+  const sections = all.map(({ title, command, machine, method, columns, rows }) => {
+    const source = command === null ? 'The script is not in the repository' : `Command: \`${command}\``
+    return `### ${title}\n\n${method}\n\n${source}. Machine: ${machine}.\n\n${markdownTable([columns, ...rows])}`
+  })
+  const introduction = 'These figures come from separate runs, and are stored in `recorded/`.\n'
   return [page.split(`\n${HEADING}`)[0], HEADING, introduction, ...sections].join('\n')
 }
