@@ -7,7 +7,7 @@
  */
 import { deferred } from '@ottla/base'
 import { hasFailed } from '@ottla/base/objects'
-import type { Clock, Timer, Timers } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs, type Timer, type Timers } from '@ottla/base/time'
 
 /**
  * The maximum number of attempts. The intervals between them double, so the last attempt starts at least 15 s after the first, and a short
@@ -66,7 +66,7 @@ export class HedgedRequests {
       )
     }
     const begin = (): void => {
-      const delayMs = hedgeDelayMs * 2 ** requests.begun++
+      const delayMs = exponentialBackoffMs(++requests.begun, { firstMs: hedgeDelayMs, maxMs: Infinity })
       if (requests.begun < REQUESTS_MAX) hedgeAfter(delayMs)
       send(end.signal, onProgress).then(firstResponse.resolve, (error: Error) => {
         const isLast = ++requests.failed >= Math.min(requests.begun, FAILURES_MAX)

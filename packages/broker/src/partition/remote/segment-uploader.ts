@@ -4,8 +4,10 @@
  * A segment is uploaded if all its records are committed, outside open transactions, locally durable, and not corrupt. The object is
  * written before the manifest that lists it, so a crash between the two writes leaves at most an unlisted object.
  */
+
 import { randomUuid } from '@ottla/base'
 import { hasFailed, ObjectSourceError } from '@ottla/base/objects'
+import { exponentialBackoffMs } from '@ottla/base/time'
 import { batchBaseOffset, batchLastOffset, checkCrc } from '@ottla/protocol/records'
 import { CorruptLogError, datedByClosing, RemoteLogError, type Segment } from '@ottla/storage'
 import { type MergedSegment, mergeSegment } from '@ottla/storage/diskless'
@@ -314,5 +316,7 @@ function withUploadedSegment(
 }
 
 function backoffRuns(failures: number): number {
-  return Math.min(SKIPPED_RUNS_MAX, Math.floor(2 ** (failures - FAILURES_WITHOUT_BACKOFF - 1)))
+  if (failures <= FAILURES_WITHOUT_BACKOFF) return 0
+  // The unit of this backoff is one run of the writer.
+  return exponentialBackoffMs(failures - FAILURES_WITHOUT_BACKOFF, { firstMs: 1, maxMs: SKIPPED_RUNS_MAX })
 }

@@ -6,7 +6,7 @@
  *   token, and authenticates when a request without a token is rejected.
  * - A token expires after a period without use, and is invalidated by every change to users or roles. A rejected token is replaced.
  */
-import type { Clock } from '@ottla/base/time'
+import { type Clock, exponentialBackoffMs } from '@ottla/base/time'
 import type { EtcdConnection } from './etcd-connection.ts'
 import { EtcdError } from './etcd-errors.ts'
 import { AUTHENTICATE } from './etcd-messages.ts'
@@ -23,7 +23,7 @@ type Member = Pick<EtcdConnection, 'call'>
 
 interface Rejection {
   readonly error: EtcdError
-  readonly pauseMs: number
+  readonly failures: number
   readonly untilMs: number
 }
 
@@ -90,8 +90,9 @@ export class Authenticator {
 
   #noted(error: unknown): unknown {
     if (!(error instanceof EtcdError) || error.isTransient) return error
-    const pauseMs = Math.min(BACKOFF_MS_MAX, 2 * (this.#rejection?.pauseMs ?? BACKOFF_MS / 2))
-    this.#rejection = { error, pauseMs, untilMs: this.#clock.monotonicMs() + pauseMs }
+    const failures = (this.#rejection?.failures ?? 0) + 1
+    const pauseMs = exponentialBackoffMs(failures, { firstMs: BACKOFF_MS, maxMs: BACKOFF_MS_MAX })
+    this.#rejection = { error, failures, untilMs: this.#clock.monotonicMs() + pauseMs }
     return error
   }
 }
