@@ -1,6 +1,6 @@
 /** Assertions, collections, bounded queues and budgets, randomness, and text formats. */
 export { AssertionError, assert, unreachable } from './assert.ts'
-export { BoundedMap } from './bounded-map.ts'
+export { BoundedMap, evictOldest } from './bounded-map.ts'
 export { BoundedQueue } from './bounded-queue.ts'
 export { ByteBudget } from './byte-budget.ts'
 export {

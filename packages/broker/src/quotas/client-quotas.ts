@@ -6,7 +6,7 @@
  * monotonic time.
  */
 import { createHash } from 'node:crypto'
-import { LayeredMap } from '@ottla/base'
+import { evictOldest, LayeredMap } from '@ottla/base'
 import type { QuotaEntity, QuotaName } from '@ottla/protocol'
 import { type RateWindows, SampledRate } from './sampled-rate.ts'
 
@@ -162,8 +162,7 @@ export class ClientQuotas {
   #removeUnused(nowMs: number): void {
     const windows = this.#windows()
     for (const [key, rate] of this.#rates) if (rate.isOver(windows, nowMs)) this.#rates.delete(key)
-    const tooMany = this.#rates.size - RATES_MAX / 2
-    if (tooMany > 0) for (const key of this.#rates.keys().take(tooMany)) this.#rates.delete(key)
+    evictOldest(this.#rates, RATES_MAX / 2)
     // If most rates are in use, postpone the next eviction until their number has doubled, so that the amortized cost of eviction stays
     // small.
     this.#ratesMax = Math.max(CACHED_MAX, 2 * this.#rates.size)

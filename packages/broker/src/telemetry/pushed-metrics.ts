@@ -6,7 +6,7 @@
  * `org_apache_kafka_producer_record_error_total`. Other names receive the prefix `client_`, so that no client can use the name of a broker
  * metric.
  */
-import { getOrInsert, truncatedText } from '@ottla/base'
+import { BoundedMap, getOrInsert, truncatedText } from '@ottla/base'
 import { escaped } from '@ottla/base/metrics'
 import type { Point } from './otlp-metrics.ts'
 
@@ -62,8 +62,7 @@ export interface PushedMetricsOptions {
 }
 
 export class PushedMetrics {
-  readonly #clients = new Map<string, PushedClient>()
-  readonly #clientsMax: number
+  readonly #clients: BoundedMap<string, PushedClient>
   readonly #max: number
   readonly #perClientMax: number
   /** The number of series across all clients. */
@@ -72,7 +71,7 @@ export class PushedMetrics {
   leftOut = 0
 
   constructor(options: PushedMetricsOptions = {}) {
-    this.#clientsMax = options.clientsMax ?? CLIENTS_MAX
+    this.#clients = new BoundedMap(options.clientsMax ?? CLIENTS_MAX, (client) => this.#grow(client, -client.count))
     this.#max = options.seriesMax ?? SERIES_MAX
     this.#perClientMax = options.seriesPerClientMax ?? SERIES_PER_CLIENT_MAX
   }
@@ -104,9 +103,7 @@ export class PushedMetrics {
       count: 0,
       endMs: 0,
     }
-    this.#clients.delete(instanceId)
     this.#clients.set(instanceId, client)
-    if (this.#clients.size > this.#clientsMax) this.#forget(this.#clients.keys().next().value!)
     this.#grow(client, -sizeOf(client.series.gauge))
     client.series.gauge = new Map()
     return client

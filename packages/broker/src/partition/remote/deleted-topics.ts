@@ -10,7 +10,7 @@
  * the move, or the topic was not known to use the old folder, that folder is retained for as long as its topic exists, because a restore
  * may have forgotten that it is in use.
  */
-import { LayeredMap } from '@ottla/base'
+import { evictOldest, LayeredMap } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { hasFailed, isValidKey } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
@@ -59,10 +59,7 @@ export class DeletedTopicSweep {
     })
     this.#topics = topics
     if (!isReloaded) for (const id of gone) this.#seen.add(id)
-    for (const id of this.#seen) {
-      if (this.#seen.size <= SEEN_MAX) break
-      this.#seen.delete(id)
-    }
+    evictOldest(this.#seen, SEEN_MAX)
     return gone.length > 0
   }
 

@@ -2,7 +2,7 @@
  * Tracks a member's assigned partitions and determines their start positions, from the group's committed offset or else from the `from`
  * option. The state of a single partition is in owned-partition.ts.
  */
-import { assert, Notifier } from '@ottla/base'
+import { assert, evictOldest, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import { type ErrorName, ProtocolError, ZERO_UUID } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -163,7 +163,7 @@ export class OwnedPartitions {
   }
 
   remove(gone: readonly OwnedPartition[]): void {
-    if (gone.some((owned) => this.get(owned) === owned)) this.#forgetOldest()
+    if (gone.some((owned) => this.get(owned) === owned)) evictOldest(this.#former, FORMER_PARTITIONS_MAX)
     for (const owned of gone) {
       if (this.get(owned) !== owned) continue
       this.#byKey.delete(partitionKey(owned))
@@ -229,13 +229,6 @@ export class OwnedPartitions {
       return
     }
     if (position.topicId === ZERO_UUID) position.topicId = metadata.topic(position.topic)?.topicId ?? ZERO_UUID
-  }
-
-  #forgetOldest(): void {
-    for (const key of this.#former.keys()) {
-      if (this.#former.size <= FORMER_PARTITIONS_MAX) return
-      this.#former.delete(key)
-    }
   }
 
   async #untilKnown(what: {
