@@ -33,6 +33,7 @@ export { type Random, randomUuid, seededRandom, systemRandom } from './random.ts
 export { allocateForReads, readMemoryIn } from './read-memory.ts'
 export { Semaphore } from './semaphore.ts'
 export { decodeText, markedEncoding, textEncoding } from './text-file-decoding.ts'
+export { asError, errorMessageOf } from './thrown.ts'
 export { truncatedText } from './truncated-text.ts'
 export { VERSION } from './version.ts'
 export { matchesWildcards } from './wildcards.ts'

@@ -1,5 +1,5 @@
 /** Reads a Kafka client properties file. As in Kafka, `config.providers` resolves references to external values. */
-import { type ConfigProviders, decodeText, type Property, parseProperties } from '@ottla/base'
+import { type ConfigProviders, decodeText, errorMessageOf, type Property, parseProperties } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 import type { CommandContext } from './context.ts'
 
@@ -41,8 +41,6 @@ function propertiesOf(disk: CommandContext['disk'], path: string): readonly Prop
   try {
     return parseProperties(decodeText(disk.readFile(path)).text)
   } catch (error) {
-    throw new UsageError(
-      `Cannot read the client settings in ${path}: ${error instanceof Error ? error.message : error}`,
-    )
+    throw new UsageError(`Cannot read the client settings in ${path}: ${errorMessageOf(error)}`)
   }
 }

@@ -1,5 +1,5 @@
 /** Defines the exit codes, which scripts rely on, and builds the error message of a failed command. */
-import { printable } from '@ottla/base'
+import { errorMessageOf, printable } from '@ottla/base'
 
 export const EXIT_OK = 0
 export const EXIT_FAILED = 1
@@ -83,7 +83,7 @@ export function exitCodeOf(error: unknown): number {
 
 /** Returns the error message for the user, with a hint if one is available. */
 export function errorText(error: unknown): string {
-  const message = printable(error instanceof Error ? error.message : String(error), { lines: true })
+  const message = printable(errorMessageOf(error), { lines: true })
   const advice = entryFor(error, ADVICE)
   return advice === undefined ? message : `${message}\n${advice}`
 }

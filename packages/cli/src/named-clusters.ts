@@ -1,6 +1,6 @@
 /** Resolves the names that a user gives to clusters. `--bootstrap @prod` uses the brokers listed for `prod` in the clusters file. */
 
-import { decodeText } from '@ottla/base'
+import { decodeText, errorMessageOf } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import { UsageError } from './arguments.ts'
 
@@ -43,6 +43,6 @@ function parsed(bytes: Buffer): Readonly<Record<string, unknown>> {
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>
     throw new Error('it is not a JSON object')
   } catch (error) {
-    throw new UsageError(`Cannot read the clusters file: ${error instanceof Error ? error.message : error}`)
+    throw new UsageError(`Cannot read the clusters file: ${errorMessageOf(error)}`)
   }
 }

@@ -1,5 +1,5 @@
 /** Parses reassignment plans in the format of kafka-reassign-partitions. */
-import { decodeText } from '@ottla/base'
+import { decodeText, errorMessageOf } from '@ottla/base'
 import { UsageError } from './arguments.ts'
 
 export interface PlannedReplicas {
@@ -39,7 +39,7 @@ function parsed(bytes: Buffer, path: string): { version?: unknown; partitions?: 
     const value: unknown = JSON.parse(decodeText(bytes).text)
     if (typeof value === 'object' && value !== null) return value
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error)
+    const reason = errorMessageOf(error)
     throw new UsageError(`Cannot read ${path}: it is not JSON (${reason})`)
   }
   throw new UsageError(`Cannot read ${path}: it is not a JSON object`)

@@ -6,7 +6,7 @@
  * because all later requests would be blocked as well. When a caller aborts a request, only the response is discarded: the broker may still
  * execute the request.
  */
-import { deferred } from '@ottla/base'
+import { asError, deferred } from '@ottla/base'
 import { HandshakeError, type Connection as Stream } from '@ottla/base/network'
 import type { Clock } from '@ottla/base/time'
 import {
@@ -84,7 +84,7 @@ export class BrokerConnection {
       connection.#firstRequestId = connection.#correlationId
       return connection
     } catch (error) {
-      connection.#close(error instanceof Error ? error : new Error(String(error)))
+      connection.#close(asError(error))
       if (!(error instanceof ConnectionClosedError) || connection.receivedBytes > 0) throw error
       if (error.cause instanceof HandshakeError) rethrowTlsError(error.cause)
       const hint = 'Check that the TLS settings of the client and the broker match'
@@ -260,7 +260,7 @@ export class BrokerConnection {
       this.#isLoggingIn = false
       this.#transmitWaiting()
     }
-    this.#logIn({}).then(done, (error) => this.#close(error instanceof Error ? error : new Error(String(error))))
+    this.#logIn({}).then(done, (error) => this.#close(asError(error)))
   }
 
   #start(pending: Pending): void {
@@ -320,7 +320,7 @@ export class BrokerConnection {
     try {
       this.#frames.push(bytes)
     } catch (error) {
-      const cause = error instanceof Error ? error : new Error(String(error))
+      const cause = asError(error)
       this.#close(
         new BrokenProtocolError(`Invalid response from the broker at ${this.address}: ${cause.message}`, { cause }),
       )

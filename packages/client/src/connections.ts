@@ -6,7 +6,7 @@
  * would block all later requests. Lanes avoid this head-of-line blocking.
  */
 
-import type { Random } from '@ottla/base'
+import { errorMessageOf, type Random } from '@ottla/base'
 import { type Network, NetworkError } from '@ottla/base/network'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { unlessAborted } from './abort.ts'
@@ -162,7 +162,7 @@ export class Connections {
         cause = error
         if (error instanceof AuthenticationError) authError = error
         const address = addressText(endpoint.address)
-        const message = error instanceof Error ? error.message : String(error)
+        const message = errorMessageOf(error)
         failures.push(message.includes(address) ? message : `${address}: ${message}`)
       }
     }

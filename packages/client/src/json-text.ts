@@ -2,7 +2,7 @@
  * Serializes a value for `formats.json`, such that a reader gets what the writer meant. The schema validates the parsed text, which is what
  * a reader will see, and the text omits the fields that the schema strips.
  */
-import { util } from '@ottla/base'
+import { errorMessageOf, util } from '@ottla/base'
 
 /** Returns the schema's output. Throws if the value is invalid. */
 export type Validate = (value: unknown) => unknown
@@ -68,7 +68,7 @@ function readBack(text: string, validate: Validate): unknown {
     return validate(JSON.parse(text))
   } catch (cause) {
     const advice = 'JSON has no dates, sets or maps, so the schema must accept their JSON form, as z.coerce.date() does'
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = errorMessageOf(cause)
     throw new TypeError(`Cannot encode a value that its schema would reject when it is read: ${reason} (${advice})`, {
       cause,
     })

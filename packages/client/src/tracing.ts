@@ -3,6 +3,7 @@
  * record headers by the application's propagator: W3C `traceparent` by default. The application passes its own copy of
  * `@opentelemetry/api`, so this package does not depend on it.
  */
+import { asError } from '@ottla/base'
 import type { NewRecordHeader } from '@ottla/protocol/records'
 import type { ConsumerRecord, FetchedBatch } from './consumer/fetched-batch.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
@@ -284,7 +285,7 @@ export class Tracing<Context = unknown> {
   }
 
   #fail(span: Span, error: unknown): void {
-    const reason = error instanceof Error ? error : new Error(String(error))
+    const reason = asError(error)
     span.recordException(reason)
     span.setAttributes({ 'error.type': reason.name })
     span.setStatus({ code: this.#api.SpanStatusCode.ERROR, message: reason.message })

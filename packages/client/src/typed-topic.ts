@@ -2,6 +2,7 @@
  * A topic with typed keys and values. It encodes for any producer or transaction, and decodes the records of any consumer. A decoding
  * failure is returned as a result, and never stops a consumer.
  */
+import { errorMessageOf } from '@ottla/base'
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
@@ -188,7 +189,7 @@ function undecoded(
   cause: unknown,
 ): ConsumerRecord & { error: DecodingError } {
   const { topic, partition, offset } = record
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = errorMessageOf(cause)
   const text = `Cannot decode the ${part} of the record at offset ${offset} of "${topic}-${partition}": ${reason}`
   return { ...record, error: new DecodingError(text, { cause }) }
 }

@@ -12,7 +12,7 @@
  * - Writing throws only EncodeError. Setting a field that does not exist in the version fails the write, unless the field is ignorable.
  */
 // biome-ignore-all lint/suspicious/noExplicitAny: compiled code handles tables of any type; see above.
-import { assert } from '@ottla/base'
+import { assert, errorMessageOf } from '@ottla/base'
 import { Reader } from './reader.ts'
 import {
   defaultOf,
@@ -453,6 +453,6 @@ function notArray(value: unknown): never {
 /** Adds the name of the message to an error. Converts any error caused by an invalid value into an EncodeError. */
 function explainFailure(label: string, cause: unknown): EncodeError {
   const unsupportedVersion = cause instanceof EncodeError && cause.unsupportedVersion
-  const reason = cause instanceof Error ? cause.message : String(cause)
+  const reason = errorMessageOf(cause)
   return new EncodeError(`Cannot encode ${label}: ${reason}`, { cause, unsupportedVersion })
 }

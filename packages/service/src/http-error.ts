@@ -1,4 +1,5 @@
 /** Errors of a service with their HTTP status, and the mapping from client library errors to statuses. */
+import { asError } from '@ottla/base'
 import { HandshakeError, NetworkError } from '@ottla/base/network'
 import {
   AuthenticationError,
@@ -77,7 +78,7 @@ const STATUS_OF_KIND: readonly (readonly [kind: new (...args: never[]) => Error,
 
 export function httpErrorOf(error: unknown): HttpError {
   if (error instanceof HttpError) return error
-  const cause = error instanceof Error ? error : new Error(String(error))
+  const cause = asError(error)
   if (cause instanceof ProtocolError) {
     return new HttpError(statusOf(cause.error), cause.message, { code: cause.error, cause })
   }

@@ -1,9 +1,8 @@
 /** The shared state of a comparison: the clients of both clusters, and the list of differences. */
-import { forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { hasError, type LinkDifference } from '@ottla/client/admin'
 import { ProtocolError } from '@ottla/protocol'
-import { textOf } from './link-failures.ts'
 import type { Bounds } from './stored-batches.ts'
 
 export interface ComparedClusters {
@@ -33,7 +32,7 @@ export class Differences {
 
   /** Reports an item that cannot be read as unknown. It is never assumed to be equal or absent. */
   unknown(name: string, error: unknown): void {
-    const reason = `Cannot compare: ${textOf(error)}`
+    const reason = `Cannot compare: ${errorMessageOf(error)}`
     const remedy = hasError(error, 'AUTHORIZATION_FAILED')
       ? 'Grant the missing permission to the user that the link authenticates as'
       : 'Check that both clusters are available, and retry'

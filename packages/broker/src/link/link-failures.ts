@@ -1,4 +1,5 @@
 /** Reports a link component's failures to the broker's `TaskHealth`. Each failure and each recovery is reported only once. */
+import { errorMessageOf } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 
 export class LinkFailures implements Disposable {
@@ -13,7 +14,7 @@ export class LinkFailures implements Disposable {
   }
 
   failed(subject: string, message: string, cause: unknown): void {
-    const reason = textOf(cause)
+    const reason = errorMessageOf(cause)
     if (this.#failing.get(subject) === `${message} ${reason}`) return
     this.#failing.set(subject, `${message} ${reason}`)
     this.#logger.warn(message, { event: 'link.task-failed', ...this.#fields(subject), reason })
@@ -45,8 +46,4 @@ export class LinkFailures implements Disposable {
   #fields(subject: string) {
     return { ...taskFields('link', `${this.#link} ${subject}`), link: this.#link }
   }
-}
-
-export function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }

@@ -2,7 +2,7 @@
  * Fetches from one source cluster for all mirror partitions that this broker leads, and appends the batches. `Mirror` tracks the state of
  * each partition. A partition that cannot be copied is removed from the reader, and retried later or when the cluster metadata changes.
  */
-import { forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Timer } from '@ottla/base/time'
 import { type Client, listOffsets, type OffsetSpec } from '@ottla/client'
@@ -20,7 +20,7 @@ import { type BatchRejection, rejectBatch } from '../partition/leader/batch-vali
 import type { Partition } from '../partition/partition.ts'
 import { nullOnStorageFailure } from '../partition/storage/storage-failures.ts'
 import { BatchedPositions } from './batched-positions.ts'
-import { LinkFailures, textOf } from './link-failures.ts'
+import { LinkFailures } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
 import { partitionKey } from './mirrored-offsets.ts'
 import { batchesConflict, fetchBatches, fetchesById } from './stored-batches.ts'
@@ -128,7 +128,7 @@ export class LinkReader implements AsyncDisposable {
       if (hasEnded) mirror.state = 'ending'
       else this.#copy(mirror)
     } catch (error) {
-      mirror.fail(`Cannot read the mirror partition's log: ${textOf(error)}`, RETRY_MS)
+      mirror.fail(`Cannot read the mirror partition's log: ${errorMessageOf(error)}`, RETRY_MS)
     }
   }
 
@@ -204,7 +204,7 @@ export class LinkReader implements AsyncDisposable {
    */
   async #verify(mirror: Mirror, batch: FetchedBatch): Promise<void> {
     const fetchedOffset = batch.position!.offset
-    const continuity = await this.#continuity(mirror).catch((error: unknown) => new Error(textOf(error)))
+    const continuity = await this.#continuity(mirror).catch((error: unknown) => new Error(errorMessageOf(error)))
     if (this.#mirrorOf(batch) === mirror) {
       if (continuity === 'by-id' || continuity === 'continues') {
         mirror.verifiedOffset = continuity === 'by-id' ? Number.POSITIVE_INFINITY : fetchedOffset
@@ -298,7 +298,7 @@ export class LinkReader implements AsyncDisposable {
         : 'The topic was deleted and recreated in the source'
       mirror.fail(`${reason}: ${COPY_AGAIN}`, null)
     } catch (unreachable) {
-      if (isCurrent()) mirror.fail(textOf(unreachable), RETRY_MS)
+      if (isCurrent()) mirror.fail(errorMessageOf(unreachable), RETRY_MS)
     }
   }
 

@@ -3,7 +3,7 @@
  * it is the controller. `lifecycle/lazy-links.ts` loads this file when the first link exists.
  */
 
-import { getOrInsert, type Random } from '@ottla/base'
+import { errorMessageOf, getOrInsert, type Random } from '@ottla/base'
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import {
@@ -22,7 +22,7 @@ import { configuredNames, dynamicConfig, type MetadataImage } from '@ottla/metad
 import { ProtocolError } from '@ottla/protocol'
 import type { Partition } from '../partition/partition.ts'
 import { Comparison, type Verification, type VerifyRequest } from './comparison.ts'
-import { LinkFailures, textOf } from './link-failures.ts'
+import { LinkFailures } from './link-failures.ts'
 import { LinkReader, type MirroredPartition } from './link-reader.ts'
 import { LinkReconciler } from './link-reconciler.ts'
 import { isChanged, linkSecurity, linkSettings } from './link-settings.ts'
@@ -109,7 +109,7 @@ export class Links implements AsyncDisposable {
       if (pending.length > 0) this.#open.get(request.link)?.reconciler?.work.wake(topics)
       return verification
     } catch (error) {
-      throw new ProtocolError('BROKER_NOT_AVAILABLE', textOf(error))
+      throw new ProtocolError('BROKER_NOT_AVAILABLE', errorMessageOf(error))
     } finally {
       this.#comparisons.delete(comparing)
     }

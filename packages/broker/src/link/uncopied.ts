@@ -3,7 +3,7 @@
  * ACLs and quotas outside the link's scope. Only an operator knows which of these matter, so each finding is a note. That includes a part
  * that cannot be read, because the link needs no permission for what it does not copy.
  */
-import { forEachAtOnce } from '@ottla/base'
+import { errorMessageOf, forEachAtOnce } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import {
   type ConfigEntry,
@@ -16,7 +16,6 @@ import {
 } from '@ottla/client/admin'
 import { uncopiedAcls, uncopiedQuotas } from './acl-sync.ts'
 import type { ComparedClusters } from './compared-clusters.ts'
-import { textOf } from './link-failures.ts'
 import type { LinkSettings } from './link-settings.ts'
 import { isCopiedIfSet } from './mirror-settings.ts'
 import type { Bounds } from './stored-batches.ts'
@@ -59,7 +58,7 @@ export class Uncopied {
     }
     const settle = async ([name, part]: [string, Promise<void>]): Promise<void> =>
       await part.catch((error: unknown) => {
-        const reason = `Cannot compare: ${textOf(error)}`
+        const reason = `Cannot compare: ${errorMessageOf(error)}`
         const remedy = 'Compare them by hand. The link does not copy them'
         this.#clusters.differences.add(name, { status: 'note', reason, remedy })
       })

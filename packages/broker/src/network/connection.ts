@@ -9,7 +9,7 @@
  * memory budget for request frames. The socket is paused when any of these limits is reached, and when the request time budget of the
  * current event loop turn is exhausted (turn-budget.ts).
  */
-import { assert } from '@ottla/base'
+import { assert, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
@@ -298,7 +298,7 @@ export class ClientConnection {
       if (hold) this.#holdUntil(hold)
     } catch (error) {
       this.#complete(slot, null)
-      this.#reject(error instanceof Error ? error.message : String(error))
+      this.#reject(errorMessageOf(error))
     }
     return this.#acceptsNext()
   }

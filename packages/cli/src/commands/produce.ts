@@ -1,5 +1,5 @@
 /** Implements `ottla produce`, which sends each input line as a record. Within a partition, the order of the lines is preserved. */
-import { aborted, deferred } from '@ottla/base'
+import { aborted, deferred, errorMessageOf } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import { describeTopics } from '@ottla/client/admin'
@@ -165,7 +165,7 @@ class Tally {
   /** Wraps the error with the number of records that were stored. Returns the error unchanged if no record was sent. */
   failure(cause: unknown): unknown {
     if (this.#sent === 0) return cause
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = errorMessageOf(cause)
     const text = `${reason}\nAt least ${countText(this.stored)} of ${countText(this.#sent)} records were stored`
     return new CommandError(text, { cause })
   }

@@ -1,5 +1,6 @@
 /** Implements `ottla topic list`, which lists topics, or only unhealthy partitions. */
 
+import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
 import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
@@ -45,7 +46,7 @@ function matcherOf(pattern: string | undefined): (name: string) => boolean {
     const whole = new RegExp(`^(?:${pattern})$`, 'u')
     return (name) => whole.test(name)
   } catch (error) {
-    throw new UsageError(`"${pattern}" is not a regular expression: ${error instanceof Error ? error.message : error}`)
+    throw new UsageError(`"${pattern}" is not a regular expression: ${errorMessageOf(error)}`)
   }
 }
 

@@ -2,7 +2,7 @@
  * The view state of `ottla top`: the page, the selected row and the filter. Takes key presses and cluster data, and returns the lines of
  * the screen. Does no I/O.
  */
-import { BoundedMap } from '@ottla/base'
+import { BoundedMap, errorMessageOf } from '@ottla/base'
 import type { TerminalSize } from '@ottla/base/terminal'
 import { EXIT_DENIED, EXIT_NOT_FOUND, exitCodeOf } from '../exit-codes.ts'
 import { type Choice, type Layout, layoutOf, linesOf } from './layout.ts'
@@ -104,7 +104,7 @@ export class Screen {
 
   /** Records a failed request. The last known values stay on the screen. */
   fail(error: unknown): void {
-    this.#errorText = error instanceof Error ? error.message : String(error)
+    this.#errorText = errorMessageOf(error)
     this.#isUnreachable = ![EXIT_DENIED, EXIT_NOT_FOUND].includes(exitCodeOf(error))
     if (!this.#isUnreachable) this.#requestedMs = null
   }

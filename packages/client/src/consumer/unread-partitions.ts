@@ -1,5 +1,5 @@
 /** Handles a partition that cannot be read at its position: retries later, resets the offset, or fails the partition. */
-import { assert } from '@ottla/base'
+import { asError, assert } from '@ottla/base'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
 import { listOffsets } from '../offsets.ts'
@@ -29,7 +29,7 @@ export class UnreadPartitions {
 
   /** Handles a failed request for all these positions. */
   failed(positions: readonly PartitionPosition[], error: unknown): void {
-    const reason = error instanceof Error ? error : new Error(String(error))
+    const reason = asError(error)
     const isPassing = error instanceof ProtocolError ? shouldRetry(error) : isRetriable(error)
     for (const position of positions) {
       if (isPassing) this.retryLater(position, reason)

@@ -1,7 +1,7 @@
 /**
  * One outgoing record batch: its bytes, its sequence, and the callers that await its outcome. partition-queue.ts decides when it is sent.
  */
-import { assert, type Deferred, deferred } from '@ottla/base'
+import { asError, assert, type Deferred, deferred } from '@ottla/base'
 import { type BatchBuilder, type NewRecord, readRecords } from '@ottla/protocol/records'
 import type { Compress } from './compressor.ts'
 
@@ -173,7 +173,7 @@ export class ProducerBatch {
       this.#state = 'ready'
     }
     const failed = (error: unknown): void => {
-      this.compressionError = error instanceof Error ? error : new Error(String(error))
+      this.compressionError = asError(error)
       this.#state = 'ready'
     }
     try {

@@ -2,7 +2,7 @@
  * Buffers a producer's pending records: chooses their partitions, batches them, and counts their bytes. Calls whose records cannot be
  * accepted yet wait in waiting-sends.ts; sender.ts sends the batches.
  */
-import { Notifier } from '@ottla/base'
+import { asError, Notifier } from '@ottla/base'
 import { BatchBuilder, type RecordBytes } from '@ottla/protocol/records'
 import type { Client } from '../client.ts'
 import { RecordTooLargeError } from '../errors.ts'
@@ -188,7 +188,7 @@ export class RecordAccumulator {
         const chosen = this.#choose(record, { name: topic.name, partitionCount })
         if (chosen !== null) return chosen
       } catch (error) {
-        return error instanceof Error ? error : new Error(String(error))
+        return asError(error)
       }
     }
     return topic.partitioner.partitionOf(key, topic.view)

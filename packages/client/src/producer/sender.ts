@@ -5,7 +5,7 @@
  * Each send pass checks all partitions that have batches. Passes run at the end of an event-loop turn in which a batch was started, after
  * each response, and when a delay expires. All delays share one timer.
  */
-import { assert, Notifier } from '@ottla/base'
+import { asError, assert, Notifier } from '@ottla/base'
 import { pause, type Timer } from '@ottla/base/time'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
@@ -228,7 +228,7 @@ export class Sender {
       await this.#identities.obtain({ signal })
     } catch (error) {
       if (signal.aborted) return
-      if (!isRetriable(error)) return this.#failAll(error instanceof Error ? error : new Error(String(error)))
+      if (!isRetriable(error)) return this.#failAll(asError(error))
       // Each failed connection triggers a send pass, so this pause prevents an immediate retry.
       await pause(this.#client.backoff.firstMs, { timers: this.#client.ports.timers, signal })
     } finally {
@@ -265,7 +265,7 @@ export class Sender {
     try {
       await this.#exchange({ nodeId, connection }, group)
     } catch (error) {
-      for (const sent of group) this.#onFailure(sent, error instanceof Error ? error : new Error(String(error)))
+      for (const sent of group) this.#onFailure(sent, asError(error))
       if (isRetriable(error)) this.#leaders.refresh()
     } finally {
       this.#requests.set(nodeId, this.#requests.get(nodeId)! - 1)

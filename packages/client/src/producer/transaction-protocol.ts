@@ -9,7 +9,7 @@
  * A delayed batch of an aborted transaction must not become part of the next transaction. With version 2, the new epoch fences it. With
  * version 1, the producer requests a new epoch after each abort.
  */
-import { assert } from '@ottla/base'
+import { asError, assert, errorMessageOf } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import { type AnyApi, type ErrorName, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { InitProducerId } from '@ottla/protocol/apis/22-init-producer-id.ts'
@@ -227,7 +227,7 @@ export class TransactionProtocol {
       if (isOneOf(error, FENCED)) throw await this.#timedOut()
       if (!isRetriable(error)) throw error
       const { transactionalId, timeoutMs } = this.#options
-      const reason = error instanceof Error ? error.message : String(error)
+      const reason = errorMessageOf(error)
       const text = `Cannot determine within ${timeoutMs} ms whether the transaction of "${transactionalId}" was committed: ${reason}`
       throw new DeliveryTimeoutError(text, { cause: error })
     }
@@ -332,7 +332,7 @@ export class TransactionProtocol {
       }
     } catch (error) {
       this.#toAdd.clear()
-      if (!signal.aborted) this.#options.onFailed(error instanceof Error ? error : new Error(String(error)))
+      if (!signal.aborted) this.#options.onFailed(asError(error))
     } finally {
       this.#isAdding = false
     }

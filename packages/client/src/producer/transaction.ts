@@ -1,5 +1,5 @@
 /** The application's handle on a transaction. Tracks whether all of its sends and offset commits have succeeded. */
-import { Notifier } from '@ottla/base'
+import { asError, Notifier } from '@ottla/base'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import {
   checkOffsets,
@@ -222,8 +222,4 @@ function handledRejection(error: unknown): Promise<never> {
 function rejectAfterEnd(): Promise<never> {
   const text = 'Cannot add to a transaction that has ended: await the call inside the transaction callback'
   return Promise.reject(new UsageError(text))
-}
-
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
 }

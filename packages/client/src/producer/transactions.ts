@@ -2,6 +2,7 @@
  * Runs a producer's transactions one at a time, and decides their outcomes. A transaction is committed if its callback has returned and all
  * of its calls have succeeded, and is aborted otherwise. The requests to the coordinators are in transaction-protocol.ts.
  */
+import { asError } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
 import { Transaction, type TransactionHost } from './transaction.ts'
@@ -107,7 +108,7 @@ export class Transactions {
     const { protocol, records } = this.#options
     const { failure } = transaction
     try {
-      await records.abandon(error instanceof Error ? error : new Error(String(error)))
+      await records.abandon(asError(error))
       await protocol.abort()
     } catch (abortError) {
       // Any other abort error is ignored, because the transaction is aborted when the next one begins, or after transactionTimeoutMs.

@@ -2,7 +2,7 @@
  * Queues the calls for one topic whose records cannot be accepted yet, because the topic's metadata is missing or the buffer is full. Their
  * records are accepted in call order. A call that waits longer than `deliveryTimeoutMs` fails.
  */
-import { BoundedQueue } from '@ottla/base'
+import { asError, BoundedQueue } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import type { Client } from '../client.ts'
@@ -92,7 +92,7 @@ export class WaitingSends {
         }
       }
     } catch (error) {
-      this.rejectAll(error instanceof Error ? error : new Error(String(error)))
+      this.rejectAll(asError(error))
     } finally {
       this.#isDraining = false
     }

@@ -2,7 +2,7 @@
  * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
  * address after another until one responds, and is not retried.
  */
-import { deferred } from '@ottla/base'
+import { deferred, errorMessageOf } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
@@ -133,7 +133,7 @@ async function tokenOf(token: string | (() => string | Promise<string>), timers:
   try {
     return await Promise.race([token(), timeout.promise])
   } catch (cause) {
-    const reason = cause instanceof Error ? cause.message : String(cause)
+    const reason = errorMessageOf(cause)
     throw new SchemaRegistryError(`Cannot get a token for the registry: ${reason}`, 'away', { cause })
   } finally {
     timer.cancel()

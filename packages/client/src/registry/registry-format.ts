@@ -3,7 +3,7 @@
  * each record that is read.
  */
 
-import { BoundedMap } from '@ottla/base'
+import { BoundedMap, errorMessageOf } from '@ottla/base'
 import { type Clock, dateOf, msOfDate } from '@ottla/base/time'
 import {
   type Decode,
@@ -163,7 +163,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
     } catch (cause) {
       // If the application's schema is invalid, no record can be decoded, and each would wrongly appear invalid.
       if (cause instanceof SchemaRegistryError) throw cause
-      throw new SchemaRegistryError(`The application's schema cannot be used: ${textOf(cause)}`, 'invalid', {
+      throw new SchemaRegistryError(`The application's schema cannot be used: ${errorMessageOf(cause)}`, 'invalid', {
         cause,
       })
     }
@@ -201,7 +201,7 @@ export class RegistryFormat implements AsyncFormat<unknown> {
       }
       throw error instanceof SchemaRegistryError
         ? error
-        : new FormatError(`${nameOf(path)}: ${textOf(error)}`, { cause: error })
+        : new FormatError(`${nameOf(path)}: ${errorMessageOf(error)}`, { cause: error })
     }
   }
 
@@ -325,10 +325,6 @@ const NO_SCHEMA: RegisteredSchema = { type: 'JSON', text: '{}', references: [] }
 
 function nameOf(path: string): string {
   return path.replace(/^ids\//, '').replace(/^guids\//, 'with the GUID ')
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 /** Loads the implementation of a schema type on first use, because their parsers are large. */

@@ -2,7 +2,7 @@
  * Carries requests between two threads. Each end can send requests, and answers those of the other end. Bodies are pulled one part at a
  * time in both directions, so a request body is read only when a route asks for it, and a response is produced no faster than it is read.
  */
-import { type Deferred, deferred } from '@ottla/base'
+import { type Deferred, deferred, errorMessageOf } from '@ottla/base'
 import type { HttpResponse } from '@ottla/base/http'
 import type { ServiceRequest } from '@ottla/service/host'
 
@@ -136,7 +136,7 @@ export class RequestChannel {
   }
 
   #fail({ id, of }: { id: number; of: Body }, error: unknown): void {
-    this.#post({ kind: 'failed', id, of, message: error instanceof Error ? error.message : String(error) })
+    this.#post({ kind: 'failed', id, of, message: errorMessageOf(error) })
   }
 
   #end(id: number): void {

@@ -3,7 +3,7 @@
  * thread, or hands it whole connections, of which it then only relays the bytes. The thread starts when it is needed, and exits when it is
  * idle, which frees its memory. If it fails, its requests fail and its connections close, and the next request starts a new thread.
  */
-import { type Deferred, deferred } from '@ottla/base'
+import { type Deferred, deferred, errorMessageOf } from '@ottla/base'
 import { ConnectionRelay, type HttpResponse, joinConnections } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { family, type MetricDefinition } from '@ottla/base/metrics'
@@ -225,7 +225,7 @@ export class ServiceThread implements AsyncDisposable {
             error,
           })
         // A thread can throw any value, including null.
-        if (this.#running === running) void this.#end(error instanceof Error ? error.message : String(error))
+        if (this.#running === running) void this.#end(errorMessageOf(error))
       },
     })
     const post = (message: ToThread): void => thread.post(message)

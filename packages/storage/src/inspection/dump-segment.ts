@@ -2,6 +2,7 @@
  * Reads the batches of a segment for `ottla log dump`, and resumes after corrupt regions. Holds in memory one page of batches, or one
  * larger batch, and the decompressed records of one batch.
  */
+import { errorMessageOf } from '@ottla/base'
 import type { DiskFile } from '@ottla/base/disk'
 import {
   batchAttributes,
@@ -144,7 +145,7 @@ function* recordLines({ bytes, position }: PlacedBatch, fromOffset: number): Gen
     }
   } catch (error) {
     // Catch every error, because corrupt data can make a decoder throw anything. The dump continues with the next batch.
-    const text = `the records of the batch cannot be read: ${error instanceof Error ? error.message : String(error)}`
+    const text = `the records of the batch cannot be read: ${errorMessageOf(error)}`
     yield { kind: 'problem', position, problem: text }
   }
 }

@@ -7,6 +7,7 @@
  * needed while a JoinGroup is pending at the coordinator.
  */
 
+import { asError } from '@ottla/base'
 import { errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { JoinGroup } from '@ottla/protocol/apis/11-join-group.ts'
 import { Heartbeat } from '@ottla/protocol/apis/12-heartbeat.ts'
@@ -89,7 +90,7 @@ export class ClassicMember {
         }
       }
     } catch (error) {
-      if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
+      if (!signal.aborted) this.#protocol.fail(asError(error))
     } finally {
       this.#heartbeatAbort.abort()
     }
@@ -206,7 +207,7 @@ export class ClassicMember {
     this.#heartbeatAbort = new AbortController()
     const signal = AbortSignal.any([this.#heartbeatAbort.signal, this.#signal])
     this.#heartbeat(signal).catch((error: unknown) => {
-      if (!signal.aborted) this.#protocol.fail(error instanceof Error ? error : new Error(String(error)))
+      if (!signal.aborted) this.#protocol.fail(asError(error))
     })
   }
 

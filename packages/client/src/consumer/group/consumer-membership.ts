@@ -14,7 +14,7 @@
  * succeeds only for the holder, and then rejoins.
  */
 
-import { getOrInsert, randomUuid } from '@ottla/base'
+import { asError, getOrInsert, randomUuid } from '@ottla/base'
 import { errorName, ProtocolError, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { ConsumerGroupHeartbeat } from '@ottla/protocol/apis/68-consumer-group-heartbeat.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
@@ -267,7 +267,7 @@ export class ConsumerMembership implements Membership {
   }
 
   #fail(error: unknown): void {
-    if (!this.#signal.aborted) this.#options.host.fail(error instanceof Error ? error : new Error(String(error)))
+    if (!this.#signal.aborted) this.#options.host.fail(asError(error))
   }
 }
 

@@ -6,7 +6,7 @@
  * continue meanwhile. If the application exceeds the processing timeout, the member leaves.
  */
 
-import { randomUuid } from '@ottla/base'
+import { asError, randomUuid } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { pause } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
@@ -416,10 +416,6 @@ export class GroupMember implements CallHost {
   }
 }
 
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
-}
-
 type Callback = (partitions: readonly GroupPartition[]) => void | Promise<void>
 
 /**
@@ -451,7 +447,7 @@ class RebalanceCallbacks {
       if (rows.length > 0) await this.#scope.run(async () => await callback(rows))
     })
     this.#last = this.#last.catch((error: unknown) => {
-      this.#onError(error instanceof Error ? error : new Error(String(error)))
+      this.#onError(asError(error))
     })
     await this.#last
   }

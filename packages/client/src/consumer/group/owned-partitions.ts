@@ -2,7 +2,7 @@
  * Tracks a member's assigned partitions and determines their start positions, from the group's committed offset or else from the `from`
  * option. The state of a single partition is in owned-partition.ts.
  */
-import { assert, evictOldest, Notifier } from '@ottla/base'
+import { asError, assert, evictOldest, Notifier } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import { type ErrorName, ProtocolError, ZERO_UUID } from '@ottla/protocol'
 import type { Client } from '../../client.ts'
@@ -245,7 +245,7 @@ export class OwnedPartitions {
       } catch (error) {
         if (signal.aborted) return
         const isMoving = error instanceof ProtocolError && REBALANCING.includes(error.error)
-        if (!isMoving && !isRetriable(error)) return onError(error instanceof Error ? error : new Error(String(error)))
+        if (!isMoving && !isRetriable(error)) return onError(asError(error))
         await pause(backoffMs(failures, { backoff: client.backoff, random }), { timers, signal })
         // The partition may have a new leader, or may have been created since the last metadata refresh.
         await client.metadata.refresh({ signal }).catch(() => {})
