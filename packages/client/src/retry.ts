@@ -1,7 +1,7 @@
 /** The retry policy: which errors are retriable, and how long to back off between attempts. */
 import type { Random } from '@ottla/base'
 import { type Clock, exponentialBackoffMs, retry, type Timers } from '@ottla/base/time'
-import { ProtocolError } from '@ottla/protocol'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import { BrokersUnreachableError, ConnectionClosedError, RequestTimeoutError } from './errors.ts'
 
 /** An exponential backoff between attempts. */
@@ -68,4 +68,9 @@ export function retryRequest<T>(
     deadline: { clock, atMs: clock.monotonicMs() + timeoutMs },
     signal,
   })
+}
+
+/** Whether the error is a ProtocolError with one of these names. */
+export function isOneOf(error: unknown, names: readonly ErrorName[]): boolean {
+  return error instanceof ProtocolError && names.includes(error.error)
 }

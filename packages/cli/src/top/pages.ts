@@ -5,7 +5,7 @@
 import { formatIsoTime } from '@ottla/base/time'
 import { isHealthKnown } from '@ottla/insight/groups'
 import type { Group, GroupSummary, Problem, RecordRow, Verdict } from '@ottla/insight/views'
-import { bytesText, countText } from '../output.ts'
+import { bytesText, countOf, countText } from '../output.ts'
 import type { ClusterStats, PageLocation, Reading, TopicStats } from './readings.ts'
 import { type Span, type Style, wrapped } from './styled-text.ts'
 
@@ -89,18 +89,18 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
   const isKnown = judged === groups?.length
   const ofGroups =
     unhealthyCount > 0
-      ? `${plural(unhealthyCount, 'group')} ${isOrAre(unhealthyCount)} behind.`
+      ? `${countOf(unhealthyCount, 'group')} ${isOrAre(unhealthyCount)} behind.`
       : groups === null
         ? 'Consumer group status is unavailable.'
-        : `Of ${plural(groups.length, 'group')}, ${countText(judged)} ${isOrAre(judged)} confirmed to be keeping up.`
+        : `Of ${countOf(groups.length, 'group')}, ${countText(judged)} ${isOrAre(judged)} confirmed to be keeping up.`
   const well = isKnown && unhealthyCount === 0 ? 'All systems healthy.' : `The cluster is healthy. ${ofGroups}`
   const health: Span[] =
     problems.length > 0
       ? worstProblems(problems, rows)
       : [{ text: well, style: isKnown && unhealthyCount === 0 ? 'good' : 'warning' }]
   const [bytes, records] = [sumOf(topics, 'bytesIn'), sumOf(topics, 'recordsIn')]
-  const counts = [plural(brokers.length, 'broker'), plural(topics.length, 'topic')]
-  if (groups !== null) counts.push(plural(groups.length, 'group'))
+  const counts = [countOf(brokers.length, 'broker'), countOf(topics.length, 'topic')]
+  if (groups !== null) counts.push(countOf(groups.length, 'group'))
   const groupList = {
     ...groupSection(groups ?? []),
     ...(groups === null ? { empty: 'The groups cannot be described.' } : {}),
@@ -115,7 +115,7 @@ function overviewPage(cluster: ClusterStats, groups: readonly GroupSummary[] | n
 function worstProblems(problems: readonly Problem[], rows: number): Span[] {
   const shown = problems.slice(0, Math.max(1, Math.floor(rows / PROBLEM_ROWS)))
   const others = problems.length - shown.length
-  const more: Span = { text: `${plural(others, 'more problem')}: press 4`, style: 'warning' }
+  const more: Span = { text: `${countOf(others, 'more problem')}: press 4`, style: 'warning' }
   return [...problemSentences(shown), ...(others === 0 ? [] : [more])]
 }
 
@@ -209,7 +209,7 @@ function topicPage(reading: Extract<Reading, { page: 'topic' }>, nowMs: number):
   const { name, stats, partitions, records } = reading
   const size = stats.bytes === null ? '' : `, ${bytesText(stats.bytes)}`
   const arrival = arrivalText(stats.bytesIn, stats.recordsIn)
-  const about = `${plural(partitions.length, 'partition')}${size}${arrival}`
+  const about = `${countOf(partitions.length, 'partition')}${size}${arrival}`
   const leaderless = partitions.filter(({ leader }) => leader < 0).map(({ partition }) => partition)
   const underReplicated = partitions.filter(({ leader, isr, replicas }) => leader >= 0 && isr.length < replicas.length)
   const sentences: Span[] = [{ text: about, style: 'plain' }]
@@ -248,7 +248,7 @@ function groupPage(group: Group): Page {
   const { verdict, lag, lagSeconds } = group
   const lagText = lag === null || lag === 0 ? 'no lag' : `lag ${countText(lag)}`
   const since = lagSeconds === null || lagSeconds === 0 ? '' : `, time lag ${spanText(lagSeconds * 1000)}`
-  const about = `${group.state}, ${plural(group.members ?? 0, 'member')}; ${lagText}${since}`
+  const about = `${group.state}, ${countOf(group.members ?? 0, 'member')}; ${lagText}${since}`
   const sentences: Span[] = [{ text: about, style: 'plain' }]
   if (verdict !== null) sentences.push({ text: HEALTH_TEXTS[verdict], style: HEALTH_STYLES[verdict] })
   const clients = new Map(group.memberList.map(({ id, clientId, host }) => [id, `${clientId} ${host}`]))
@@ -385,10 +385,6 @@ function sumOf(topics: readonly TopicStats[], metric: 'bytesIn' | 'recordsIn'): 
     const value = topic[metric]
     return sum === null || value === null ? null : sum + value
   }, 0)
-}
-
-function plural(count: number, name: string): string {
-  return `${countText(count)} ${name}${count === 1 ? '' : 's'}`
 }
 
 function isOrAre(count: number): string {

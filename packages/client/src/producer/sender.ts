@@ -13,7 +13,7 @@ import type { BrokerConnection } from '../connection.ts'
 import type { Lane } from '../connections.ts'
 import { DeliveryTimeoutError } from '../errors.ts'
 import type { LeaderHint } from '../metadata.ts'
-import { backoffMs, isRetriable } from '../retry.ts'
+import { backoffMs, isOneOf, isRetriable } from '../retry.ts'
 import { LeaderRefresh } from './leader-refresh.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import {
@@ -473,8 +473,4 @@ function isBusy(error: Error): boolean {
 /** Whether the batch exceeds the topic's size limit, so that smaller batches may be accepted. */
 function isTooLarge(error: Error): boolean {
   return isOneOf(error, ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE'])
-}
-
-function isOneOf(error: Error, names: readonly ErrorName[]): boolean {
-  return error instanceof ProtocolError && names.includes(error.error)
 }

@@ -23,7 +23,7 @@ import { byTopic } from '../consumer/group/membership.ts'
 import { type GroupOffsets, haveIds, topicsOf } from '../consumer/group/offset-requests.ts'
 import { Coordinator, type CoordinatorCall } from '../coordinator.ts'
 import { DeliveryTimeoutError, ProducerFencedError } from '../errors.ts'
-import { type Backoff, backoffMs, isRetriable, type RetryRequestOptions, retryRequest } from '../retry.ts'
+import { type Backoff, backoffMs, isOneOf, isRetriable, type RetryRequestOptions, retryRequest } from '../retry.ts'
 import type { PartitionQueue } from './partition-queue.ts'
 import type { ProducerIdentity } from './producer-batch.ts'
 
@@ -433,8 +433,4 @@ function offsetsRequest(group: GroupOffsets, version: number) {
 
 function canRetryWithTopics(error: unknown): boolean {
   return isRetriable(error) && !isOneOf(error, ['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID'])
-}
-
-function isOneOf(error: unknown, names: readonly ErrorName[]): boolean {
-  return error instanceof ProtocolError && names.includes(error.error)
 }

@@ -284,14 +284,10 @@ export function decodeSupports(key: string, text: string): SupportsImage {
     incarnation: stringOf(fields['incarnation']),
     ranges: new Map(ranges),
     ...(controlsAccess && { controlsAccess }),
-    ...(protection !== undefined && { protection: textsOf(protection) }),
+    ...(protection !== undefined && { protection: textMap(protection) }),
     ...(machine !== undefined && { machine: stringOf(machine) }),
     ...(cordoned !== undefined && { cordoned: arrayOf(cordoned).map(stringOf) }),
   }
-}
-
-function textsOf(value: unknown): ReadonlyMap<string, string> {
-  return new Map(Object.entries(objectOf(value)).map(([name, text]) => [name, stringOf(text)]))
 }
 
 export function encodeBrokerData(data: Omit<BrokerDataImage, 'revision'>): string {

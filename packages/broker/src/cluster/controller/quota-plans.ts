@@ -10,7 +10,7 @@ import {
   type QuotaEntityType,
 } from '@ottla/protocol'
 import type { AlterQuotas } from '../commands/controller-client.ts'
-import type { Plan } from './plan.ts'
+import { attempt, type Plan } from './plan.ts'
 
 const FRACTIONS: ReadonlySet<string> = new Set(['request_percentage', 'controller_mutation_rate'])
 /** The quota value that Kafka's tools and scripts use to mean unlimited. */
@@ -81,15 +81,6 @@ function isEntityType(type: string): type is QuotaEntityType {
 
 function isSame(left: ReadonlyMap<string, number>, right: ReadonlyMap<string, number>): boolean {
   return left.size === right.size && left.entries().every(([name, value]) => right.get(name) === value)
-}
-
-function attempt<Result>(run: () => Result): Result | ProtocolError {
-  try {
-    return run()
-  } catch (error) {
-    if (error instanceof ProtocolError) return error
-    throw error
-  }
 }
 
 function invalid(message: string): ProtocolError {

@@ -18,6 +18,7 @@ import {
   type TimerStart,
 } from '../../runtime/state-machine.ts'
 import { areSame, toList } from '../assignors/topic-partitions.ts'
+import { areSameNames } from '../consumer/consumer-member.ts'
 import { metadataHashOf } from '../consumer/metadata-hash.ts'
 import type { Call, Caller } from '../group.ts'
 import { groupRecord } from '../group-records.ts'
@@ -27,7 +28,6 @@ import { epochRecord, NextEpoch, targetEpochRecord } from './share-epoch.ts'
 import type { ShareContext } from './share-group-context.ts'
 import { memberTombstones } from './share-group-state.ts'
 import {
-  areSameNames,
   assignmentValue,
   isSameMetadata,
   metadataValue,

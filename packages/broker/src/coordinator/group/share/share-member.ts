@@ -1,5 +1,7 @@
 /** A share group member as stored in the log, represented as an immutable value. This file also converts between records and values. */
+
 import { fromList, NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
+import { areSameNames } from '../consumer/consumer-member.ts'
 import type { GroupRecordValue } from '../group-records.ts'
 
 /** The metadata that a member reports about itself. */
@@ -57,10 +59,6 @@ const STABLE = 0
 /** Sorts the names and removes duplicates, because the client may send names in any order and more than once. */
 export function sortedNames(names: readonly string[]): readonly string[] {
   return [...new Set(names)].sort()
-}
-
-export function areSameNames(left: readonly string[], right: readonly string[]): boolean {
-  return left === right || (left.length === right.length && left.every((name, index) => name === right[index]))
 }
 
 export function isSameMetadata(left: ShareMemberMetadata, right: ShareMemberMetadata): boolean {

@@ -8,7 +8,7 @@ import type { StreamsContext } from './streams-group-context.ts'
 import { phaseOf } from './streams-group-state.ts'
 import type { StreamsMember } from './streams-member.ts'
 import { NO_OFFSETS, offsetsList, type TaskOffsets } from './task-offsets.ts'
-import { type Tasks, tasksToList } from './tasks.ts'
+import { type Tasks, taskLists } from './tasks.ts'
 import type { InternalTopic, Topology } from './topology.ts'
 
 /** The description of a group, without the authorized operations, which the request handler adds. */
@@ -68,12 +68,8 @@ function describedMember(member: StreamsMember, target: Tasks, { offsets, endOff
     clientTags: [...member.clientTags],
     taskOffsets: offsetsList(offsets),
     taskEndOffsets: offsetsList(endOffsets),
-    assignment: described(member.assigned),
-    targetAssignment: described(target),
+    assignment: taskLists(member.assigned),
+    targetAssignment: taskLists(target),
     isClassic: false,
   }
-}
-
-function described({ active, standby, warmup }: Tasks): DescribedMember['assignment'] {
-  return { activeTasks: tasksToList(active), standbyTasks: tasksToList(standby), warmupTasks: tasksToList(warmup) }
 }

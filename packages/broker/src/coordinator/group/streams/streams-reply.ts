@@ -10,7 +10,7 @@ import { type StreamsContext, settingsOf } from './streams-group-context.ts'
 import type { StreamsGroupDraft } from './streams-group-draft.ts'
 import type { StreamsHeartbeatReply, StreamsRequest } from './streams-heartbeat-request.ts'
 import { isSameEndpoint, type StreamsMember } from './streams-member.ts'
-import { areSameTasks, type TaskIds, type Tasks, tasksToList, unionOf } from './tasks.ts'
+import { areSameTasks, type TaskIds, type Tasks, taskLists, unionOf } from './tasks.ts'
 import type { Topology } from './topology.ts'
 
 /**
@@ -66,13 +66,9 @@ export function replyTo(context: StreamsContext, draft: StreamsGroupDraft, input
     taskOffsetIntervalMs,
     acceptableRecoveryLag,
     status: statusesOf(context, inputs),
-    ...(sendsTasks ? assignment(member.assigned) : {}),
+    ...(sendsTasks ? taskLists(member.assigned) : {}),
     ...endpoints(context, draft, { ...inputs, haveTasksChanged }),
   }
-}
-
-function assignment({ active, standby, warmup }: Tasks) {
-  return { activeTasks: tasksToList(active), standbyTasks: tasksToList(standby), warmupTasks: tasksToList(warmup) }
 }
 
 function statusesOf(context: StreamsContext, { received, member, apiVersion }: ReplyInputs): Status[] {

@@ -69,3 +69,8 @@ export function unionOf(...all: readonly TaskIds[]): TaskIds {
 export function* eachTask(all: TaskIds): Generator<readonly [subtopologyId: string, partition: number]> {
   for (const [subtopologyId, partitions] of all) for (const partition of partitions) yield [subtopologyId, partition]
 }
+
+/** The tasks as the three lists of a response. */
+export function taskLists({ active, standby, warmup }: Tasks) {
+  return { activeTasks: tasksToList(active), standbyTasks: tasksToList(standby), warmupTasks: tasksToList(warmup) }
+}
