@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { type Random, randomUuid, seededRandom, systemRandom, UUID_TEXT_LENGTH } from './random.ts'
+import { type Random, randomUuid, seededRandom, systemRandom } from './random.ts'
 
 const DRAWS = 20_000
 
@@ -49,7 +49,7 @@ describe('randomUuid', () => {
     const random = seededRandom(1)
     for (let draw = 0; draw < 2_000; draw++) {
       const text = randomUuid(random)
-      assert.equal(text.length, UUID_TEXT_LENGTH)
+      assert.equal(text.length, 22)
       assert.notEqual(text[0], '-')
       const bytes = Buffer.from(text, 'base64url')
       assert.deepEqual([bytes.length, bytes[6]! >> 4, bytes[8]! >> 6], [16, 4, 2])

@@ -10,9 +10,6 @@ export interface Random {
   bytes(size: number): Buffer
 }
 
-/** The length of 16 bytes as base64url without padding, which is Kafka's text form of a UUID. */
-export const UUID_TEXT_LENGTH = 22
-
 /** The largest bound that `below` accepts. It scales a 53-bit float, so up to this bound the bias is less than 1 in 2^21. */
 const BELOW_MAX = 2 ** 32
 

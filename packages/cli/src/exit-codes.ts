@@ -4,9 +4,9 @@ import { errorMessageOf, printable } from '@ottla/base'
 export const EXIT_OK = 0
 export const EXIT_FAILED = 1
 export const EXIT_USAGE = 2
-export const EXIT_UNREACHABLE = 3
+const EXIT_UNREACHABLE = 3
 export const EXIT_NOT_FOUND = 4
-export const EXIT_EXISTS = 5
+const EXIT_EXISTS = 5
 export const EXIT_DENIED = 6
 /** The exit code that a shell reports for a command killed by SIGINT: 128 + 2. */
 export const EXIT_INTERRUPTED = 130

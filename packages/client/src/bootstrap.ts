@@ -12,7 +12,7 @@ export interface Address {
 
 export const DEFAULT_PORT = 9092
 /** The maximum number of bootstrap addresses. A longer list is assumed to be a configuration error. */
-export const BOOTSTRAP_ADDRESSES_MAX = 1000
+const BOOTSTRAP_ADDRESSES_MAX = 1000
 
 /**
  * Parses a list such as `a:9092,[::1]:9093,b`, preserving its order. The default port is 9092. An address may start with `kafka://`, as

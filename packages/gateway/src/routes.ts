@@ -5,7 +5,7 @@ import { JSON_LINES, JSON_TYPE, type JsonSchema, type RouteDefinition } from './
 export const CURSOR_HEADER = 'ottla-cursor'
 export const REPLAYED_HEADER = 'idempotent-replayed'
 /** The size limit of a write. It fits a record of the default maximum size, even in base64. */
-export const WRITE_BYTES_MAX = 16 * 1024 * 1024
+const WRITE_BYTES_MAX = 16 * 1024 * 1024
 /** Fits the receipts of one request, even with indentation and in UTF-16. */
 export const RECEIPTS_BYTES_MAX = 64 * 1024
 /** The maximum number of jobs in a response, and of receipts in a request. */

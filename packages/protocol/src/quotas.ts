@@ -19,7 +19,7 @@ export const CLIENT_QUOTA_NAMES = [
 /** Quotas of IP addresses: new connections per second. */
 export const ADDRESS_QUOTA_NAMES = ['connection_creation_rate'] as const
 
-export const QUOTA_NAMES = [...CLIENT_QUOTA_NAMES, ...ADDRESS_QUOTA_NAMES] as const
+const QUOTA_NAMES = [...CLIENT_QUOTA_NAMES, ...ADDRESS_QUOTA_NAMES] as const
 /**
  * The name of a quota in Kafka: `producer_byte_rate`, `consumer_byte_rate`, `request_percentage`, `controller_mutation_rate` or
  * `connection_creation_rate`.

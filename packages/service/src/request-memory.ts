@@ -13,7 +13,7 @@ import { HttpError } from './http-error.ts'
 
 const MEBIBYTE = 1024 * 1024
 /** The total size of all request bodies. */
-export const BODIES_BYTES_MAX = 64 * MEBIBYTE
+const BODIES_BYTES_MAX = 64 * MEBIBYTE
 /** An extra allowance for small requests, so that large records cannot block a configuration change. */
 const SMALL_BYTES_MAX = 64 * 1024
 const SMALL_BODIES_BYTES_MAX = 4 * MEBIBYTE
@@ -24,7 +24,7 @@ const CALLER_DIVISOR = 2
  * its route bound it.
  */
 export const VALUES_BYTES_MIN = 64 * MEBIBYTE
-export const VALUES_BYTES_MAX = 256 * MEBIBYTE
+const VALUES_BYTES_MAX = 256 * MEBIBYTE
 const HEAP_DIVISOR = 3
 /** Requests that need at most this much have a separate budget, of SMALL_VALUES_BYTES_MAX. */
 const SMALL_REQUEST_BYTES_MAX = 2 * MEBIBYTE

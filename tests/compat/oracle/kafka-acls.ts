@@ -12,7 +12,7 @@ const DESCRIBE_CLUSTER: Permissions = { cluster: ['describe'] }
 const OF_BROKERS: Permissions = { cluster: ['clusterAction'] }
 const ALTER_CLUSTER: Permissions = { cluster: ['alter'] }
 
-export const KAFKA_PERMISSIONS: Readonly<Record<string, Permissions>> = {
+const KAFKA_PERMISSIONS: Readonly<Record<string, Permissions>> = {
   Produce: { transactionalId: ['write'], topic: ['write'] },
   Fetch: { topic: ['read'], cluster: ['clusterAction'] },
   ListOffsets: { topic: ['describe'] },

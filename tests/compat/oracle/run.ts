@@ -56,8 +56,8 @@ export const ELSEWHERE_HOST = '127.0.0.2'
 
 export const CLOSED = '<closed>'
 export const NOTHING = '<nothing>'
-export const NO_REPLY = '<no reply, still open>'
-export const SENT = '<sent>'
+const NO_REPLY = '<no reply, still open>'
+const SENT = '<sent>'
 
 export async function runScenario(scenario: Scenario, version: number, target: Target): Promise<unknown[]> {
   using run = new Run(scenario, version, target)

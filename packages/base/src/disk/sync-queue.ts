@@ -18,7 +18,7 @@ import { type Disk, DiskError, type DiskFile } from './disk.ts'
 /**
  * The default limit on concurrent fsyncs. The remainder of libuv's 16 threads stays available for reading old records and deleting files.
  */
-export const SYNC_CONCURRENCY_DEFAULT = 12
+const SYNC_CONCURRENCY_DEFAULT = 12
 
 /** The queue capacity. It is never reached in practice: each file or directory is queued at most once, and open files are limited. */
 const WAITING_MAX = 2 ** 20

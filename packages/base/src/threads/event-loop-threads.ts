@@ -99,7 +99,7 @@ interface Running<Report, Result> {
   readonly options: RunOptions<Report>
 }
 
-export function jobError(cause: unknown): JobError {
+function jobError(cause: unknown): JobError {
   const { code, message } = cause as { code?: unknown; message?: unknown }
   return new JobError(String(message ?? cause), { code: typeof code === 'string' ? code : null, cause })
 }

@@ -56,7 +56,7 @@ export function isChanged(before: Values, after: Values): boolean {
   return [...names].some((name) => before.get(name) !== after.get(name))
 }
 
-export const LINK_INTERVAL_MS = 5000
+const LINK_INTERVAL_MS = 5000
 
 const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 

@@ -10,7 +10,7 @@ import type { Connection as Socket } from '@ottla/base/network'
  * The maximum number of HTTP connections per listener. A browser opens up to six connections, and a page with live updates or an
  * EventSource keeps one open. Above the limit, the connection that has been idle longest is closed.
  */
-export const BROWSER_CONNECTIONS_MAX = 2000
+const BROWSER_CONNECTIONS_MAX = 2000
 
 /** The response body if there is no console. */
 export const NO_CONSOLE =

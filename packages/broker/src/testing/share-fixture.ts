@@ -171,7 +171,7 @@ export interface Delivered {
   readonly bytes: number
 }
 
-export class ShareClient {
+class ShareClient {
   readonly #fixture: ShareFixture
   readonly #memberId: string
   readonly #groupId: string

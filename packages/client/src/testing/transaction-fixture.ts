@@ -31,7 +31,7 @@ type Row = { readonly value: string; fate: 'open' | 'committed' | 'aborted' }
 const EPOCH_MAX = 32_766
 
 /** The coordinator's state for one transactional id. */
-export class FakeTransactionalId {
+class FakeTransactionalId {
   producerId = -1
   epoch = -1
   state: State = 'Empty'

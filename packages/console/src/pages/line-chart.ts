@@ -151,7 +151,7 @@ function pathOf(
 }
 
 /** Rounds the axis maximum up so that the middle grid line also falls on a round number. */
-export function niceCeiling(value: number): number {
+function niceCeiling(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value))
   const step = [1, 1.2, 1.6, 2, 3, 4, 6, 8, 10].find((factor) => factor * power >= value) ?? 10
   return Math.max(2, step * power)

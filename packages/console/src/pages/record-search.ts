@@ -140,7 +140,7 @@ export interface LiveView {
   pause(isPaused: boolean): void
 }
 
-export const LIVE_ROWS_MAX = 1_000
+const LIVE_ROWS_MAX = 1_000
 /** The minimum interval between renders. More frequent updates would make the rows unreadable. */
 const DRAW_EVERY_MS = 250
 /** The reconnect delay after the broker has stopped or the connection has closed. */

@@ -13,7 +13,7 @@ import { parseReceipt, type Receipt, receiptText } from './receipt.ts'
 /** After this time without a request, the gateway leaves the queue's group. This timeout exceeds the maximum long-poll time. */
 const IDLE_MS_MAX = 90_000
 /** The limit on active queues per caller, because each queue needs a group member and connections. */
-export const QUEUES_MAX = 100
+const QUEUES_MAX = 100
 /** A request stops looking for a decodable job after this many failures, which bounds its cost while the registry is unavailable. */
 const UNDECODABLE_JOBS_MAX = 100
 

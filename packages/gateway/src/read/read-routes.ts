@@ -20,7 +20,7 @@ import { TopicFeed } from './topic-feed.ts'
 import { TopicReader } from './topic-reader.ts'
 
 /** The limit on event streams. It is below the listener's HTTP connection limit, so that streams cannot lock out other requests. */
-export const FOLLOWERS_MAX = 1_500
+const FOLLOWERS_MAX = 1_500
 /** The partition count is limited because the cursor has an offset for each partition, and must fit into an HTTP header. */
 export const PARTITIONS_MAX = 1_000
 /** How long the result of an authorization check is shared among the readers of one caller. */

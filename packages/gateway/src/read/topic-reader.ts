@@ -11,7 +11,7 @@ import type { Gap } from './start-position.ts'
 import type { Subscriber, TopicFeed } from './topic-feed.ts'
 
 /** Each reader checks its authorization at this interval. A denied fetch fails the readers sooner. */
-export const AUTHORIZATION_AGE_MS_MAX = 2_000
+const AUTHORIZATION_AGE_MS_MAX = 2_000
 
 /** Receives the JSON of a record, or a gap, after the reader has advanced past it. Returns whether to continue reading. */
 export type Take = (item: string | Gap) => boolean

@@ -6,7 +6,7 @@ export interface RecordHeader {
   readonly value: string | Buffer
 }
 
-export const KEPT_NAMES_MAX = 50
+const KEPT_NAMES_MAX = 50
 
 /** Kept without being named: the W3C trace context, which has the same names in Kafka, and the key that identifies a retry. */
 const ALWAYS_KEPT = ['traceparent', 'tracestate', 'idempotency-key']

@@ -17,7 +17,7 @@ export const RECORD_VALUES_MAX = 1_000_000
 /** The limit on the headers of all records of a request. A header of the request counts once for each record. */
 export const HEADERS_MAX = 500_000
 /** The limit on the bytes that the query and the headers of a request add to its records in all. */
-export const SHARED_BYTES_MAX = 32 * 1024 * 1024
+const SHARED_BYTES_MAX = 32 * 1024 * 1024
 
 const JSON_LINES_TYPES = /^application\/(?:x-)?(?:ndjson|jsonl|jsonlines|json-lines)\s*(?:;|$)/i
 const [NEWLINE, CARRIAGE_RETURN, SPACE] = [10, 13, 32]

@@ -27,7 +27,7 @@ export function fieldsIn(settings: { text(name: string): string | null }, name: 
 }
 
 const MASK_TEXT = '•••'
-export const MASK = `"${MASK_TEXT}"`
+const MASK = `"${MASK_TEXT}"`
 
 /** Matches one JSON token (a string, punctuation, a number or a literal) with its leading whitespace. */
 const TOKEN = /\s*(?:("[^"\\]*(?:\\.[^"\\]*)*")|([{}[\],:])|([^\s{}[\],:"]+))/y

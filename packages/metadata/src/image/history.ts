@@ -15,7 +15,7 @@ import type { Change, ChangeSet } from '../store/metadata-store.ts'
 import { arrayOf, decode, encode, numberOf, stringOf } from './document-fields.ts'
 
 export const HISTORY_PREFIX = 'history/'
-export const TERMS_KEY = `${HISTORY_PREFIX}terms`
+const TERMS_KEY = `${HISTORY_PREFIX}terms`
 export const COUNTER_KEY = `${HISTORY_PREFIX}counter`
 export const HOLD_KEY = `${HISTORY_PREFIX}hold`
 

@@ -24,10 +24,10 @@ import {
 import { readRecords } from './record.ts'
 import { RecordFormatError } from './record-cursor.ts'
 
-export const CONTROL_ABORT = 0
-export const CONTROL_COMMIT = 1
+const CONTROL_ABORT = 0
+const CONTROL_COMMIT = 1
 /** Marks the end of the records mirrored from another cluster, whose producer ids may collide with those of this cluster. */
-export const CONTROL_MIRROR_END = 100
+const CONTROL_MIRROR_END = 100
 
 const KEY_BYTES_MIN = 4
 const TYPE_AT = 2

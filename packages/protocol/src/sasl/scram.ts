@@ -73,7 +73,7 @@ function xor(one: Buffer, other: Buffer): Buffer {
 }
 
 /** Parses a message such as `r=…,s=…` into its attributes, keyed by letter. */
-export function scramFields(message: string): ReadonlyMap<string, string> {
+function scramFields(message: string): ReadonlyMap<string, string> {
   return new Map(message.split(',').map((field) => [field.slice(0, 1), field.slice(2)]))
 }
 

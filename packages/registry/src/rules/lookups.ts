@@ -103,7 +103,7 @@ function hasSubject(state: RegistryState, { context, schema }: Registered, name:
   )
 }
 
-export function subjectNotFound(subject: string): RegistryError {
+function subjectNotFound(subject: string): RegistryError {
   return new RegistryError('SUBJECT_NOT_FOUND', `Subject '${subject}' not found.`)
 }
 

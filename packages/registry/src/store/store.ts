@@ -25,7 +25,7 @@ import { checkNoOtherRegistry, createSchemasTopic, protectSchemasTopic, SCHEMAS_
 export const TRANSACTIONAL_ID = 'ottla-registry'
 /** Slightly less than the default of `max.message.bytes`. */
 export const RECORD_BYTES_MAX = 1_000_000
-export const WAITING_CHANGES_MAX = 1_000
+const WAITING_CHANGES_MAX = 1_000
 
 const CHANGE_ID_BYTES = 12
 /** The first backoff is longer than a takeover plus a commit, so that the writer that wins a conflict can complete its change. */

@@ -15,7 +15,7 @@ export interface LinearPattern {
 }
 
 /** A counted repetition is expanded, so `.{0,65535}` has 131,070 states. */
-export const PATTERN_STATES_MAX = 250_000
+const PATTERN_STATES_MAX = 250_000
 
 const re2js = new LazyModule<typeof import('re2js')>('re2js')
 

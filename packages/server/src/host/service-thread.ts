@@ -32,8 +32,8 @@ const METRICS_MS_MAX = 1_000
  */
 export const DRAIN_MS_MAX = 2_000
 /** A thread's heap may take a quarter of the process's memory, within these bounds. */
-export const HEAP_BYTES_MIN = 192 * 1024 * 1024
-export const HEAP_BYTES_MAX = 2048 * 1024 * 1024
+const HEAP_BYTES_MIN = 192 * 1024 * 1024
+const HEAP_BYTES_MAX = 2048 * 1024 * 1024
 const HEAP_DIVISOR = 4
 const STATUSES = 600
 

@@ -120,7 +120,7 @@ export class CopyingGroup implements Workload {
 }
 
 /** Like `wrongCopy`, but also accepts copies of records that have since been deleted. */
-export function wrongRemains(original: CommittedLog, copy: CommittedLog): string[] {
+function wrongRemains(original: CommittedLog, copy: CommittedLog): string[] {
   const values = copy.records.map(({ value }) => value)
   const doubled = values.find((value, i) => values.indexOf(value) < i)
   if (doubled !== undefined) return [`duplicate: ${nameOf(copy)} has ${doubled} twice`]
@@ -129,7 +129,7 @@ export function wrongRemains(original: CommittedLog, copy: CommittedLog): string
 }
 
 /** Compares the copy with the original, and reports the first difference. */
-export function wrongCopy(original: CommittedLog, copy: CommittedLog): string[] {
+function wrongCopy(original: CommittedLog, copy: CommittedLog): string[] {
   const due = original.records.map(({ value }) => `${COPY}${value}`)
   const values = copy.records.map(({ value }) => value)
   const at = Array.from({ length: Math.max(due.length, values.length) }).findIndex((_, i) => due[i] !== values[i])

@@ -22,7 +22,7 @@ export interface RecreatedTopicOptions {
   readonly brokers: readonly number[]
 }
 
-export const RECREATED = 'recreated'
+const RECREATED = 'recreated'
 
 const PAUSE_MS_MAX = 2_000
 const WRITE_PAUSE_MS_MAX = 500

@@ -26,7 +26,7 @@ export const HIGH_WATERMARK_NAME = 'replication-offset-checkpoint'
 /** Stores the offset below which each log is compacted. */
 export const CLEANER_OFFSET_NAME = 'cleaner-offset-checkpoint'
 /** Below this offset, tombstones may have been removed from the log. Specific to Ottla; Kafka and older Ottla versions ignore the file. */
-export const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
+const REMOVED_DELETIONS_NAME = 'removed-deletions-offset-checkpoint'
 /**
  * Stores the offset below which all tombstones have taken effect: if the log still contains a deleted record, it also
  * contains that record's tombstone. This file is also specific to Ottla.
@@ -38,7 +38,7 @@ const CLEAN_OFFSET_NAME = 'clean-offset-checkpoint'
  * object store also maintains this checkpoint for topics that are not yet tiered. Specific to Ottla; Kafka and older Ottla versions ignore
  * the file.
  */
-export const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
+const REMOTE_START_NAME = 'remote-start-offset-checkpoint'
 /**
  * For each tiered partition, the enabling of tiering that its entry in `REMOTE_START_NAME` belongs to. In place of an offset, it stores the
  * first 48 bits of the topic's `tierId`, or 0 if there is none. This file is also specific to Ottla.

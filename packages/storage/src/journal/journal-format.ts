@@ -46,7 +46,7 @@ const KEY_AT = 8
 const CHECKED_FROM = 8
 const NUMBER_AT = KEY_AT + KEY_BYTES
 const SIZE_AT = NUMBER_AT + 8
-export const GROUP_HEADER_BYTES = SIZE_AT + 4
+const GROUP_HEADER_BYTES = SIZE_AT + 4
 const ENTRY_HEADER_BYTES = 28
 const BATCHES = 3
 

@@ -42,7 +42,7 @@ import {
 import type { AbortedTransaction } from '../segment/transaction-index.ts'
 
 /** The number of batches retained per producer: as many as a client may have in flight. */
-export const BATCHES_REMEMBERED_MAX = 5
+const BATCHES_REMEMBERED_MAX = 5
 
 /**
  * Above this many producers, idle ones expire early. An application that creates a producer for each record would otherwise exhaust the

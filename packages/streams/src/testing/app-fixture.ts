@@ -20,7 +20,7 @@ export function windowText({ start, end, value }: Windowed<unknown>): string {
 }
 
 /** Parses "TOPIC:KEY:VALUE:TIME", where "-" is null. */
-export function parseInput(text: string): {
+function parseInput(text: string): {
   topic: string
   key: string | null
   value: string | null

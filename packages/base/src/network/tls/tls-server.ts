@@ -119,7 +119,7 @@ interface EarlyWrite {
 }
 
 /** A TLS connection. It is created before the handshake, and delegates to the TLS socket once the handshake completes. */
-export class TlsConnection implements Connection {
+class TlsConnection implements Connection {
   readonly remoteAddress: string
   readonly remotePort: number
   readonly #accepted: Socket

@@ -158,7 +158,7 @@ function staying({ replicas, removing }: Assignment): readonly number[] {
   return replicas.filter((id) => !removing.includes(id))
 }
 
-export function elrOf(partition: PartitionImage): readonly number[] {
+function elrOf(partition: PartitionImage): readonly number[] {
   return partition.elr ?? []
 }
 

@@ -9,7 +9,7 @@ import type { Partition } from '../../partition/partition.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import { ShareMachine } from './share-machine.ts'
 
-export const SHARE_STATE_TOPIC = '__share_group_state'
+const SHARE_STATE_TOPIC = '__share_group_state'
 
 export interface ShareCoordinatorParts extends CoordinatorParts, WithProbes {
   readonly partitions: CoordinatorParts['partitions'] & {

@@ -12,7 +12,7 @@ import { invalidRequest } from '../request/reply-errors.ts'
 export type ResourceKind = 'topic' | 'broker' | 'broker-logger' | 'client-metrics' | 'group' | 'link'
 
 /** An Ottla extension: a link to another cluster. Kafka has no such resource. */
-export const LINK_RESOURCE_TYPE = 120
+const LINK_RESOURCE_TYPE = 120
 
 const KINDS: { readonly [code: number]: ResourceKind } = {
   2: 'topic',

@@ -8,7 +8,7 @@ import type { ClientTelemetry, ClientTelemetryOptions } from '../../telemetry/cl
 import type { BrokerParts } from '../request/broker-parts.ts'
 
 /** A component that is created on first use. */
-export class LazyPart<T> {
+class LazyPart<T> {
   readonly #make: () => Promise<T>
   #making: Promise<T> | null = null
   #made: T | null = null

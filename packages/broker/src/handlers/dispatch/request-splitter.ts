@@ -21,7 +21,7 @@ import type { ClientIdentity, ClientRequestContext } from '../request/client-ide
 import { ConnectionCloseError, type ServedApi } from '../request/handler.ts'
 
 /** The approximate number of items in one chunk. A handler needs up to 20 µs per item. */
-export const PIECE_MAX = 1000
+const PIECE_MAX = 1000
 /** The chunk size for expensive items, such as creating a topic or processing all of a topic's settings. */
 const SLOW_PIECE_MAX = 100
 /** The maximum total number of array elements in all requests that are being handled in chunks. Each element takes about 100 bytes. */

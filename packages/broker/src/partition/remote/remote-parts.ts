@@ -106,7 +106,7 @@ export function makeRemoteParts(options: RemotePartsOptions): RemoteParts {
 const OPENED_MAX = 200
 
 /** A cache of the most recently read remote segments, with their indexes. */
-export class OpenedSegments {
+class OpenedSegments {
   readonly #chunks: ObjectChunks
   readonly #clock: Clock
   /** The open segments by object key, least recently used first. */

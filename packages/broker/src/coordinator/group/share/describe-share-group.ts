@@ -10,7 +10,7 @@ import type { ShareMember } from './share-member.ts'
 /** The description of a group, without the authorized operations, which the request handler adds. */
 export type DescribedShareGroup = ResponseInputOf<typeof ShareGroupDescribe>['groups'][number]
 
-export const SHARE_ASSIGNOR = 'simple'
+const SHARE_ASSIGNOR = 'simple'
 
 export function phaseOf({ members }: ShareGroupState): 'Empty' | 'Stable' {
   return members.size === 0 ? 'Empty' : 'Stable'

@@ -60,7 +60,7 @@ export function configuredOf({ soft, environment }: TopologyCache, topology: Top
 }
 
 /** Throws ProtocolError if the topology is invalid regardless of which topics exist. */
-export function configureTopology(topology: Topology, image: MetadataImage): ConfiguredTopology {
+function configureTopology(topology: Topology, image: MetadataImage): ConfiguredTopology {
   const required = requiredTopics(topology)
   const metadataHash = metadataHashOf(required, image)
   const nothing = { subtopologies: new Map(), partitionCounts: new Map(), missingTopics: [] }
