@@ -4,9 +4,10 @@ import { createdRevisionOf, imageChange } from '@ottla/metadata'
 import { errorName, type ProtocolError } from '@ottla/protocol'
 import type { Step, Ticket } from '../../runtime/state-machine.ts'
 import { NO_PARTITIONS, type TopicPartitions, toList } from '../assignors/topic-partitions.ts'
-import { GroupMachine } from '../group-machine.ts'
+import type { GroupMachine } from '../group-machine.ts'
 import {
   imageWith,
+  newGroupMachine,
   TestEnvironment,
   type TestTicket,
   Transcript,
@@ -23,16 +24,15 @@ const GROUP = 'g'
 class Scene {
   readonly environment = new TestEnvironment()
   readonly asked: Initialization[] = []
-  readonly transcript: Transcript<GroupMachine>
+  readonly transcript = new Transcript(() =>
+    newGroupMachine(this.environment, {
+      expiryCheckIntervalMs: () => 600_000,
+      initializeShares: (initialization) => void this.asked.push(initialization),
+    }),
+  )
 
   constructor(topics: Readonly<Record<string, number>>) {
     this.environment.currentImage = imageWith(topics)
-    const options = {
-      environment: this.environment,
-      expiryCheckIntervalMs: () => 600_000,
-      initializeShares: (initialization: Initialization) => void this.asked.push(initialization),
-    }
-    this.transcript = new Transcript(() => new GroupMachine(options))
     this.transcript.run(this.transcript.subject.loaded(this.transcript.nowMs))
   }
 

@@ -16,14 +16,11 @@ import type {
   SyncReply,
 } from '../classic/classic-replies.ts'
 import type { Caller } from '../group.ts'
-import { GroupMachine } from '../group-machine.ts'
+import type { GroupMachine } from '../group-machine.ts'
 import type { GroupRecordValue } from '../group-records.ts'
-import { TestEnvironment, TestTicket, Transcript, testCaller } from './transcript.ts'
+import { newGroupMachine, TestEnvironment, TestTicket, Transcript, testCaller } from './transcript.ts'
 
 export const GROUP_ID = 'g'
-
-/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
-const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 export interface JoinParts {
   readonly memberId?: string
@@ -51,15 +48,8 @@ export interface SyncParts {
 
 export class ClassicFixture {
   readonly environment = new TestEnvironment()
-  readonly transcript: Transcript<GroupMachine>
+  readonly transcript = new Transcript(() => newGroupMachine(this.environment))
   readonly #parkable: TestTicket<never>[] = []
-
-  constructor() {
-    const { environment } = this
-    this.transcript = new Transcript(
-      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
-    )
-  }
 
   get group(): ClassicGroup {
     const group = this.transcript.subject.groups.get(GROUP_ID)

@@ -14,8 +14,8 @@ import type {
   Ticket,
   TimerStart,
 } from '../../runtime/state-machine.ts'
-import { GroupMachine } from '../group-machine.ts'
-import { START_MS, TestEnvironment } from './transcript.ts'
+import type { GroupMachine } from '../group-machine.ts'
+import { newGroupMachine, START_MS, TestEnvironment } from './transcript.ts'
 
 interface Batch {
   readonly records: readonly CoordinatorRecord[]
@@ -120,11 +120,7 @@ export class CommittedLog {
   }
 
   #newMachine(): GroupMachine {
-    return new GroupMachine({
-      environment: this.environment,
-      expiryCheckIntervalMs: () => 600_000,
-      initializeShares: () => {},
-    })
+    return newGroupMachine(this.environment, { expiryCheckIntervalMs: () => 600_000 })
   }
 
   #handle(event: () => Step): void {

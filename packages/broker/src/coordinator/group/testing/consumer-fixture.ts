@@ -5,14 +5,19 @@ import type { ClassicGroup } from '../classic/classic-group.ts'
 import type { ConsumerGroup } from '../consumer/consumer-group.ts'
 import type { ConsumerHeartbeatReply, HeartbeatRequest } from '../consumer/consumer-heartbeat.ts'
 import type { Caller } from '../group.ts'
-import { GroupMachine } from '../group-machine.ts'
 import type { GroupRecord } from '../group-records.ts'
 import type { AnyGroup } from '../groups-by-id.ts'
-import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller, topicIdOf } from './transcript.ts'
+import {
+  imageWith,
+  newGroupMachine,
+  TestEnvironment,
+  type TestTicket,
+  Transcript,
+  testCaller,
+  topicIdOf,
+} from './transcript.ts'
 
 export const GROUP = 'g'
-/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
-const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 /** The fields of a request, with partitions keyed by topic name. */
 export interface HeartbeatFields extends Partial<Omit<HeartbeatRequest, 'topicPartitions' | 'memberEpoch'>> {
@@ -29,14 +34,10 @@ export interface HeartbeatResult {
 
 export class Scene {
   readonly environment = new TestEnvironment()
-  readonly transcript: Transcript<GroupMachine>
+  readonly transcript = new Transcript(() => newGroupMachine(this.environment))
 
   constructor(topics: Readonly<Record<string, number>> = {}) {
     this.environment.currentImage = imageWith(topics)
-    const { environment } = this
-    this.transcript = new Transcript(
-      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
-    )
   }
 
   /** The classic or consumer group, if it exists. */

@@ -1,15 +1,17 @@
 /** For tests: a group state machine, driven as the runtime drives it, and requests with default fields. */
+
 import assert from 'node:assert/strict'
 import { imageChange, type MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorName, ZERO_UUID } from '@ottla/protocol'
 import type { JoinReply, SyncReply } from '../classic/classic-replies.ts'
 import type { ConsumerHeartbeatReply, HeartbeatRequest } from '../consumer/consumer-heartbeat.ts'
 import type { DeletedGroup } from '../group-admin.ts'
-import { GroupMachine } from '../group-machine.ts'
+import type { GroupMachine } from '../group-machine.ts'
 import type { GroupRecord } from '../group-records.ts'
 import type { DeleteReply } from '../offset-requests.ts'
 import type { CommitReply } from '../offsets-of-groups.ts'
-import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
+import { joinRequest, syncRequest } from './classic-fixture.ts'
+import { imageWith, newGroupMachine, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
 
 export const CHECK_INTERVAL_MS = 600_000
 export const WEEK_MS = 604_800_000
@@ -31,17 +33,12 @@ export interface CommitText {
 
 export class GroupMachineFixture {
   readonly environment = new TestEnvironment()
-  readonly transcript: Transcript<GroupMachine>
+  readonly transcript = new Transcript(() =>
+    newGroupMachine(this.environment, { expiryCheckIntervalMs: () => CHECK_INTERVAL_MS }),
+  )
 
   constructor(image: MetadataImage = imageWith({ t: 4, u: 4 })) {
     this.environment.currentImage = image
-    const make = () =>
-      new GroupMachine({
-        environment: this.environment,
-        expiryCheckIntervalMs: () => CHECK_INTERVAL_MS,
-        initializeShares: () => {},
-      })
-    this.transcript = new Transcript(make)
     this.transcript.run(this.machine.loaded(this.transcript.nowMs))
   }
 
@@ -176,16 +173,7 @@ export class GroupMachineFixture {
     parts: { group?: string; apiVersion?: number; protocolType?: string } = {},
   ): TestTicket<JoinReply> {
     const { group = 'g', apiVersion = 9, protocolType = 'consumer' } = parts
-    const request = {
-      groupId: group,
-      memberId,
-      groupInstanceId: null,
-      protocolType,
-      reason: null,
-      sessionTimeoutMs: 10_000,
-      rebalanceTimeoutMs: 60_000,
-      protocols: [{ name: 'range', metadata: Buffer.from('no subscription') }],
-    }
+    const request = { ...joinRequest({ memberId, protocolType, metadata: 'no subscription' }), groupId: group }
     return this.transcript.submit<JoinReply>((machine, ticket, nowMs) =>
       machine.join({ request, caller: testCaller({ apiVersion }), ticket }, nowMs),
     )
@@ -201,15 +189,7 @@ export class GroupMachineFixture {
 
   /** Sends the group leader's SyncGroup, with an assignment for the leader itself. */
   sync(memberId: string, generationId: number): TestTicket<SyncReply> {
-    const request = {
-      groupId: 'g',
-      generationId,
-      memberId,
-      groupInstanceId: null,
-      protocolType: 'consumer',
-      protocolName: 'range',
-      assignments: [{ memberId, assignment: Buffer.from('something') }],
-    }
+    const request = syncRequest({ memberId, generation: generationId, assignments: { [memberId]: 'something' } })
     return this.transcript.submit<SyncReply>((machine, ticket, nowMs) =>
       machine.sync({ request, caller: testCaller({ apiVersion: 5 }), ticket }, nowMs),
     )

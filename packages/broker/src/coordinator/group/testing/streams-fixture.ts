@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { imageChange } from '@ottla/metadata'
 import type { Caller } from '../group.ts'
-import { GroupMachine } from '../group-machine.ts'
 import type { StreamsSettings } from '../group-settings.ts'
 import { type DescribedStreamsGroup, describeStreamsGroup } from '../streams/describe-streams-group.ts'
 import type { StreamsGroup } from '../streams/streams-group.ts'
@@ -13,11 +12,9 @@ import type {
   StreamsRequest,
 } from '../streams/streams-heartbeat-request.ts'
 import type { TaskList } from '../streams/tasks.ts'
-import { imageWith, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
+import { imageWith, newGroupMachine, TestEnvironment, type TestTicket, Transcript, testCaller } from './transcript.ts'
 
 export const GROUP = 'app'
-/** A duration that never elapses, so that the state machine does not remove empty groups while a test advances the clock. */
-const NEVER_MS = Number.MAX_SAFE_INTEGER
 
 type SentTopology = NonNullable<StreamsRequest['topology']>
 type SentSubtopology = SentTopology['subtopologies'][number]
@@ -47,16 +44,12 @@ export const NOTHING: AssignedTasks = { active: [], standby: [], warmup: [] }
 
 export class StreamsScene {
   readonly environment = new TestEnvironment()
-  readonly transcript: Transcript<GroupMachine>
+  readonly transcript = new Transcript(() => newGroupMachine(this.environment))
 
   /** New groups have no initial delay, unless the settings specify one. */
   constructor(topics: Readonly<Record<string, number>>, settings: Partial<StreamsSettings> = {}) {
-    const { environment } = this
-    environment.currentImage = imageWith(topics)
+    this.environment.currentImage = imageWith(topics)
     this.set({ initialRebalanceDelayMs: 0, ...settings })
-    this.transcript = new Transcript(
-      () => new GroupMachine({ environment, expiryCheckIntervalMs: () => NEVER_MS, initializeShares: () => {} }),
-    )
   }
 
   get present(): StreamsGroup | undefined {

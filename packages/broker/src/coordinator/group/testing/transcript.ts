@@ -3,6 +3,7 @@
  * responses, runs the timers on a fake clock, and replays the log into a new state machine. All output of the state machine is recorded, so
  * that tests can assert on it.
  */
+
 import assert from 'node:assert/strict'
 import { emptyImage, type MetadataImage, type TopicImage, type Uuid } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -17,6 +18,7 @@ import type {
   TimerStart,
 } from '../../runtime/state-machine.ts'
 import type { Caller, GroupEnvironment } from '../group.ts'
+import { GroupMachine, type GroupMachineOptions } from '../group-machine.ts'
 import { decodeGroupRecord, type GroupRecord } from '../group-records.ts'
 import type { GroupSettings } from '../group-settings.ts'
 
@@ -287,6 +289,15 @@ export class TestEnvironment implements GroupEnvironment {
     this.#uuids++
     return `00000000-0000-4000-8000-${String(this.#uuids).padStart(12, '0')}`
   }
+}
+
+/** By default, the machine never removes empty groups, however far a test advances the clock. */
+export function newGroupMachine(
+  environment: GroupEnvironment,
+  options: Partial<GroupMachineOptions> = {},
+): GroupMachine {
+  const defaults = { expiryCheckIntervalMs: () => Number.MAX_SAFE_INTEGER, initializeShares: () => {} }
+  return new GroupMachine({ environment, ...defaults, ...options })
 }
 
 /** An image with these topics and partition counts, and one broker, 1, that leads all partitions. */
