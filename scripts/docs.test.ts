@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, posix } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 
@@ -49,20 +49,37 @@ function brokenLink(page: string, link: string): string | null {
   return anchor === undefined || anchorsOf(target).has(anchor) ? null : `${page}: ${target} has no heading #${anchor}`
 }
 
+function relativeLinks(page: string): string[] {
+  // Strip inline code first, because code such as `console[level](message)` looks like a link.
+  const text = prose(page).replaceAll(/`[^`\n]*`/g, '')
+  return Array.from(text.matchAll(/\]\(([^)\s]+)\)/g), ([, link]) => link!).filter((link) => !/^https?:/.test(link))
+}
+
 test('every link points to an existing file and heading', () => {
-  const broken = pages.flatMap((page) => {
-    // Strip inline code first, because code such as `console[level](message)` looks like a link.
-    const links = [
-      ...prose(page)
-        .replaceAll(/`[^`\n]*`/g, '')
-        .matchAll(/\]\(([^)\s]+)\)/g),
-    ].map(([, link]) => link!)
-    return links.filter((link) => !/^https?:/.test(link)).map((link) => brokenLink(page, link))
-  })
+  const broken = pages.flatMap((page) => relativeLinks(page).map((link) => brokenLink(page, link)))
   assert.deepEqual(
     broken.filter((problem) => problem !== null),
     [],
   )
+})
+
+test('every link of a page in the npm package points to a file in the package', () => {
+  // npm adds the first two by itself.
+  const patterns: string[] = ['README*', 'LICENSE', ...JSON.parse(read('package.json')).files]
+  const isPacked = (path: string): boolean =>
+    patterns.some((pattern) =>
+      pattern.includes('*') ? posix.matchesGlob(path, pattern) : `${path}/`.startsWith(`${pattern}/`),
+    )
+  const packed = new Set(pages.filter(isPacked))
+  assert.ok(packed.has('docs/README.md'))
+  const missing = [...packed].flatMap((page) => {
+    const paths = relativeLinks(page).flatMap((link) => link.split('#')[0] || [])
+    const targets = new Set(paths.map((path) => posix.join(posix.dirname(page), path)))
+    return [...targets]
+      .filter((target) => !packed.has(target) && !isPacked(target))
+      .map((target) => `${page}: "files" in package.json lacks ${target}`)
+  })
+  assert.deepEqual(missing, [])
 })
 
 test('every page that a source file mentions exists', () => {

@@ -257,16 +257,15 @@ function usersEnvironment(): void {
   process.env['PATH'] = `${dirname(process.execPath)}:${process.env['PATH']}`
 }
 
-test('the package contains only the build output, the manual and the examples', () => {
-  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|docs\/[\w/.-]+\.md|examples\/(README\.md|programs\/[\w.-]+\.ts))$/
+test('the package contains only the build output, the documentation, the deployment files and the examples', () => {
+  const isUsual = /^(dist\/[\w-]+\.(cjs|d\.cts)|(?!.*node_modules).+\.md|deploy\/.+|examples\/programs\/[\w.-]+\.ts)$/
   const isEntry = /^packages\/ottla\/entries\/\w+\.cjs$/
   const others = packed.files.map(({ path }) => path).filter((path) => !isUsual.test(path) && !isEntry.test(path))
   assert.deepEqual(others.toSorted(), [
     'LICENSE',
-    'README.md',
-    'README.zh-CN.md',
     'dist/LICENSES.txt',
     ...['LICENSES.txt', 'icon.svg', 'index.html', 'main.mjs', 'style.css'].map((name) => `dist/pages/${name}`),
+    'docs/start/console.png',
     'package.json',
   ])
   assert.ok(packed.size < PACKED_BYTES_MAX, `${packed.size} bytes`)
