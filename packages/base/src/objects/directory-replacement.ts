@@ -10,8 +10,8 @@ export interface Replacement {
   /** The directory that contains the lock file. */
   readonly locked: string
   readonly path: string
-  /** The expected `fileVersion` of the file at `path`. */
-  readonly version: string
+  /** The expected `fileVersion` of the file at `path`, or null to replace any. */
+  readonly version: string | null
   /** The path of the replacement file. */
   readonly by: string
 }
@@ -28,6 +28,11 @@ export function fileVersion(file: { readonly ino: number; readonly mtimeMs: numb
   return `${file.ino}-${file.mtimeMs}-${file.size}`
 }
 
+/** Whether a rename may have failed because its target is open, which Windows does not allow. The thread retries such a rename. */
+export function isOpenElsewhere(code: string): boolean {
+  return process.platform === 'win32' && ['EPERM', 'EBUSY'].includes(code)
+}
+
 export class DirectoryReplacement implements AsyncDisposable {
   readonly #threads: BackgroundThreads
   readonly #waiting = new Map<number, Deferred<boolean>>()
@@ -38,7 +43,7 @@ export class DirectoryReplacement implements AsyncDisposable {
     this.#threads = threads
   }
 
-  /** Replaces the file. Resolves with false if it is missing or has a different version. Rejects on a file system error. */
+  /** Replaces the file. Resolves with false if it does not have the expected version. Rejects on a file system error. */
   replace(replacement: Replacement): Promise<boolean> {
     const replaced = deferred<boolean>()
     const id = ++this.#last

@@ -54,6 +54,21 @@ describe('DirectoryObjectStore', () => {
     assert.deepEqual(readdirSync(join(root, 'a')), ['1'])
   })
 
+  test('on Windows, an overwrite is retried if the object is open; elsewhere the same error is final', async (t) => {
+    const platform = Object.getOwnPropertyDescriptor(process, 'platform')!
+    t.after(() => Object.defineProperty(process, 'platform', platform))
+    await using store = new DirectoryObjectStore(newRoot())
+    await store.put('a', bytesSource(Buffer.from('old')))
+    const isOpen = Object.assign(new Error('Operation not permitted'), { code: 'EPERM' })
+    t.mock.method(fs.promises, 'rename', () => Promise.reject(isOpen))
+    Object.defineProperty(process, 'platform', { ...platform, value: 'linux' })
+    await assert.rejects(store.put('a', bytesSource(Buffer.from('new'))), { failure: 'denied' })
+    Object.defineProperty(process, 'platform', { ...platform, value: 'win32' })
+    const version = await store.put('a', bytesSource(Buffer.from('new')))
+    const stored = await store.get('a', { position: 0, bytesMax: 9 })
+    assert.deepEqual([String(stored.content), stored.version], ['new', version])
+  })
+
   test('removes stale temporary files left by an interrupted upload', async () => {
     const root = newRoot()
     const store = new DirectoryObjectStore(root)

@@ -14,7 +14,7 @@ import { randomUuid, systemRandom } from '../random.ts'
 import { allocateForReads } from '../read-memory.ts'
 import type { BackgroundThreads } from '../threads/background-thread.ts'
 import { nodeBackgroundThreads } from '../threads/node-background-thread.ts'
-import { DirectoryReplacement, fileVersion } from './directory-replacement.ts'
+import { DirectoryReplacement, fileVersion, isOpenElsewhere } from './directory-replacement.ts'
 import {
   assertKey,
   assertRange,
@@ -42,7 +42,7 @@ const CHUNK_BYTES = 1_048_576
 /** Matches the temporary name that NFS gives to a deleted file while a client still has it open. */
 const DELETED = /^\.nfs[\da-f]{8,}$/
 
-const { link, mkdir, open, readdir, rename, rmdir, stat } = fs.promises
+const { link, mkdir, open, readdir, rmdir, stat } = fs.promises
 
 export class DirectoryObjectStore implements ObjectStore {
   readonly #root: string
@@ -93,14 +93,13 @@ export class DirectoryObjectStore implements ObjectStore {
   async #name(object: NewObject, { onlyIfAbsent = false, ifMatch }: PutOptions): Promise<void> {
     const { path, upload, stats } = object
     if (ifMatch !== undefined) {
-      const replacement = { locked: join(this.#root, UPLOADS), path, version: ifMatch, by: upload }
-      if (await this.#replacement.replace(replacement)) return
+      if (await this.#replace(object, ifMatch)) return
       throw preconditionFailed(object.key, 'it has changed')
     }
     for (let attempt = 1; ; attempt++) {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 })
       try {
-        return await (onlyIfAbsent ? link(upload, path) : rename(upload, path))
+        return await (onlyIfAbsent ? link(upload, path) : this.#overwrite(object))
       } catch (error) {
         // If an NFS response was lost, the retransmitted request fails because the name exists or the upload is missing. So check whether
         // the existing object is the file that was just uploaded.
@@ -109,6 +108,19 @@ export class DirectoryObjectStore implements ObjectStore {
         if (codeOf(error) !== 'ENOENT' || attempt === ATTEMPTS_MAX) throw error
       }
     }
+  }
+
+  async #overwrite(object: NewObject): Promise<void> {
+    try {
+      await fs.promises.rename(object.upload, object.path)
+    } catch (error) {
+      if (!isOpenElsewhere(codeOf(error))) throw error
+      await this.#replace(object, null)
+    }
+  }
+
+  #replace({ path, upload }: NewObject, version: string | null): Promise<boolean> {
+    return this.#replacement.replace({ locked: join(this.#root, UPLOADS), path, version, by: upload })
   }
 
   async get(key: string, range: ObjectRange): Promise<ObjectPart> {

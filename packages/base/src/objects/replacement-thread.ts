@@ -4,6 +4,7 @@ import { fs } from '../node-modules.ts'
 import { serveBackgroundThread } from '../threads/node-background-thread.ts'
 import {
   fileVersion,
+  isOpenElsewhere,
   type Replacement,
   type ReplacementRequest,
   type ReplacementResponse,
@@ -12,8 +13,6 @@ import {
 /** The maximum number of attempts while the lock or the file is in use. Others hold them only for one rename or one read. */
 const ATTEMPTS_MAX = 500
 const INTERVAL_MS = 10
-/** Windows cannot replace a file while a reader has it open. */
-const OPEN_ELSEWHERE = process.platform === 'win32' ? ['EPERM', 'EBUSY'] : []
 
 serveBackgroundThread((host) => {
   host.onMessage = (message) => host.post(responseTo(message as ReplacementRequest))
@@ -29,24 +28,27 @@ function responseTo({ id, ...replacement }: ReplacementRequest): ReplacementResp
 }
 
 function replace({ locked, path, version, by }: Replacement): boolean {
-  const lock = whenFree(() => lockDirectory(locked), ['ELOCKED'])
+  const lock = whenFree(
+    () => lockDirectory(locked),
+    (code) => code === 'ELOCKED',
+  )
   try {
-    if (versionAt(path) !== version) return false
-    whenFree(() => fs.renameSync(by, path), OPEN_ELSEWHERE)
+    if (version !== null && versionAt(path) !== version) return false
+    whenFree(() => fs.renameSync(by, path), isOpenElsewhere)
     return true
   } finally {
     lock.release()
   }
 }
 
-/** Retries the operation while it fails with one of the codes. */
-function whenFree<Result>(operation: () => Result, codes: readonly string[]): Result {
+/** Retries the operation while it fails with a code that means that something is in use. */
+function whenFree<Result>(operation: () => Result, isInUse: (code: string) => boolean): Result {
   const waiting = new Int32Array(new SharedArrayBuffer(4))
   for (let attempt = 1; ; attempt++) {
     try {
       return operation()
     } catch (error) {
-      if (!codes.includes((error as { readonly code: string }).code) || attempt === ATTEMPTS_MAX) throw error
+      if (!isInUse((error as { readonly code: string }).code) || attempt === ATTEMPTS_MAX) throw error
       Atomics.wait(waiting, 0, 0, INTERVAL_MS)
     }
   }
