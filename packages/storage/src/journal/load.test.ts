@@ -15,20 +15,29 @@ const BATCH = testBatch({ valueBytes: 950 })
 const LARGE_BATCH = testBatch({ valueBytes: 5_000 })
 /** A checkpoint of 400 logs takes half a second, so the journal sustains about 4 MB/s. */
 const LIMITS = { rangeBytesMax: 4_096, fileBytesMax: 64 * 1024, capacityBytes: 4 * 1024 * 1024 }
+/**
+ * The first fsyncs of 300 logs fill the fsync queue for 750 ms, so a checkpoint makes almost no progress, and only the eighth of the
+ * capacity that it starts with is available. The highest load writes 900 KiB in that time, and would exceed the capacity of `LIMITS`.
+ */
+const BURST_LIMITS = { ...LIMITS, capacityBytes: 8 * 1024 * 1024 }
+
+type Event = (fixture: JournalFixture, parts: { logs: Log[]; idle: Log[] }) => number
+
+/** Many logs receive their first record at once, which fills the fsync queue. */
+const burst: Event = (fixture, { idle }) => {
+  for (const log of idle) void fixture.send(log)
+  return 0
+}
 
 /** The faults to inject. Each function returns the extra latency that it may cause. */
-const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Log[] }) => number)[] = [
+const EVENTS: readonly Event[] = [
   // A reader pins the newest batches in memory and never releases them.
   (_, { logs }) => {
     const limits = { maxOffset: Number.POSITIVE_INFINITY, maxBytes: 1 << 20, minOneBatch: true }
     for (const log of logs) void log.read({ offset: log.logEndOffset - 1, ...limits })
     return 0
   },
-  // Many logs receive their first record at once, which fills the fsync queue.
-  (fixture, { idle }) => {
-    for (const log of idle) void fixture.send(log)
-    return 0
-  },
+  burst,
   // A log's files are removed while the broker runs, and the log restarts in an empty directory.
   ({ disk }, { logs }) => {
     const log = logs.pop()!
@@ -53,10 +62,10 @@ const EVENTS: readonly ((fixture: JournalFixture, parts: { logs: Log[]; idle: Lo
   },
 ]
 
-async function started(seed: number, count: number) {
+async function started(seed: number, count: number, limits = LIMITS) {
   const fixture = new JournalFixture(seed)
   fixture.tailBytes = 512 * 1024
-  await fixture.start(LIMITS)
+  await fixture.start(limits)
   const logs = await fixture.openLogs(count)
   await fixture.append(logs.slice(0, 1))
   return { fixture, logs }
@@ -64,7 +73,8 @@ async function started(seed: number, count: number) {
 
 test('while the load is below the journal’s capacity, an acknowledgement takes at most two fsyncs', async () => {
   await eachSeed({ file: import.meta.url, count: EVENTS.length }, async (seed) => {
-    const { fixture, logs } = await started(seed, 100 + ((seed * 97) % 300))
+    const event = EVENTS[seed % EVENTS.length]!
+    const { fixture, logs } = await started(seed, 100 + ((seed * 97) % 300), event === burst ? BURST_LIMITS : LIMITS)
     const { time, random } = fixture
     const idle = await fixture.until(Promise.all(Array.from({ length: 300 }, (_, i) => fixture.opening(`idle-${i}`))))
     await time.run(10)
@@ -73,7 +83,7 @@ test('while the load is below the journal’s capacity, an acknowledgement takes
     let [excusedUntilMs, worstMs, sent] = [0, 0, 0]
     for (let step = 0; step < STEPS; step++) {
       const sentMs = time.monotonicMs()
-      if (step === eventStep) excusedUntilMs = sentMs + EVENTS[seed % EVENTS.length]!(fixture, { logs, idle })
+      if (step === eventStep) excusedUntilMs = sentMs + event(fixture, { logs, idle })
       const acknowledged = (): void => {
         if (time.monotonicMs() > excusedUntilMs) worstMs = Math.max(worstMs, time.monotonicMs() - sentMs)
       }
