@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { missingObjects, orphanedObjects, type PartitionView, unfinishedWork } from './final-checks.ts'
+import { segmentName } from '@ottla/storage/remote'
+import { awaitsRecords, missingObjects, orphanedObjects, type PartitionView, unfinishedWork } from './final-checks.ts'
 
 const LEADER = { id: 1, logStartOffset: 0, logEndOffset: 25, highWatermark: 25, baseOffsets: [20] }
 const FIRST = { name: 'first', startOffset: 0, endOffset: 10 }
@@ -38,6 +39,18 @@ test('allows a follower’s log start offset to exceed the leader’s only if a 
 test('reports objects that the manifest does not list', () => {
   assert.equal(orphanedObjects(AT_REST), null)
   assert.match(orphanedObjects({ ...AT_REST, segments: [FIRST] })!, /^orphaned: .* second$/)
+})
+
+test('more records are sent only for an unlisted segment that begins at or after the end of the manifest', () => {
+  const awaits = (start: number, changes: Partial<PartitionView> = {}): boolean => {
+    const sizes = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 }
+    const range = { baseOffset: start, startOffset: start, endOffset: start + 2 }
+    const entry = { ...range, sizes, epochs: [{ epoch: 0, startOffset: start }], maxTimestamp: 0, retentionTimeMs: 0 }
+    const name = segmentName(entry, { leaderEpoch: 0, random: 'A'.repeat(22) })
+    return awaitsRecords({ ...AT_REST, objects: [...AT_REST.objects, name], ...changes })
+  }
+  assert.deepEqual([awaitsRecords(AT_REST), awaits(19), awaits(20)], [false, false, true])
+  assert.equal(awaits(20, { leader: { ...LEADER, highWatermark: 24 } }), false)
 })
 
 test('reports listed objects that do not exist, and gaps between the tiers', () => {

@@ -5,7 +5,7 @@
 
 import type { KnobName } from '@ottla/base/probes'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
-import { MANIFEST_NAME } from '@ottla/storage/remote'
+import { MANIFEST_NAME, segmentInName } from '@ottla/storage/remote'
 import type { SimulatedCluster } from '../cluster.ts'
 import type { Trial } from '../search/trial.ts'
 import { Bucket } from './bucket.ts'
@@ -60,6 +60,7 @@ export class FinalChecks {
       this.#topics.map((topic) => this.#within(sendOne(topic), `stuck: ${topic.name} does not accept records`)),
     )
     await this.#await(() => (cluster.objects.delayedRequests > 0 ? 'stuck: requests are still in flight' : null))
+    for (const topic of this.#topics) await this.#passUnlistedSegments(topic)
     await this.#awaitRest()
     const first = await Promise.all(this.#topics.map((topic) => this.#checkRecords(topic)))
     const leaders = this.#topics.map(({ state }) => state.leader)
@@ -103,6 +104,20 @@ export class FinalChecks {
     } while (counts.at(-1)! > counts.at(-2)!)
     cluster.objects.quirk = null
     trial.log('the object store is repaired')
+  }
+
+  /**
+   * A leader keeps an unlisted segment until the manifest has passed its first offset. After a restore, these offsets may be in the active
+   * segment, so the object cannot be deleted before more records arrive.
+   */
+  async #passUnlistedSegments(topic: TopicLoad): Promise<void> {
+    await this.#await(async () => {
+      const anomaly = await this.#pendingWork(topic)
+      const view = await this.#viewOf(topic)
+      if (anomaly !== null && view !== null && awaitsRecords(view))
+        await this.#within(sendOne(topic), `stuck: ${topic.name} does not accept records`)
+      return anomaly
+    })
   }
 
   async #awaitRest(): Promise<void> {
@@ -292,6 +307,14 @@ export function orphanedObjects(view: PartitionView): string | null {
   const listed = new Set([MANIFEST_NAME, ...[...view.segments, ...view.pages].map(({ name }) => name)])
   const orphans = view.objects.filter((name) => !listed.has(name))
   return orphans.length === 0 ? null : `orphaned: the manifest does not list ${orphans.join(', ')}`
+}
+
+/** Whether the partition is at rest, and has an unlisted segment of undeleted offsets that no upload has reached. */
+export function awaitsRecords(view: PartitionView): boolean {
+  const copiedTo = view.segments.at(-1)?.endOffset ?? 0
+  const isAhead = ({ startOffset, endOffset }: { startOffset: number; endOffset: number }): boolean =>
+    startOffset >= copiedTo && endOffset > view.leader.logStartOffset
+  return unfinishedWork(view) === null && view.objects.flatMap((name) => segmentInName(name) ?? []).some(isAhead)
 }
 
 /** Reports listed objects that do not exist, and offsets below the leader's local log that no segment covers. */
