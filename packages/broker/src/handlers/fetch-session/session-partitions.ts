@@ -77,6 +77,8 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   /** The partition read by the last fetch. Reset to null when that partition reports a change. */
   #partition: Partition | null = null
   #isListening = false
+  /** Whether the partition has reported a change since it was read, but is still being watched. */
+  #hasChanged = false
   #isIdle = false
   #isForgotten = false
   /** The time at which the reader was last caught up, recorded when the partition left the idle state. */
@@ -121,6 +123,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   }
 
   changed(): void {
+    this.#hasChanged = true
     this.#session.makeDue(this)
   }
 
@@ -128,6 +131,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   found(partition: Partition | null): void {
     this.leave()
     this.#partition = partition
+    this.#hasChanged = false
   }
 
   listen(): void {
@@ -152,7 +156,7 @@ export class SessionPartition implements PartitionListener, ImpliedProgress {
   /** Marks the partition as idle. Returns false if the partition has changed since it was read. */
   markIdle(): boolean {
     this.listen()
-    this.#isIdle = this.#isListening
+    this.#isIdle = this.#isListening && !this.#hasChanged
     return this.#isIdle
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
-import { broker, FetchFixture, type FetchParams, responseOf } from '../../testing/fetch-fixture.ts'
+import { broker, FetchFixture, type FetchParams, responseOf, SHARE_BYTES } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 
 const LAG_MAX_MS = 30_000
@@ -110,6 +110,30 @@ test('every change to an idle partition is reported in the next response', async
     const { errorCode, logStartOffset } = result
     assert.equal(errorCode === 0 ? `start ${logStartOffset}` : errorName(errorCode), expected, what)
   }
+})
+
+test('a partition that is truncated while the fetch waits for memory does not become idle', async () => {
+  const fixture = await FetchFixture.open({ image: REPLICATED, tailBytesMax: 200_000 })
+  for (let i = 0; i < 2; i++) await fixture.append(10_000, 30)
+  await fixture.fetch({ ...FOLLOWER, offset: 1 }).then(({ release }) => release())
+  await fixture.publish({ ...NOT_LEADER_ERRORS, leaderEpoch: 1, partitionEpoch: 1 })
+  // The first partition needs a file read. The second is ahead of the high watermark, so the truncation does not change its offsets.
+  const { response, release } = await fixture.fetch({ ...CONSUMER, partitions: 2, offsets: [0, 3], sessionEpoch: 0 })
+  release()
+  const next = (sessionEpoch: number) =>
+    fixture.begin({ ...CONSUMER, namesNone: true, sessionId: response!.sessionId!, sessionEpoch })
+  fixture.share.takeNow(SHARE_BYTES)
+  const waiting = next(1)
+  await fixture.log.time.settle()
+  assert.equal(waiting.response, undefined)
+  await truncate(fixture)
+  fixture.share.give(SHARE_BYTES)
+  await fixture.log.time.settle()
+  waiting.release()
+  const last = next(2)
+  await fixture.log.time.settle()
+  const second = last.response!.responses[0]!.partitions.find(({ partitionIndex }) => partitionIndex === 1)
+  assert.equal(second && errorName(second.errorCode), 'NOT_LEADER_OR_FOLLOWER')
 })
 
 function newEpoch(one: FetchFixture): Promise<void> {
