@@ -388,6 +388,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   /** See `TieredPartition`. */
   beginRecovery(): void {
     this.#completeness.set(false)
+    this.waiters.changed()
   }
 
   /** See `TieredPartition`. A follower that reaches the high watermark then has all uploaded records. */

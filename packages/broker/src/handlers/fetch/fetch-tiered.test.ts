@@ -1,6 +1,7 @@
 /** Tests how the byte limit and the remote fetch quota apply to partitions whose records are in the object store. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { errorName } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BrokerFixture, batchOf, fetchOne, produceError } from '../../testing/broker-fixture.ts'
 import { openTieredBroker, TIERED_BROKER } from '../../testing/tiered-broker.ts'
@@ -53,4 +54,14 @@ test('a throttled fetch returns its records as soon as the quota permits their d
   const startMs = time.monotonicMs()
   assert.equal(await fetchedBytes(1, 30_000), batch.length)
   assert.ok(time.monotonicMs() - startMs <= 2000)
+})
+
+test('a consumer at the end of the log is rejected once the leader begins to recover', async () => {
+  await using opened = await openTieredBroker({ configs: TIERED })
+  const { fixture, client } = opened
+  assert.equal(await produceError(client, batchOf()), 'NONE')
+  const error = async () => errorName((await fetchOne(client, { offset: 1 })).errorCode)
+  assert.equal(await error(), 'NONE')
+  for (const partition of fixture.broker.partitions()) if (partition.topicName === 't') partition.beginRecovery()
+  assert.equal(await error(), 'NOT_LEADER_OR_FOLLOWER')
 })
