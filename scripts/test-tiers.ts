@@ -120,7 +120,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'child processes',
       files: [
-        'packages/server/src/main',
+        'tests/e2e/start-command',
         ...within('packages/base/src', 'disk/node-disk', 'network/node-network', 'process/end-process'),
         ...within('packages/bench/src', 'child', 'run', 'start-budget'),
         ...within('packages/cli/src', 'completion', 'run'),

@@ -1,3 +1,4 @@
+/** Tests the options, warnings and exit codes of `ottla start`. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -6,19 +7,18 @@ import { tmpdir } from 'node:os'
 import { join, relative, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { fileURLToPath } from 'node:url'
 import { VERSION } from '@ottla/base'
 import { Broker } from '@ottla/broker'
+import { OTTLA } from '../support/processes.ts'
 
 test('a broker whose standard output is on a full disk still serves requests, and shuts down cleanly', {
   skip: process.platform !== 'linux' && 'only Linux has /dev/full',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const full = openSync('/dev/full', 'w')
   // Setting num.io.threads triggers a log message just before the broker is ready, which the test waits for.
-  const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--set', 'num.io.threads=8']
-  const broker = spawn(process.execPath, args, { stdio: ['ignore', full, 'pipe'] })
+  const args = ['start', '--data', data, '--listen', '127.0.0.1:0', '--set', 'num.io.threads=8']
+  const broker = spawn(OTTLA, args, { stdio: ['ignore', full, 'pipe'] })
   closeSync(full)
   let output = ''
   broker.stderr!.on('data', (bytes: Buffer) => {
@@ -31,9 +31,8 @@ test('a broker whose standard output is on a full disk still serves requests, an
 
 test('with --end-with-stdin, a broker exits when its parent process does, even if the parent is killed', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const args = [main, '--data', data, '--listen', '127.0.0.1:0', '--end-with-stdin', '--log-format', 'human']
-  const starter = `require('child_process').spawn(process.execPath, ${JSON.stringify(args)}, { stdio: ['pipe', 1, 2] })`
+  const args = ['start', '--data', data, '--listen', '127.0.0.1:0', '--end-with-stdin', '--log-format', 'human']
+  const starter = `require('child_process').spawn(${JSON.stringify(OTTLA)}, ${JSON.stringify(args)}, { stdio: ['pipe', 1, 2] })`
   const starting = spawn(process.execPath, ['-e', starter], { stdio: ['ignore', 'pipe', 'pipe'] })
   let output = ''
   starting.stderr.on('data', (bytes: Buffer) => {
@@ -51,12 +50,11 @@ test('resolves the same data directory from a properties file encoded in Latin-1
 }, async () => {
   const parent = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(parent, 'server.properties')
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
   for (const [index, encoding] of (['latin1', 'utf8', 'utf16le'] as const).entries()) {
     const directory = join(parent, `Bücher-${index}`)
     const text = `log.dirs=${directory}\r\nlisteners=PLAINTEXT://127.0.0.1:0\r\n`
     writeFileSync(file, Buffer.from(encoding === 'latin1' ? text : `\uFEFF${text}`, encoding))
-    const broker = spawn(process.execPath, [main, file], { stdio: ['ignore', 'pipe', 'inherit'] })
+    const broker = spawn(OTTLA, ['start', file], { stdio: ['ignore', 'pipe', 'inherit'] })
     broker.stdout.on('data', (bytes: Buffer) => void (`${bytes}`.includes('ready') && broker.kill('SIGTERM')))
     assert.deepEqual(await once(broker, 'close'), [0, null])
     assert.ok(existsSync(directory), encoding)
@@ -73,10 +71,9 @@ test('starts with a configuration file that has only custom listener names', asy
     'inter.broker.listener.name=INSIDE',
   ]
   writeFileSync(file, settings.join('\n'))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
   for (const more of [[], ['--listen', '127.0.0.1:0']]) {
-    const args = [main, file, '--data', join(parent, 'data'), ...more]
-    const broker = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+    const args = ['start', file, '--data', join(parent, 'data'), ...more]
+    const broker = spawn(OTTLA, args, { stdio: ['ignore', 'pipe', 'inherit'] })
     broker.stdout.on('data', (bytes: Buffer) => void (`${bytes}`.includes('ready') && broker.kill('SIGTERM')))
     assert.deepEqual(await once(broker, 'close'), [0, null])
   }
@@ -84,9 +81,8 @@ test('starts with a configuration file that has only custom listener names', asy
 })
 
 test('rejects a SCRAM password on the command line, without echoing it', async () => {
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const args = [main, '--add-scram', 'SCRAM-SHA-256=[name=admin,password=secret]']
-  const broker = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] })
+  const args = ['start', '--add-scram', 'SCRAM-SHA-256=[name=admin,password=secret]']
+  const broker = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let output = ''
   broker.stderr.on('data', (bytes: Buffer) => {
     output += bytes
@@ -97,10 +93,9 @@ test('rejects a SCRAM password on the command line, without echoing it', async (
 })
 
 test('warns about a secret in --set, because other users can see the command line', async () => {
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
   // An unknown setting name makes the broker exit instead of starting.
-  const args = [main, '--set', 'console.token=hush', '--set', 'num.partitions=3', '--set', 'nothing=1']
-  const broker = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'] })
+  const args = ['start', '--set', 'console.token=hush', '--set', 'num.partitions=3', '--set', 'nothing=1']
+  const broker = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'] })
   let output = ''
   broker.stderr.on('data', (bytes: Buffer) => {
     output += bytes
@@ -114,9 +109,8 @@ test('Ctrl-C during a multi-broker startup shuts all brokers down cleanly', {
   skip: process.platform === 'win32' && 'Windows has no process groups',
 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const args = [main, '--brokers', '2', '--data', data, '--listen', '127.0.0.1:0', '--log-format', 'human']
-  const first = spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true })
+  const args = ['start', '--brokers', '2', '--data', data, '--listen', '127.0.0.1:0', '--log-format', 'human']
+  const first = spawn(OTTLA, args, { stdio: ['ignore', 'ignore', 'pipe'], detached: true })
   let output = ''
   first.stderr.on('data', (bytes: Buffer) => {
     // Signal all processes, as Ctrl-C in a terminal does.
@@ -131,11 +125,10 @@ test('Ctrl-C during a multi-broker startup shuts all brokers down cleanly', {
 
 test('--brokers 1 uses the listeners from the configuration file', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
   const file = join(data, 'server.properties')
   writeFileSync(file, 'listeners=PLAINTEXT://localhost:0')
-  const args = [main, file, '--brokers', '1', '--data', join(data, 'data')]
-  const broker = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  const args = ['start', file, '--brokers', '1', '--data', join(data, 'data')]
+  const broker = spawn(OTTLA, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   broker.stdout.on('data', (bytes: Buffer) => {
     output += bytes
@@ -148,8 +141,7 @@ test('--brokers 1 uses the listeners from the configuration file', async () => {
 
 /** Runs the command until it exits. */
 async function ended(...args: string[]): Promise<{ code: number; out: string; err: string }> {
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const command = spawn(process.execPath, [main, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
+  const command = spawn(OTTLA, ['start', ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
   const [out, err, [code]] = await Promise.all([text(command.stdout), text(command.stderr), once(command, 'close')])
   return { code, out, err }
 }
@@ -195,8 +187,7 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
   const file = join(data, 'server.properties')
   writeFileSync(file, 'listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092\nnum.io.threads=3\n')
   const args = [file, '--data', join(data, 'data'), '--listen', '127.0.0.1:0', '--no-console', '--log-level', 'warn']
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const broker = spawn(process.execPath, [main, ...args, '--end-with-stdin'], { stdio: ['pipe', 'pipe', 'pipe'] })
+  const broker = spawn(OTTLA, ['start', ...args, '--end-with-stdin'], { stdio: ['pipe', 'pipe', 'pipe'] })
   broker.stdout.once('data', () => broker.stdin.end())
   assert.match(await text(broker.stderr), /^\{[^\n]*"warn"[^\n]*setting listeners has no effect[^\n]*\}\n$/)
   rmSync(data, { recursive: true })
@@ -205,9 +196,18 @@ test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () 
 test('warns if the data directory contains data for more brokers than are started, and reports the expected count', async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   for (const name of ['broker-1', 'broker-2', 'broker-3']) mkdirSync(join(data, name))
-  const main = fileURLToPath(new URL('main.ts', import.meta.url))
-  const args = [main, '--brokers', '1', '--data', data, '--listen', '127.0.0.1:0', '--no-console', '--end-with-stdin']
-  const broker = spawn(process.execPath, [...args, '--log-level', 'warn'], { stdio: ['pipe', 'ignore', 'pipe'] })
+  const args = [
+    'start',
+    '--brokers',
+    '1',
+    '--data',
+    data,
+    '--listen',
+    '127.0.0.1:0',
+    '--no-console',
+    '--end-with-stdin',
+  ]
+  const broker = spawn(OTTLA, [...args, '--log-level', 'warn'], { stdio: ['pipe', 'ignore', 'pipe'] })
   broker.stdin.end()
   assert.match(await text(broker.stderr), /"warn".*data for 3 brokers, but only 1 will start: .*--brokers 3/)
   rmSync(data, { recursive: true })
