@@ -20,6 +20,12 @@ const JOB_MS_MAX = 15 * 60_000
 const OVERCOMMIT = 1.25
 const PARENT_CHECK_INTERVAL_MS = 500
 
+/**
+ * By default V8 collects the whole heap whenever Buffers have grown by 64 MB, which is expensive in the large heap that test files share.
+ * The tiers that start other programs do without these flags, because Node keeps a separate compile cache for each set of flags.
+ */
+const HEAP_FLAGS = ['--external-memory-accounted-in-global-limit', '--initial-old-space-size=512']
+
 const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), cores: 1 }))
 
 /** `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the cache is written. */
@@ -53,10 +59,11 @@ const PREPARATIONS: Readonly<Record<TierName, readonly Job[]>> = {
 
 function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
   const after = PREPARATIONS[tier]
+  const nodeFlags = tier === 'unit' || tier === 'simulation' ? HEAP_FLAGS : []
   const flags = tier === 'unit' ? ['--hermetic'] : []
   return processesOf(tier, files).map(({ name, files, cores }) => ({
     name,
-    command: [process.execPath, 'scripts/test-process.ts', ...flags, ...files],
+    command: [process.execPath, ...nodeFlags, 'scripts/test-process.ts', ...flags, ...files],
     env: after.includes(BUILD) ? BUILT_PACKAGE : {},
     cores,
     after,
