@@ -5,6 +5,7 @@
  *   test-process.ts [--hermetic] FILE...
  */
 import { writeSync } from 'node:fs'
+import { flushCompileCache } from 'node:module'
 import { constants } from 'node:os'
 import { resolve } from 'node:path'
 import type { EventData } from 'node:test'
@@ -98,6 +99,8 @@ process.once('exit', (code) => {
 const { describe, run, test } = await import('node:test')
 for (const declare of [describe, test]) Object.assign(declare, { only: rejectOnly })
 run({ files: positionals, isolation: 'none' })
+  // Node would write the cache only at exit, and the processes that start meanwhile would strip and compile the same files again.
+  .once('test:dequeue', () => flushCompileCache())
   .on('test:dequeue', ({ name, file = '' }) => {
     running = { name, file }
     emit({ kind: 'started', name, file })

@@ -87,7 +87,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/simulator/src/search/fuzz.ts': ['node:fs'],
   'packages/simulator/src/search/model-files.ts': ['node:fs'],
   'packages/simulator/src/search/worker.ts': ['process', 'node:child_process', 'setTimeout'],
-  'packages/simulator/src/search/worker-main.ts': ['process'],
+  'packages/simulator/src/search/worker-main.ts': ['process', 'node:module'],
 }
 
 /** Tests may use the real system, and may start processes and wait for them. */

@@ -1,4 +1,5 @@
 /** The process that runs cases for worker.ts, one at a time. Its argument is the planted bug, if there is one. */
+import { flushCompileCache } from 'node:module'
 import { letCompositeSignalsGo } from '../composite-signals.ts'
 import { PLANTED_BUGS } from '../planted/bugs.ts'
 import { plant } from '../planted/plant.ts'
@@ -15,7 +16,8 @@ const STACK_FRAMES_MAX = 20
 const bug = PLANTED_BUGS.find(({ name }) => name === process.argv[2])
 if (bug !== undefined) plant(bug)
 letCompositeSignalsGo()
-const loading = import('./run-case.ts')
+// Node would write its compile cache only at exit, but a worker is killed.
+const loading = import('./run-case.ts').finally(flushCompileCache)
 
 serve()
 
