@@ -119,6 +119,16 @@ describe('FakeTime', () => {
     }
   })
 
+  test('with isAlone, untilTrue() fires each timer on time, and ends in the first millisecond in which the condition is true', async () => {
+    const time = new FakeTime({ isAlone: true })
+    const wokenMs: number[] = []
+    for (const delayMs of [1, 2.5, 40]) void time.sleep(delayMs).then(() => wokenMs.push(time.monotonicMs()))
+    await time.untilTrue(() => time.monotonicMs() >= 17)
+    assert.equal(time.monotonicMs(), 17)
+    await time.untilTrue(() => wokenMs.length === 3)
+    assert.deepEqual([wokenMs, time.monotonicMs()], [[1, 2.5, 40], 40])
+  })
+
   test('until() advances time only until the promise settles, and returns its outcome', async () => {
     const time = new FakeTime()
     const respond = async (): Promise<string> => {

@@ -153,7 +153,9 @@ export class FakeTime implements Clock, Timers {
     await this.settle()
     while (!isSo()) {
       assert(this.#nowMs < endMs, `Still pending after ${withinMs} simulated ms`)
-      await this.run(1)
+      // Without real files or threads, nothing can happen in a millisecond in which no timer is due.
+      if (this.#isAlone && (this.#nextTimer()?.dueMs ?? Infinity) > this.#nowMs + 1) this.#nowMs++
+      else await this.run(1)
     }
   }
 

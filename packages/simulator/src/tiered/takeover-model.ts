@@ -218,7 +218,7 @@ function offsetOf(value: string): number {
 }
 
 async function start(state: ModelState, event: BrokerEvent): Promise<BrokerFixture> {
-  const time = new FakeTime({ wallMs: state.wallMs })
+  const time = new FakeTime({ wallMs: state.wallMs, isAlone: true })
   const disk = new MemoryDisk({ random: seededRandom(1), clock: time })
   restore(disk, state.machine.files)
   const store = new MemoryObjectStore({ clock: time })

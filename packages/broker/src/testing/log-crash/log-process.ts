@@ -64,7 +64,7 @@ export class LogMachine {
   /** A separate random source for the journal, so that no key or incarnation is generated twice. */
   readonly journalRandom = seededRandom('keys')
   readonly checkpointIntervalMs: number
-  time = new FakeTime({ wallMs: WALL_MS })
+  time = new FakeTime({ wallMs: WALL_MS, isAlone: true })
   #renewals = 0
 
   constructor(seed: string, options: { lie?: IgnoredSync | null } = {}) {
@@ -155,7 +155,7 @@ export class LogProcess {
   #partitions: Partitions | null = null
 
   constructor(machine: LogMachine) {
-    machine.time = new FakeTime({ wallMs: machine.time.wallMs() + 1000 })
+    machine.time = new FakeTime({ wallMs: machine.time.wallMs() + 1000, isAlone: true })
     this.machine = machine
     this.time = machine.time
     this.#disk = new ProcessDisk(machine.disk, { lie: machine.lie })
