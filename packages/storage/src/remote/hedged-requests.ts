@@ -80,7 +80,8 @@ export class HedgedRequests {
       return response
     } finally {
       requests.next?.cancel()
-      end.abort()
+      // A single attempt has already ended, and an abort would only cost a stack trace.
+      if (requests.begun > 1) end.abort()
     }
   }
 
