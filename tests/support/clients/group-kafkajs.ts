@@ -28,12 +28,22 @@ async function join(command: Extract<Command, { do: 'join' }>): Promise<void> {
     retry,
   })
   members.set(member, consumer)
+  consumer.on(consumer.events.CRASH, ({ payload: { error, restart } }) => {
+    if (restart) return
+    printReport({ member, failed: error.stack ?? error.message })
+    // kafkajs stops for good if its connection breaks during FindCoordinator (kafkajs issue 1630), so an application must restart it.
+    if (error.name === 'KafkaJSGroupCoordinatorNotFound') void consume(consumer, member)
+  })
   await consumer.connect()
   await run(consumer, { member, topics })
 }
 
 async function run(consumer: Consumer, { member, topics }: { member: string; topics: readonly string[] }) {
   await consumer.subscribe({ topics: [...topics], fromBeginning: true })
+  await consume(consumer, member)
+}
+
+async function consume(consumer: Consumer, member: string): Promise<void> {
   await consumer.run({
     eachMessage: async ({ topic, partition, message }) =>
       printReport({ member, record: [topic, partition, Number(message.offset), String(message.value)] }),
