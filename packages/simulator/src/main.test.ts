@@ -38,8 +38,8 @@ test('shrinks a failing case, adds it to the regression list, and prints a repla
 })
 
 test('--plant reports the CPU time needed to find the injected bug', () => {
-  const { status, stdout } = run('--plant', 'fetch-skips-in-mid-batch', '--from', '1', '--seeds', '30', '--jobs', '1')
-  assert.match(stdout, /\| fetch-skips-in-mid-batch \| \d+ \| [\d.]+ \| .*skip.*\n1 of 1 found/)
+  const { status, stdout } = run('--plant', 'uneven-replicas', '--from', '1', '--seeds', '30', '--jobs', '1')
+  assert.match(stdout, /\| uneven-replicas \| \d+ \| [\d.]+ \| .*test failed.*\n1 of 1 found/)
   assert.equal(status, 0)
 })
 

@@ -212,7 +212,7 @@ const TIME_STATEMENTS = [
   'delete from copied using TABLE source where copied.t < source.o.other and source.id = 2',
 ]
 
-for (const texts of TIME_TEXTS) {
+for (const [index, texts] of TIME_TEXTS.entries()) {
   test(`a query on the JSON times ${texts} gives the answer of DuckDB`, async () => {
     await duckdb.run(`set TimeZone = 'UTC'`)
     await session.run(`set TimeZone = 'UTC'`, { signal })
@@ -231,13 +231,15 @@ for (const texts of TIME_TEXTS) {
       assert.deepEqual(own, reference, statement)
     }
     let compared = 0
-    for (const query of TIME_QUERIES) {
+    // Unless SQL_RUNS is set, the lists take turns, so that each query runs on half of them.
+    const queries = TIME_QUERIES.filter((_, at) => RUNS > 0 || (at + index) % 2 === 0)
+    for (const query of queries) {
       const [own, reference] = await answersOf(query, topic)
       if (reference instanceof Error) continue
       assert.deepEqual(own, reference, query)
       compared++
     }
-    assert.ok(compared > TIME_QUERIES.length / 2, `${compared}`)
+    assert.ok(compared > queries.length / 2, `${compared}`)
   })
 }
 

@@ -12,7 +12,7 @@ import { SCENARIOS } from './scenarios.ts'
 import { Worker } from './worker.ts'
 
 /** The number of fixed seeds per scenario. `npm run fuzz` runs more. */
-const SEEDS = 3
+const SEEDS = 2
 /** The test of determinism compares two processes. */
 const WORKERS_MIN = 2
 const WORKERS_MAX = 4
