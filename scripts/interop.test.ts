@@ -21,7 +21,8 @@ function entryPoints(): string[] {
     if (code.includes('import.meta.main')) mains.add(path)
   }
   // The folder clients/ is excluded: it contains only child processes, some of whose paths are computed at run time.
-  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/clients/'))
+  // The folder mutation/ has its own command.
+  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !/^(support\/clients|mutation)\//.test(path))
   return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
 }
 

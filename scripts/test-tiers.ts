@@ -73,6 +73,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
         'tests/chaos/hosts/verdict',
         ...within('tests/compat', 'oracle/compare', 'oracle/normalise', 'oracle/version-coverage'),
         'tests/e2e/production',
+        ...within('tests/mutation', 'deciding-files', 'mutation-report'),
         ...within('tests/compat', 'queues/queue-ledger', 'same-lines', 'schemas/recorded', 'sync-trace'),
         'tests/compat/tools/tool-output',
         ...within('tests/support', 'transcript', 'debian'),
@@ -135,7 +136,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: within('scripts', 'console-schemas', 'docs', 'interop', 'prepare', 'reference', 'run-tests', 'tidy'),
     },
     { files: within('tests/e2e', 'job-queue-features', 'tutorial'), cores: 0.4 },
-    { files: ['tests/e2e/*', 'tests/{compat,chaos,support}/**/*'] },
+    { files: ['tests/e2e/*', 'tests/{compat,chaos,mutation,support}/**/*'] },
   ],
   // Compatibility tests need other programs (tests/support/debian.ts) or the npm registry.
   compat: [

@@ -1,0 +1,35 @@
+/**
+ * The list of the files that decide what is deleted, truncated, elected, fenced, acknowledged or authorized. Each file in `decisions/`
+ * exports the entries of one part as `DECIDING_FILES`.
+ */
+import { globSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { REPOSITORY } from '../support/processes.ts'
+
+export type Decision = 'deleted' | 'truncated' | 'elected' | 'fenced' | 'acknowledged' | 'authorized'
+
+export interface DecidingFile {
+  /** The path from the root of the repository. */
+  readonly path: string
+  readonly decides: readonly Decision[]
+  /** The functions and methods that make the decisions. The whole file is mutated. */
+  readonly functions: readonly string[]
+  /** The test files, as names or patterns within the file's folder. Default: the test of the same name. */
+  readonly tests?: readonly string[]
+  /** The mutants that cannot change an outcome. Each entry excuses one survivor, which it names as the report does. */
+  readonly equivalent?: readonly (readonly [mutant: string, reason: string])[]
+}
+
+export async function decidingFiles(): Promise<DecidingFile[]> {
+  const parts = readdirSync(join(import.meta.dirname, 'decisions')).toSorted()
+  const modules = await Promise.all(parts.map((part) => import(`./decisions/${part}`)))
+  return modules.flatMap(({ DECIDING_FILES }) => DECIDING_FILES)
+}
+
+/** Returns the paths of the file's tests, from the root of the repository. Its own test comes first. */
+export function testsOf({ path, tests }: Pick<DecidingFile, 'path' | 'tests'>): string[] {
+  const own = path.replace(/\.ts$/, '.test.ts')
+  if (tests === undefined) return [own]
+  const found = tests.flatMap((pattern) => globSync(join(path, '..', pattern), { cwd: REPOSITORY }).toSorted())
+  return [...new Set(found.includes(own) ? [own, ...found] : found)]
+}
