@@ -653,7 +653,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'Tombstones and transaction markers are compacted away while a replica is offline, so it never receives them',
     edits: [
       {
-        file: 'broker/src/partition/maintenance/log-cleaner.ts',
+        file: 'broker/src/partition/maintenance/tombstone-retention.ts',
         from: 'if (partition.image.replicas.length === 1) return nowMs',
         to: 'return nowMs',
       },

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { CONFIRMATION_AGE_MS_MAX, CONFIRMATION_MS_MAX, DeletionGate } from './deletion-gate.ts'
@@ -12,7 +13,12 @@ function fixture() {
     await time.sleep(store.delayMs)
     return store.isCurrent
   }
-  const disk = { space: (path: string) => ({ totalBytes: 100, usableBytes: path === '/full' ? 4 : 5 }) }
+  const space = (path: string) => {
+    if (path === '/unreadable') throw new DiskError('Cannot read the free space', 'EIO')
+    if (path === '/bug') throw new TypeError('a bug')
+    return { totalBytes: 100, usableBytes: path === '/full' ? 4 : 5 }
+  }
+  const disk = { space }
   const gate = new DeletionGate({ confirm, disk, clock: time, timers: time, logger })
   const permits = (directory = '/data', sinceMs = time.monotonicMs()) => time.until(gate.permits(directory, sinceMs))
   return { time, store, gate, permits, events: () => logger.lines.map(({ fields }) => fields['event']) }
@@ -73,4 +79,42 @@ test('a short outage delays a round, and is not reported', async () => {
     store.isCurrent = true
   })
   assert.deepEqual([await permits(), events()], [true, []])
+})
+
+test('a confirmation serves the rounds that began before it, for ten seconds', async () => {
+  // The first read begins at 0, and takes 10 ms.
+  // biome-ignore format: a table
+  const rows: [name: string, sinceMs: number, nowMs: number, reads: number][] = [
+    ['the round began with the read', 0, 10, 1],
+    ['the round began during the read', 1, 10, 2],
+    ['the read is ten seconds old', 0, 10_000, 1],
+    ['the read is older', 0, 10_001, 2],
+  ]
+  for (const [name, sinceMs, nowMs, reads] of rows) {
+    const { time, store, permits, events } = fixture()
+    const startMs = time.monotonicMs()
+    await permits()
+    await time.run(startMs + nowMs - time.monotonicMs())
+    assert.deepEqual([await permits('/data', startMs + sinceMs), store.reads, events()], [true, reads, []], name)
+  }
+})
+
+test('a disk that does not report its free space is not considered full', async () => {
+  const { store, permits } = fixture()
+  store.isCurrent = false
+  assert.equal(await permits('/unreadable'), false)
+  await assert.rejects(permits('/bug'), TypeError)
+})
+
+test('a stopped gate releases its rounds at once, reads no more, and ignores a late confirmation', async () => {
+  const { time, store, gate, permits } = fixture()
+  const startMs = time.monotonicMs()
+  const waiting = gate.permits('/data', startMs)
+  gate[Symbol.dispose]()
+  assert.deepEqual([await time.until(waiting), time.monotonicMs()], [false, startMs])
+  await time.run(60_000)
+  assert.deepEqual([await permits('/data', startMs), await permits('/full'), store.reads], [false, false, 1])
+  const unused = fixture()
+  unused.gate[Symbol.dispose]()
+  assert.deepEqual([await unused.permits(), unused.store.reads], [false, 0])
 })

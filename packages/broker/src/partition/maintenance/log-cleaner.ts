@@ -27,19 +27,13 @@ import {
 } from '@ottla/storage'
 import type { Partition } from '../partition.ts'
 import { type CleanableLog, cleanableLog, isDue, mustRoll } from '../storage/cleanable-log.ts'
+import { tombstonesDueMs } from './tombstone-retention.ts'
 
 const LOAD_FACTOR = 'log.cleaner.io.buffer.load.factor'
 /** The minimum read size of one compaction step. With smaller reads, the per-step overhead would dominate. */
 const READ_BYTES_MIN = 16 * 1024
-/** The maximum age of the metadata image on a broker with a live session. */
-const IMAGE_AGE_MS_MAX = 10_000
 /** How long the cleaner scans logs before it yields to the event loop. Examining a log may read its producer state from disk. */
 const TURN_MS_MAX = 10
-/**
- * The additional time beyond `delete.retention.ms` for which tombstones are retained for offline replicas. Three days allow for an outage
- * over a long weekend.
- */
-const OFFLINE_RETENTION_MS = 3 * 24 * 60 * 60 * 1000
 /** The error codes that are considered transient. */
 const TRANSIENT_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
@@ -311,25 +305,6 @@ function isUsable({ isOffline, log }: Partition): boolean {
 
 function outOfSync({ image: { replicas, isr } }: Partition): number[] {
   return replicas.filter((id) => !isr.includes(id))
-}
-
-/**
- * Returns the latest delete horizon whose tombstones and markers may be removed. Each replica compacts its own log, and a replica that has
- * missed a tombstone never receives it later. Tombstones are therefore retained while a replica is out of sync. In-sync replicas have all
- * committed records, which include every record that is compacted.
- *
- * This broker may observe an ISR shrink with a delay. That is safe: records committed since then have a delete horizon
- * later than the ISR change, so they do not expire before the image reflects the change.
- *
- * Tombstones are not retained indefinitely for an offline replica. If the replica returns after tombstones that it needs were removed, the
- * leader forces the replica to refetch the partition from the start (`LeaderRole.needsReset`). Tombstones are retained while a
- * replica is catching up, because the replica would otherwise reset its log repeatedly.
- */
-function tombstonesDueMs(partition: Partition, nowMs: number, { probes }: WithProbes): number {
-  if (partition.image.replicas.length === 1) return nowMs
-  if (partition.areAllInSync) return nowMs - (probes?.knob('cleaner.image-age-ms') ?? IMAGE_AGE_MS_MAX)
-  if (partition.leaderRole?.isAnyCatchingUp) return Number.NEGATIVE_INFINITY
-  return nowMs - (probes?.knob('cleaner.kept-for-absent-ms') ?? OFFLINE_RETENTION_MS)
 }
 
 function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: number): CompactionLimits {

@@ -38,6 +38,7 @@ import {
 import type { Partition } from '../partition.ts'
 import type { LogDirectory } from '../storage/log-directories.ts'
 import type { PartitionRules } from '../topic-rules.ts'
+import { localRetentionRules } from './local-retention-rules.ts'
 
 /** The number of logs in one directory that are checked concurrently. */
 const CHECKING_MAX = 4
@@ -361,7 +362,7 @@ export class LogRetention implements AsyncDisposable {
       // remote-writer.ts rolls the segments of diskless partitions.
       const canRoll = log.canRoll && !directory.isOffline && !partition.rules.isDiskless
       const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
-      const rules = appliesLimits ? rulesOf(partition) : ONLY_BELOW_START
+      const rules = appliesLimits ? localRetentionRules(partition) : ONLY_BELOW_START
       const result = decideRetention(now, rules, nowMs)
       if (result.kind === 'decided') {
         return result.deletions.length === 0
@@ -472,16 +473,6 @@ function queueOf({ partition }: RetainedPartition): Queue {
 /** Whether the partition is tiered, but this broker lacks `remote.log.storage.system.enable`. */
 function isStoreless({ partition, belowOffset }: Check): boolean {
   return belowOffset === null && partition.isTiered && partition.remote === null
-}
-
-function rulesOf(partition: Partition): RetentionRules {
-  const { remote, retention } = partition.rules
-  if (remote === null) return retention
-  if (partition.remote !== null) return remote.local
-  // Time-based retention needs all records, because older records that exist only in the object store may have newer timestamps. Size-based
-  // retention needs only the local records, because the size is measured from the newest record.
-  const hasAll = (partition.knownStartOffset ?? 0) >= partition.log.logStartOffset
-  return hasAll ? retention : { ...retention, retentionMs: -1 }
 }
 
 function limitsOf({ rules: { retention, remote, expiresAfterMs } }: Partition): Decision['rules'] {

@@ -2,10 +2,13 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { DiskError } from '@ottla/base/disk'
+import type { PartitionImage } from '@ottla/metadata'
+import { LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import type { FailedLog, FailedLogs } from '../../cluster/commands/partition-commands.ts'
 import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import { RETRY_MS_MAX } from '../storage/offline-logs.ts'
+import { lostFileOf, mayStartEmpty } from './lost-files.ts'
 
 const SEGMENT = '00000000000000000000.log'
 const SOON_MS = 3000
@@ -227,4 +230,44 @@ test('a broker stops if its metadata was removed, even if other log directories 
   one.directories[1]!.clearFailure()
   await one.time.run(SOON_MS)
   assert.match(`${one.failures[0]}`, /"\/first" were removed/)
+})
+
+test('a replica without files starts empty only if it is the sole replica, or is reported and cannot be elected', () => {
+  // The replica is on broker 1.
+  // biome-ignore format: a table
+  const rows: [name: string, partition: Partial<PartitionImage>, isReported: boolean, expected: boolean][] = [
+    ['the sole replica', { replicas: [1], leader: 1, isr: [1] }, false, true],
+    ['out of sync and reported', {}, true, true],
+    ['out of sync, but not reported yet', {}, false, false],
+    ['the leader', { leader: 1 }, true, false],
+    ['in the ISR', { isr: [2, 1] }, true, false],
+    ['an eligible leader replica', { elr: [1] }, true, false],
+    ['a last known eligible leader replica', { lastKnownElr: [1] }, true, false],
+  ]
+  for (const [name, fields, isReported, expected] of rows) {
+    const partition = { index: 0, replicas: [1, 2], leader: 2, isr: [2], leaderEpoch: 4, partitionEpoch: 7, ...fields }
+    assert.equal(mayStartEmpty(partition, { brokerId: 1, isReported }), expected, name)
+  }
+})
+
+test('the newest segment is lost if it is missing, or empty after a write, but not if it cannot be examined', async (t) => {
+  const fixture = new LogFixture()
+  const { disk } = fixture
+  const log = await fixture.finished(fixture.open())
+  const path = `/data/t-0/${SEGMENT}`
+  fixture.append(log)
+  assert.equal(lostFileOf(log, disk), null, 'nothing is written yet')
+  await fixture.finished(log.whenWritten())
+  assert.equal(lostFileOf(log, disk), null)
+  disk.open(path).truncate(0)
+  assert.equal(lostFileOf(log, disk), path)
+  disk.remove(path)
+  assert.equal(lostFileOf(log, disk), path)
+  let failure: Error = new DiskError('Cannot stat', 'EIO')
+  t.mock.method(disk, 'stat', () => {
+    throw failure
+  })
+  assert.equal(lostFileOf(log, disk), null)
+  failure = new TypeError('a bug')
+  assert.throws(() => lostFileOf(log, disk), TypeError)
 })
