@@ -232,7 +232,9 @@ export class LogWriter implements JournaledLog {
   async leaveJournal(): Promise<void> {
     if (this.journaling === null) return
     const incarnationFile = this.journaling.endIncarnation()
+    const journaledOffsetMax = this.#writtenOffset
     await this.whenFlushed()
+    assert(this.#flushedOffset >= journaledOffsetMax, 'An incarnation must not end before its batches are flushed')
     if (incarnationFile === null) return
     try {
       this.#state.throwIfFailed()
@@ -480,6 +482,10 @@ export class LogWriter implements JournaledLog {
     }
     if (this.journaling !== null) this.journaling.lastRound = end
     assert(offset >= this.#syncedOffset, 'The synced offset must not decrease')
+    assert(
+      this.#flushedOffset <= offset && offset <= this.#writtenOffset,
+      'The synced offset must lie between the flushed and the written offset',
+    )
     this.#syncedOffset = offset
     if (offset === this.#writtenOffset) this.#cancelFlushTimer()
     waiting?.resolve()

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  blockingFutureTimestamp,
   datedByClosing,
   decideRetention,
   type RetainedLog,
@@ -152,4 +153,51 @@ test('the age of a segment with future timestamps is based on its roll time, eve
   assert.deepEqual(times([[past, past], [past + 1, past + 2], [past + 3, past + 4]]), [past, past + 2, past + 4]) // biome-ignore format: a table
   assert.deepEqual(times([[past, aheadMs], [past + 1, past + 2], [past + 3, aheadMs]]), [past + 1, past + 2, aheadMs]) // biome-ignore format: a table
   assert.deepEqual(times([[past, aheadMs], [aheadMs, aheadMs + 1], [past + 3, past + 4]]), [past + 3, past + 3, past + 4]) // biome-ignore format: a table
+})
+
+test('a closing time replaces only a future timestamp, and only if it is earlier', () => {
+  type Row = [name: string, timesMs: (number | null)[], closedMs: number, expected: (number | null)[]]
+  // biome-ignore format: a table
+  const rows: Row[] = [
+    ['one millisecond ahead', [NOW_MS + 1, NOW_MS], NOW_MS - 9, [NOW_MS - 9, NOW_MS]],
+    ['the present, beside a future segment', [NOW_MS, NOW_MS + 1], NOW_MS - 9, [NOW_MS, NOW_MS + 1]],
+    ['not read yet, beside a future segment', [null, NOW_MS + 1], NOW_MS - 9, [null, NOW_MS + 1]],
+    ['closed even later', [NOW_MS + 1, NOW_MS], NOW_MS + 2, [NOW_MS + 1, NOW_MS]],
+  ]
+  for (const [name, timesMs, createdMs, expected] of rows) {
+    const segments = timesMs.map((retentionTimeMs, at) => ({
+      baseOffset: at * 10,
+      bytes: 5,
+      createdMs,
+      retentionTimeMs,
+    }))
+    assert.deepEqual(
+      datedByClosing(segments, NOW_MS).map(({ retentionTimeMs }) => retentionTimeMs),
+      expected,
+      name,
+    )
+  }
+})
+
+test('a future timestamp blocks retention only in the oldest sealed segment of a log with time-based retention', () => {
+  // biome-ignore format: a table
+  const rows: [name: string, agesMs: (number | null)[], rules: Partial<RetentionRules>, expected: number | null][] = [
+    ['one millisecond ahead', [-1, OLD], {}, NOW_MS + 1],
+    ['retention.ms=0', [-1, OLD], { retentionMs: 0 }, NOW_MS + 1],
+    ['the present', [0, OLD], {}, null],
+    ['not read yet', [null, OLD], {}, null],
+    ['in the active segment', [-1], {}, null],
+    ['in a later segment', [YOUNG, -1, OLD], {}, null],
+    ['no time limit', [-1, OLD], EVER, null],
+    ['compaction only', [-1, OLD], { deletes: false }, null],
+  ]
+  for (const [name, agesMs, rules, expected] of rows) {
+    const log = logOf(agesMs.map((ageMs) => [5, ageMs]))
+    assert.equal(blockingFutureTimestamp(log, { ...RULES, ...rules }, NOW_MS), expected, name)
+  }
+})
+
+test('a segment below the log start offset is retained while it ends beyond the high watermark', () => {
+  const log = logOf([[5, 0], [5, 0], [5, 0]], { logStartOffset: 20, highWatermark: 19 }) // biome-ignore format: a table
+  assert.equal(decision(log, EVER), 'start offset 1, from 20')
 })

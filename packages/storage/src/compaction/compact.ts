@@ -17,8 +17,6 @@ import {
   batchAttributes,
   batchBaseOffset,
   batchLastOffset,
-  batchProducerEpoch,
-  batchProducerId,
   batchRecordCount,
   isControl,
   RecordCursor,
@@ -35,6 +33,7 @@ import {
 } from '../files/file-names.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/index-entries.ts'
 import { type AbortedTransaction, parseAbortedTransactions } from '../segment/transaction-index.ts'
+import { decideBatch } from './batch-decision.ts'
 import { BatchReader } from './batch-reader.ts'
 import { CleanedFiles } from './cleaned-files.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
@@ -47,7 +46,7 @@ import type {
 } from './compaction-job.ts'
 import { OffsetMap } from './offset-map.ts'
 import { TombstoneRemoval } from './removed-tombstones.ts'
-import { type BatchDecision, BatchRetention, recordsOf } from './retained-batch.ts'
+import { BatchRetention, recordsOf } from './retained-batch.ts'
 
 type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
 
@@ -168,7 +167,7 @@ class Compaction {
     source: SourceSegment,
     { group, transactions }: { group: readonly SizedSegment[]; transactions: Transactions },
   ): Steps<void> {
-    const { firstDirtyOffset, nowMs, deleteRetentionMs, decompressedBytesMax } = this.#input
+    const { firstDirtyOffset, nowMs, deleteRetentionMs, decompressedBytesMax, lastOfProducers } = this.#input
     const retention = new BatchRetention({
       map: this.#map,
       firstDirtyOffset,
@@ -179,10 +178,15 @@ class Compaction {
       deletions: this.#deletions,
       stats: this.#stats,
     })
-    const lastOffset = this.#endOf(group) - 1
+    const context = {
+      transactions: transactions.seen,
+      deletions: this.#deletions,
+      lastOfProducers,
+      groupLastOffset: this.#endOf(group) - 1,
+    }
     let before = files.bytes
     const visit = (batch: Buffer) => {
-      const retained = retention.retained(batch, this.#decisionFor(batch, transactions.seen, lastOffset))
+      const retained = retention.retained(batch, decideBatch(batch, context))
       if (retained !== null) files.append(retained)
       return true
     }
@@ -191,24 +195,6 @@ class Compaction {
       yield { cost: cost + files.bytes - before }
       before = files.bytes
     }
-  }
-
-  #decisionFor(batch: Buffer, transactions: CleanedTransactions, groupLastOffset: number): BatchDecision {
-    const attributes = batchAttributes(batch, 0)
-    const isLast = batchLastOffset(batch, 0) === groupLastOffset
-    const keepsEmpty = isLast || this.#holdsProducerState(batch)
-    if (!isControl(attributes)) {
-      return { discards: transactions.onBatchRead(batch), keepsEmpty, isSpentMarker: false }
-    }
-    const isSpentMarker = transactions.onControlBatchRead(batch)
-    return { discards: isSpentMarker && this.#deletions.removes(batch), keepsEmpty, isSpentMarker }
-  }
-
-  #holdsProducerState(batch: Buffer): boolean {
-    const last = this.#input.lastOfProducers.get(batchProducerId(batch, 0))
-    if (last === undefined) return false
-    if (last.lastDataOffset >= 0) return batchLastOffset(batch, 0) === last.lastDataOffset
-    return isControl(batchAttributes(batch, 0)) && batchProducerEpoch(batch, 0) === last.epoch
   }
 
   /** Reads the transaction indexes of all segments, because a transaction's marker may come long after its batches. */

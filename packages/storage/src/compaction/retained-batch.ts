@@ -37,6 +37,7 @@ import {
   writeVarlong64,
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
+import type { BatchDecision } from './batch-decision.ts'
 import type { CompactionStats } from './compaction-job.ts'
 import type { OffsetMap } from './offset-map.ts'
 import type { TombstoneRemoval } from './removed-tombstones.ts'
@@ -56,16 +57,6 @@ export interface RetentionOptions {
   readonly decompressedBytesMax: number
   readonly deletions: TombstoneRemoval
   readonly stats: CompactionStats
-}
-
-/** The decision that compaction makes for a batch before reading its records. */
-export interface BatchDecision {
-  /** Whether all records of the batch are removed. */
-  readonly discards: boolean
-  /** Whether the batch is retained even if empty, because it is the last batch from its producer or in its segment. */
-  readonly keepsEmpty: boolean
-  /** Whether this is a control batch whose transaction has no batches left. It is removed after its delete horizon. */
-  readonly isSpentMarker: boolean
 }
 
 export class BatchRetention {

@@ -5,8 +5,9 @@ import { assignOffset } from '@ottla/protocol/records'
 import { verifyPath } from '../inspection/verify.ts'
 import type { Log } from '../log.ts'
 import type { LogOptions } from '../log-opening.ts'
-import { RANGE_BYTES } from '../segment/header-checksums.ts'
+import { ChecksumBuilder, RANGE_BYTES } from '../segment/header-checksums.ts'
 import { DIRECTORY, LogFixture, readBatches, testBatch } from '../testing/log-fixture.ts'
+import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 
 const SEGMENT = `${DIRECTORY}/00000000000000000000.log`
 const CHECKSUMS = `${DIRECTORY}/00000000000000000000.checksums`
@@ -175,4 +176,56 @@ test('checksums that are corrupt, or belong to other batches, are ignored', asyn
     assert.equal(log.logEndOffset, EPOCHS.length)
     await w.fixture.finished(log.abandon())
   }
+})
+
+/** Batches of one record, from `offset:epoch` pairs. */
+function batchesOf(text: string): Buffer[] {
+  return text
+    .split(' ')
+    .map((pair) => testBatch({ baseOffset: parseInt(pair, 10), leaderEpoch: Number(pair.split(':')[1]) }))
+}
+
+test('finds the batch from which a segment is corrupt', () => {
+  interface Known {
+    /** The batches as they were when their checksums were stored. */
+    readonly checksummed?: string
+    readonly expected?: ExpectedBatches | null
+    readonly durableOffset?: number
+  }
+  // The log ends at offset 10 before the scan, and the partition's leader epoch is 5.
+  // biome-ignore format: a table
+  const rows: [name: string, batches: string, known: Known, corruptIndex: number | null][] = [
+    ['intact', '10:0 11:2 12:2 13:5', {}, null],
+    ['an epoch above both neighbors', '10:2 11:4 12:3', {}, 1],
+    ['an epoch below both neighbors', '10:2 11:2 12:1 13:2', {}, 2],
+    ['the first epoch is too high', '10:3 11:0', {}, 0],
+    ['the epochs stay lower, as after an import', '10:9 11:9 12:1 13:1', { checksummed: '10:9 11:9' }, null],
+    ['the last epoch is above that of the partition', '10:2 11:6', {}, 1],
+    ['the last epochs are all above that of the partition', '10:6 11:7', {}, null],
+    ['the last batch follows a gap', '10:2 12:2', {}, 1],
+    ['the only batch follows a gap', '11:2', {}, 0],
+    ['a gap continues in the next batch', '10:2 12:2 13:2', {}, null],
+    ['a gap in a compacted topic', '10:2 12:2', { expected: { leaderEpochMax: 5, hasGaps: true } }, null],
+    ['a durable gap', '10:2 12:2', { durableOffset: 13 }, null],
+    ['a gap before a batch that is not durable', '10:2 12:2', { durableOffset: 12 }, 1],
+    ['nothing is expected', '10:2 11:9 13:3', { expected: null }, null],
+    ['checksums confirm irregular batches', '10:2 11:9 13:3', { checksummed: '10:2 11:9 13:3' }, null],
+    ['the first batch after the checksums is compared', '10:2 11:9 12:3', { checksummed: '10:2' }, 1],
+    ['a wrong checksum marks its whole range', '10:2 11:3', { checksummed: '10:2 11:2', expected: null }, 0],
+  ]
+  for (const [name, text, { checksummed, ...known }, corruptIndex] of rows) {
+    const builder = new ChecksumBuilder()
+    if (checksummed) for (const [index, batch] of batchesOf(checksummed).entries()) builder.add(batch, 0, index * BYTES)
+    const expected = { leaderEpochMax: 5, hasGaps: false }
+    const headers = new CorruptHeaders({ stored: builder.ranges, expected, endOffset: 10, durableOffset: 3, ...known })
+    let found: number | null = null
+    for (const [index, batch] of batchesOf(text).entries()) found ??= headers.add(batch, 0, index * BYTES)
+    assert.equal(found ?? headers.finish(), corruptIndex === null ? null : corruptIndex * BYTES, name)
+  }
+  const expected = { leaderEpochMax: 5, hasGaps: false }
+  assert.equal(
+    new CorruptHeaders({ stored: [], expected, endOffset: 10, durableOffset: 3 }).finish(),
+    null,
+    'no batches',
+  )
 })

@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
-import { lostSegmentIn } from './missing-segments.ts'
+import { Segment } from '../segment/segment.ts'
+import { batchesAt, namesOf, SegmentFiles } from '../testing/segment-files.ts'
+import { findMissing, lostSegmentIn, tracesIn } from './missing-segments.ts'
 
 function lostWith(...suffixes: string[]): number | null {
   const names = [...suffixes.map((suffix) => fileName(0, suffix)), fileName(17, '.log')]
@@ -13,4 +15,49 @@ test('distinguishes a lost segment from the leftover files of an interrupted rem
   assert.equal(lostWith('.index', '.log.deleted'), null)
   assert.equal(lostWith('.index', '.log.deleted', '.index.deleted'), 0)
   assert.equal(lostWith('.index', '.log.deleted', '.index.deleted', '.log.swap'), null)
+})
+
+test('a segment is lost if its index remains before another segment, and it held fsynced records of the log', () => {
+  // biome-ignore format: a table
+  const rows: [name: string, names: string, logStartOffset: number, recoveryPoint: number, expected: number | null][] = [
+    ['no file is missing', '10.index 10.log 20.index 20.log', 10, 30, null],
+    ['between two segments', '10.log 20.index 30.log', 10, 21, 20],
+    ['at the recovery point', '10.log 20.index 30.log', 10, 20, null],
+    ['before the first segment, without a recovery point', '10.index 20.log', 10, 0, 10],
+    ['after the last segment', '10.log 20.index', 0, 30, null],
+    ['its end is above the log start offset', '10.index 20.log', 19, 30, 10],
+    ['its end is at the log start offset', '10.index 20.log 30.log', 20, 30, null],
+    ['the first of several', '10.log 20.index 30.log 40.index 50.log', 10, 60, 20],
+    ['only a snapshot remains', '10.log 20.snapshot 30.log', 10, 40, null],
+    ['it is being swapped in', '10.log 20.index 20.log.swap 30.log', 10, 40, null],
+  ]
+  for (const [name, names, logStartOffset, recoveryPoint, expected] of rows)
+    assert.equal(lostSegmentIn(namesOf(names), { logStartOffset, recoveryPoint }), expected, name)
+})
+
+test('each index or snapshot without a segment is a trace', () => {
+  const names =
+    '10.log 10.index 20.index 20.snapshot 30.timeindex 40.txnindex 50.snapshot 60.index.deleted partition.metadata'
+  assert.deepEqual(tracesIn(namesOf(names)), [20, 30, 40, 50])
+})
+
+test('a trace shows a missing segment only if it lies in the gap between two segments', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, first: Buffer, traces: number[], expected: object[]][] = [
+    ['at the end of a segment', batchesAt(10, 11), [12], [{ baseOffset: 12, from: 12, to: 20 }]],
+    ['several in one gap', batchesAt(10, 11), [19, 11, 15], [{ baseOffset: 15, from: 12, to: 20 }]],
+    ['within a segment, as after a compaction', batchesAt(10, 11), [11], []],
+    ['after an empty segment', batchesAt(), [15], [{ baseOffset: 15, from: 10, to: 20 }]],
+    ['outside the log, or at a segment', batchesAt(), [5, 10, 20, 25], []],
+  ]
+  for (const [name, first, traces, expected] of rows) {
+    const fixture = new SegmentFiles({ '10.log': first, '20.log': batchesAt(20) })
+    const { logFiles } = fixture
+    const segments = [10, 20].map((baseOffset) => Segment.existing(logFiles, baseOffset))
+    assert.deepEqual(
+      await fixture.finished(findMissing(segments, traces, { logFiles, indexIntervalBytes: 4096 })),
+      expected,
+      name,
+    )
+  }
 })

@@ -31,15 +31,7 @@
 import { assert } from '@ottla/base'
 import type { Disk, DiskFile, SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
-import {
-  BATCH_OVERHEAD,
-  batchBaseOffset,
-  batchLastOffset,
-  batchLastOffsetDelta,
-  batchLeaderEpoch,
-  batchSize,
-  checkCrc,
-} from '@ottla/protocol/records'
+import { BATCH_OVERHEAD, batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import { syncOrNote } from '../files/failed-sync-file.ts'
 import { fileName, LOG_SUFFIX, segmentOffsetsIn, TRANSACTION_INDEX_SUFFIX } from '../files/file-names.ts'
 import type { LeaderEpochs } from '../files/leader-epochs.ts'
@@ -54,16 +46,14 @@ import type { AbortedTransaction } from '../segment/transaction-index.ts'
 import { restoreTransactionIndex } from '../segment/transaction-indexes.ts'
 import { CorruptHeaders, type ExpectedBatches } from './corrupt-headers.ts'
 import { DamagedFiles } from './damaged-files.ts'
+import { isMisplaced, isNextBatch, isNextSegment, spansSectors } from './log-end.ts'
 import { findMissing } from './missing-segments.ts'
 import {
   isCheckpointOf,
   type RecoveryCheckpoint,
   readRecoveryCheckpoint,
   removeRecoveryCheckpoint,
-  SECTOR_BYTES,
 } from './recovery-checkpoint.ts'
-
-const BASE_OFFSET_BYTES = 8
 
 export interface RecoveryOptions {
   readonly disk: Disk
@@ -326,8 +316,7 @@ class Recovery {
     let isWhole = true
     for (let index = first; index < this.#segments.length && isWhole; index++) {
       const segment = this.#segments[index]!
-      const isGap = segment.baseOffset > Math.max(logEndOffset, this.#durableOffset)
-      if (index > first && (isGap || segment.baseOffset < logEndOffset)) {
+      if (index > first && !isNextSegment(segment.baseOffset, { logEndOffset, durableOffset: this.#durableOffset })) {
         await this.#truncateBefore(index, logEndOffset)
         break
       }
@@ -396,7 +385,7 @@ class Recovery {
         const next = batchPosition + batchSize(buffer, at)
         const nextOffset =
           next === fileBytes ? nextSegmentOffset : (offsetAfter(buffer, at) ?? readBaseOffset(segment.open(), next))
-        const mayBeTorn = next < fileBytes && (next % SECTOR_BYTES) + BASE_OFFSET_BYTES > SECTOR_BYTES
+        const mayBeTorn = next < fileBytes && spansSectors(next)
         if (isMisplaced(buffer, at, { endOffset, nextOffset, mayBeTorn })) return false
       }
       foundCorrupt ??= headers.add(buffer, at, batchPosition)
@@ -568,35 +557,6 @@ class Recovery {
   #fields(): { directory: string } {
     return { directory: this.#options.directory }
   }
-}
-
-interface Expected {
-  readonly endOffset: number
-  /** Checksums are checked from this offset on. */
-  readonly checkedOffset: number
-}
-
-/** Whether this is a valid next batch. Offsets must increase, but gaps are allowed because compaction leaves them. */
-function isNextBatch(buffer: Buffer, at: number, { endOffset, checkedOffset }: Expected): boolean {
-  if (batchBaseOffset(buffer, at) < endOffset || batchLastOffsetDelta(buffer, at) < 0) return false
-  return batchLastOffset(buffer, at) < checkedOffset || checkCrc(buffer, at)
-}
-
-/**
- * Whether a batch after an offset gap overlaps the next batch, but would not overlap it without the gap. This indicates a
- * corrupt base offset, which the checksum does not cover. A log that kept such a batch would appear longer than the other replicas and win
- * an election.
- *
- * `mayBeTorn` means that the next batch's base offset field spans two sectors, of which a power failure may have persisted only one. A torn
- * field has a lower value, so the batch is then considered corrupt only if closing the gap makes the two batches exactly adjacent.
- */
-function isMisplaced(
-  buffer: Buffer,
-  at: number,
-  { endOffset, nextOffset, mayBeTorn }: { endOffset: number; nextOffset: number; mayBeTorn: boolean },
-): boolean {
-  if (mayBeTorn) return nextOffset === endOffset + batchLastOffsetDelta(buffer, at) + 1
-  return nextOffset > endOffset && nextOffset <= batchLastOffset(buffer, at)
 }
 
 /** The base offset of the next batch; null if its header is not in the buffer. */

@@ -1,9 +1,18 @@
 /** Shared helpers for compaction tests: batches with keys, a log's contents, and compactions that run to completion. */
 import type { Random } from '@ottla/base'
 import { EventLoopThreads } from '@ottla/base/threads'
-import { BatchBuilder, type BatchFields, batchBaseOffset, type Codec, readRecords } from '@ottla/protocol/records'
+import {
+  BatchBuilder,
+  type BatchFields,
+  batchAttributes,
+  batchBaseOffset,
+  type Codec,
+  DELETE_HORIZON_FLAG,
+  readRecords,
+  sealCrc,
+} from '@ottla/protocol/records'
 import { type CompactionOutcome, type CompactLogOptions, compactLog } from '../compaction/compact-log.ts'
-import type { CompactionLimits } from '../compaction/compaction-job.ts'
+import type { CompactionLimits, CompactionStats } from '../compaction/compaction-job.ts'
 import type { Log } from '../log.ts'
 import type { LogSettings } from '../settings.ts'
 import { LogFixture, NOW_MS, readBatches } from './log-fixture.ts'
@@ -23,6 +32,26 @@ export function keyedBatch(records: readonly KeyedRecord[], { codec = 'none', ..
   const builder = new BatchBuilder({ codec })
   for (const { key, value, timestampMs = NOW_MS } of records) builder.append({ timestampMs, key, value })
   return Buffer.from(builder.build(fields))
+}
+
+/** Returns a copy of the batch whose first timestamp is its delete horizon. */
+export function withHorizon(batch: Buffer): Buffer {
+  const [copy, attributesAt] = [Buffer.from(batch), 21]
+  copy.writeInt16BE(batchAttributes(batch, 0) | DELETE_HORIZON_FLAG, attributesAt)
+  sealCrc(copy, 0)
+  return copy
+}
+
+export function emptyStats(): CompactionStats {
+  return {
+    bytesRead: 0,
+    bytesWritten: 0,
+    recordsRead: 0,
+    recordsKept: 0,
+    recordsWithoutKey: 0,
+    tombstonesRetained: 0,
+    keys: 0,
+  }
 }
 
 export const TEST_LIMITS: CompactionLimits = {

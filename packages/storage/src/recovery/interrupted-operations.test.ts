@@ -1,0 +1,75 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { batchesAt, type Files, SegmentFiles } from '../testing/segment-files.ts'
+import { finishInterruptedOperations } from './interrupted-operations.ts'
+
+const [OLD, NEW] = [Buffer.from('old'), Buffer.from('new')]
+const BEFORE = { '0.log': batchesAt(0, 9), '0.index': OLD }
+const AFTER = { '30.log': batchesAt(30), '30.index': OLD }
+const SOURCES = { '10.log': batchesAt(10, 19), '10.index': OLD, '20.log': batchesAt(20, 29), '20.index': OLD }
+const CLEANED = batchesAt(19, 29)
+const SWAP = { '10.log.swap': CLEANED, '10.index.swap': NEW }
+const SWAPPED = { '10.log': CLEANED, '10.index': NEW }
+
+// Each directory also has the segments `BEFORE` and `AFTER`, which must stay.
+// biome-ignore format: a table
+const ROWS: [name: string, found: Files, expected: Files][] = [
+  ['an intact directory is unchanged', { ...SOURCES, '25.snapshot': OLD, '10-at-5.damaged': OLD }, { ...SOURCES, '25.snapshot': OLD, '10-at-5.damaged': OLD }],
+  ['a deletion is completed', { '10.log.deleted': OLD }, {}],
+  ['an unfinished checkpoint is removed', { 'epochs.tmp': NEW, epochs: OLD }, { epochs: OLD }],
+  ['the indexes of a removed segment are removed', { '10.index': OLD, '10.timeindex': OLD, '10.txnindex': OLD, '10.checksums': OLD }, {}],
+  ['an unfinished compaction is rolled back', { ...SOURCES, '10.log.cleaned': CLEANED, '10.index.cleaned': NEW }, SOURCES],
+  ['a compaction is rolled back while only its index is renamed', { ...SOURCES, '10.log.cleaned': CLEANED, '10.index.swap': NEW }, SOURCES],
+  ['a finished compaction replaces its sources', { ...SOURCES, ...SWAP }, SWAPPED],
+  ['a finished compaction replaces the sources that remain', { '20.log': batchesAt(20, 29), ...SWAP }, SWAPPED],
+  ['a source that begins at the last cleaned offset is replaced', { '10.log': batchesAt(10, 19), '29.log': batchesAt(29), ...SWAP }, SWAPPED],
+  ['an empty cleaned segment replaces only its own source', { ...SOURCES, '10.log.swap': batchesAt() }, { ...SOURCES, '10.log': batchesAt() }],
+  ['an index follows its renamed segment', { '10.log': CLEANED, '10.index.swap': NEW }, SWAPPED],
+  ['an index follows its renamed segment despite a later compaction', { '10.log': CLEANED, '10.index.swap': NEW, '0.log.cleaned': NEW }, SWAPPED],
+  ['an unfinished split is rolled back', { ...SOURCES, ...SWAP, '0.log.cleaned': NEW, '30.log.cleaned': NEW }, SOURCES],
+  ['a split within one source is rolled back', { ...SOURCES, '10.log.cleaned': NEW, '15.log.swap': batchesAt(19) }, SOURCES],
+  ['a split whose last offset begins a source is rolled back', { '10.log': batchesAt(10), '29.log': batchesAt(29), ...SWAP, '0.log.cleaned': NEW }, { '10.log': batchesAt(10), '29.log': batchesAt(29) }],
+  ['a swap is completed if its sources are gone', { ...SWAP, '0.log.cleaned': NEW }, SWAPPED],
+  ['a swap is completed if only later segments were being cleaned', { ...SOURCES, ...SWAP, '30.log.cleaned': NEW }, SWAPPED],
+]
+
+async function finish(fixture: SegmentFiles): Promise<readonly string[]> {
+  const names = await fixture.finished(finishInterruptedOperations(fixture.options, fixture.names))
+  await fixture.time.run(1000)
+  return names
+}
+
+for (const [name, found, expected] of ROWS) {
+  test(name, async () => {
+    const fixture = new SegmentFiles({ ...BEFORE, ...found, ...AFTER })
+    const names = await finish(fixture)
+    assert.deepEqual(fixture.files, { ...BEFORE, ...expected, ...AFTER })
+    assert.deepEqual(
+      names.filter((one) => !one.endsWith('.deleted')),
+      fixture.names,
+    )
+  })
+}
+
+test('a swap is completed if no earlier segment exists', async () => {
+  const fixture = new SegmentFiles({ ...SWAP, '10.index.cleaned': OLD, ...AFTER })
+  await finish(fixture)
+  assert.deepEqual(fixture.files, { ...SWAPPED, ...AFTER })
+})
+
+test('a power failure while a swap is completed leaves neither a source nor a hole', async () => {
+  for (let seed = 0; seed < 120; seed++) {
+    const fixture = new SegmentFiles({ ...SOURCES, ...SWAP }, seed)
+    fixture.disk.crashAtOperation(fixture.disk.operations + 1 + (seed % 40))
+    await finish(fixture).catch(() => {})
+    fixture.disk.crash()
+    const restarted = new SegmentFiles(fixture.files)
+    await finish(restarted)
+    // Recovery rebuilds the indexes.
+    assert.deepEqual(
+      Object.entries(restarted.files).filter(([name]) => name.includes('.log')),
+      [['10.log', CLEANED]],
+      `seed ${seed}`,
+    )
+  }
+})

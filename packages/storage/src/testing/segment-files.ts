@@ -1,0 +1,44 @@
+/** For tests of recovery: a partition's directory whose files are written directly. Names are abbreviated, as in `40.log.swap`. */
+import { seededRandom } from '@ottla/base'
+import { fileName, fileNamesIn } from '../files/file-names.ts'
+import { LogFiles } from '../segment/log-files.ts'
+import { DIRECTORY, LogFixture, testBatch } from './log-fixture.ts'
+
+/** A batch of one record for each offset. */
+export function batchesAt(...offsets: number[]): Buffer {
+  return Buffer.concat(offsets.map((baseOffset) => testBatch({ baseOffset })))
+}
+
+/** Expands abbreviated names that are separated by spaces. */
+export function namesOf(text: string): string[] {
+  return text.split(' ').map((name) => name.replace(/^\d+/, (offset) => fileName(Number(offset), '')))
+}
+
+export type Files = Readonly<Record<string, Buffer>>
+
+export class SegmentFiles extends LogFixture {
+  readonly logFiles = new LogFiles(this.options)
+
+  /** The files are durable. An fsync takes a millisecond, so that a missing wait for it shows. */
+  constructor(files: Files, seed = 1) {
+    super({ random: seededRandom(seed), syncMs: () => 1 })
+    this.disk.makeDirectory(DIRECTORY)
+    for (const [name, content] of Object.entries(files))
+      this.disk.replaceFile(`${DIRECTORY}/${namesOf(name)[0]}`, content)
+    this.disk.syncAll()
+  }
+
+  get names(): string[] {
+    return fileNamesIn(this.disk, DIRECTORY)
+  }
+
+  get files(): Files {
+    return Object.fromEntries(
+      this.names.map((name) => [name.replace(/^0+(?=\d)/, ''), this.disk.readFile(`${DIRECTORY}/${name}`)]),
+    )
+  }
+
+  get events(): unknown[] {
+    return this.logger.lines.map(({ fields }) => fields['event'])
+  }
+}
