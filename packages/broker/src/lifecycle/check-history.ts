@@ -43,8 +43,8 @@ interface CheckOptions {
   readonly directories: readonly LogDirectory[]
   /** The configured broker id. */
   readonly nodeId: number | null
-  readonly ports: BrokerPorts
-  readonly lifetime: BrokerLifetime
+  readonly ports: Pick<BrokerPorts, 'disk' | 'timers' | 'random' | 'logger' | 'openEmbeddedStore'>
+  readonly lifetime: Pick<BrokerLifetime, 'parts' | 'restartsAfter'>
 }
 
 /** Rejects with LogDirectoryError, DiskError, DocumentError or StoreUnavailable. */
@@ -94,7 +94,7 @@ async function holdIfBehind(
 }
 
 /** Returns the metadata of a broker that has so far been standalone, or null. */
-async function standaloneCopy(directory: string, ports: BrokerPorts): Promise<Copy | null> {
+async function standaloneCopy(directory: string, ports: CheckOptions['ports']): Promise<Copy | null> {
   await using embedded = await ports.openEmbeddedStore(directory)
   const copy = embedded === null ? null : copyOf(await embedded.read(''))
   if (copy === null || copy.clusterId === '') return null

@@ -10,6 +10,7 @@
  * A controller adds its term, with a random id, in its first commit. Two stores that continue from the same snapshot therefore have
  * different terms, even if their counters are equal.
  */
+import { assert } from '@ottla/base'
 import type { Uuid } from '@ottla/protocol'
 import type { Change, ChangeSet } from '../store/metadata-store.ts'
 import { arrayOf, decode, encode, numberOf, stringOf } from './document-fields.ts'
@@ -109,6 +110,7 @@ export function isAheadOf(position: Position | null, history: History): boolean 
 
 /** Returns the writes that record one more commit of a term. They conflict unless the store is at the history's latest position. */
 export function advanceHistory(history: History, term: Pick<Term, 'id' | 'timeline'>): ChangeSet {
+  assert(term.timeline >= timelineOf(history), 'The timeline must not decrease')
   const counter = history.counter + 1
   const puts = [{ key: COUNTER_KEY, value: encode({ counter }) }]
   if (history.terms.at(-1)?.id !== term.id) {

@@ -50,11 +50,16 @@ export const HISTORY_BUGS: readonly PlantedBug[] = [
     from: 'Math.max(timeline, Math.floor(partition.leaderEpoch / TIMELINE_EPOCHS) + 1) * TIMELINE_EPOCHS',
     to: 'partition.leaderEpoch + 1',
   }),
-  bug('timeline-restarts-revisions', 'A recovery continues with the revisions of the restored store', {
-    file: PLAN,
-    from: 'Math.max(...all.map(({ snapshot }) => snapshot.revision)) + REVISION_GAP',
-    to: '0',
-  }),
+  bug(
+    'timeline-restarts-revisions',
+    'A recovery continues with the revisions of the restored store',
+    {
+      file: PLAN,
+      from: 'Math.max(...all.map(({ snapshot }) => snapshot.revision)) + REVISION_GAP',
+      to: '0',
+    },
+    { file: PLAN, from: 'revisionOffset > source.snapshot.revision', to: 'true' },
+  ),
   bug('history-loaded-first', 'An interrupted recovery leaves the new history above half-loaded documents', {
     file: RECOVERY,
     from: 'puts: [{ key: HOLD_KEY, value: encodeHold(hold) }]',

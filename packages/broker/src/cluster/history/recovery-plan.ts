@@ -3,6 +3,7 @@
  *
  * The newest copy includes every change that any broker has acted on, because a broker stores a change first (`metadata-copy.ts`).
  */
+import { assert } from '@ottla/base'
 import {
   advanceHistory,
   brokerKey,
@@ -141,6 +142,8 @@ export interface RecoveredDocuments {
 /** Returns the content of the store at the start of the new timeline. Throws RecoveryError. */
 export function recoveredDocuments(plan: RecoveryPlan, termId: Uuid): RecoveredDocuments {
   const { source, image, timeline, revisionOffset } = plan
+  assert(timeline > timelineOf(source.history), 'A recovery must start a new timeline')
+  assert(revisionOffset > source.snapshot.revision, 'A recovery must not reuse a revision')
   const kept = source.snapshot.entries.filter(({ key }) => !isLeasedKey(key) && !key.startsWith(HISTORY_PREFIX))
   const documents = new Map(kept.map(({ key, value }) => [key, value]))
   // A broker epoch and a topic's creation revision default to the revision of their document, which is about to change.
@@ -167,6 +170,7 @@ export function recoveredDocuments(plan: RecoveryPlan, termId: Uuid): RecoveredD
 function restarted(partition: PartitionImage, { timeline, stale }: RecoveryPlan): PartitionImage {
   // The epochs of an imported log may already be above those of the timeline.
   const leaderEpoch = Math.max(timeline, Math.floor(partition.leaderEpoch / TIMELINE_EPOCHS) + 1) * TIMELINE_EPOCHS
+  assert(leaderEpoch > partition.leaderEpoch, 'A recovery must not reuse a leader epoch')
   if (leaderEpoch > LEADER_EPOCH_MAX)
     throw new RecoveryError(`Cannot recover: the leader epoch ${partition.leaderEpoch} cannot be raised any further`)
   const hasOthers = possibleLeaders(partition).some((id) => !stale.includes(id))

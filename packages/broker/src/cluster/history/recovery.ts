@@ -5,7 +5,7 @@
  * interrupted run can therefore be repeated. Each run rewrites the hold document first, and its commits are conditional on that revision,
  * which fences earlier and concurrent runs.
  */
-import type { Random } from '@ottla/base'
+import { assert, type Random } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
 import {
   type ChangeSet,
@@ -159,8 +159,9 @@ async function load(
   { store: content, plan, holdRevision }: Survey,
   { store, signal, termId }: RecoveryOptions & { readonly termId: string },
 ): Promise<boolean> {
+  assert(content.history.hold !== null && plan.awaited.length === 0, 'A recovery needs a hold and all reports')
   const { documents, identity } = recoveredDocuments(plan, termId)
-  const hold = { ...content.history.hold!, isOverwritten: plan.sourceId !== null }
+  const hold = { ...content.history.hold, isOverwritten: plan.sourceId !== null }
   const claim = await store.commit({
     ifRevision: [{ key: HOLD_KEY, revision: holdRevision }],
     puts: [{ key: HOLD_KEY, value: encodeHold(hold) }],
