@@ -63,7 +63,7 @@ export class LeasedSession implements BrokerSession, Disposable {
   }
 
   get isLive(): boolean {
-    return this.#isShown && this.#lease?.isLive() === true
+    return this.#isShown && this.#lease!.isLive()
   }
 
   get isExpired(): boolean {
@@ -83,6 +83,7 @@ export class LeasedSession implements BrokerSession, Disposable {
 
   /** Called when this broker's image contains the session key. */
   shown(): void {
+    assert(this.#lease !== null, 'A session key must be attached to a lease')
     this.#isShown = true
     this.#checkExpiry()
   }

@@ -1,22 +1,30 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aborted } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import {
   brokerKey,
   type CommitOutcome,
   type CommitRequest,
   encodeBroker,
+  encodeSession,
   type Lease,
+  MetadataWatcher,
+  type PartitionImage,
   type Snapshot,
   STORE_RETRY_BACKOFF_MS,
+  StoreBroken,
   StoreUnavailable,
   sessionKey,
 } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'
 import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
+import { documentsAfter } from '../../testing/metadata-copies.ts'
+import { type Documents, ScriptedStore } from '../../testing/scripted-store.ts'
+import type { RegisterBroker } from '../commands/controller-client.ts'
 import { LeasedSession } from './broker-session.ts'
-import { Registration } from './registration.ts'
+import { Registration, settled } from './registration.ts'
 
 const OUTAGE_MS = 20_000
 /** The lease ids, in the order in which `controllerFixture` acquires the leases. */
@@ -44,6 +52,375 @@ class UnreachableStore extends MemoryStore {
     if (this.isUnreachable) throw new StoreUnavailable('etcd at http://nowhere:2379 does not answer')
     return operation()
   }
+}
+
+const SESSION_MS = 9_000
+const ME = plaintext(2)
+
+/** A process of a broker. Its first listener is not the inter-broker listener, and has the same address on all brokers. */
+function processOf({
+  id = 2,
+  host = 'host-2',
+  port = 9092,
+  name = 'PLAINTEXT',
+  directories = ['a', 'b'],
+} = {}): RegisterBroker {
+  const listener = ME.listeners[0]!
+  const listeners = [
+    { ...listener, name: 'CLIENTS', host: 'balancer' },
+    { ...listener, name, host, port },
+  ]
+  return { ...plaintext(id), listeners, directories }
+}
+
+function sessionOf(incarnation: string, stopping = false): string {
+  return encodeSession({ incarnation, stopping })
+}
+
+/** The documents of another process that is registered and has a session. */
+function live(broker: RegisterBroker): Documents {
+  const registered = encodeBroker({ ...broker, incarnation: 'other', fenced: false, epoch: null, lostData: false })
+  return { [brokerKey(broker.id)]: registered, [sessionKey(broker.id)]: sessionOf('other') }
+}
+
+/** Broker 2 on a store without a controller. The test makes the controller's changes. */
+async function scripted(documents: Documents = {}, broker = processOf()) {
+  const [store, timers, logger] = [new ScriptedStore(), new FakeTime({ isAlone: true }), new MemoryLogger()]
+  await store.write(documents)
+  const watcher = await MetadataWatcher.open({ store, onImage: () => {}, onFailure: assert.ifError })
+  const session = new LeasedSession({ clock: timers, timers, onExpired: () => {} })
+  const events: unknown[] = []
+  const options = {
+    ...{ store, watcher, clock: timers, timers, logger, broker, session, sessionMs: SESSION_MS },
+    ...{ interBrokerListener: 'PLAINTEXT', newClusterId: () => 'ours' },
+    onSession: () => void events.push('session'),
+    onFailure: (error: unknown) => void events.push((error as Error).name),
+  }
+  const bounded = <Result>(promise: Promise<Result>) => timers.until(promise, { withinMs: 3 * SESSION_MS })
+  const write = async (changes: Documents) => {
+    await store.write(changes)
+    await timers.settle()
+  }
+  const setFenced = (fenced: boolean) =>
+    write({ 'brokers/2': encodeBroker({ ...watcher.image.brokers.get(2)!, fenced }) })
+  const register = () => bounded(Registration.register(options))
+  return { ...options, events, bounded, write, setFenced, register }
+}
+
+/** Broker 2 once it serves, with no commits on record. Brokers 1 and 3 are live. */
+async function serving(partitions: Partial<PartitionImage>[] = [{}]) {
+  const one = await scripted(documentsAfter('', { brokers: [1, 3], partitions }))
+  const registration = await one.register()
+  const served = registration.serve()
+  await one.timers.settle()
+  await one.setFenced(false)
+  await one.bounded(served)
+  one.store.commits.length = 0
+  return { ...one, registration, dispose: () => one.bounded(registration[Symbol.asyncDispose]()) }
+}
+
+type Process = Parameters<typeof processOf>[0]
+const ID_IN_USE = /as broker 2: another process/
+
+const RIVALS: [rule: string, rival: Process, own: Process, outcome: 'revoked' | 'kept' | RegExp][] = [
+  ['its id, address and directories', {}, {}, 'revoked'],
+  ['its id, address and some of its directories', { directories: ['b'] }, {}, 'revoked'],
+  ['its id, address and a further directory', { directories: ['a', 'c'] }, {}, ID_IN_USE],
+  ['its id, address and no known directories', { directories: [] }, {}, ID_IN_USE],
+  ['its id on another host', { host: 'host-9' }, {}, ID_IN_USE],
+  ['its id on another port', { port: 9093 }, {}, ID_IN_USE],
+  ['its id and no inter-broker listener', { name: 'OLD' }, {}, ID_IN_USE],
+  ['its id and an inter-broker listener that it lacks', {}, { name: 'NEW' }, ID_IN_USE],
+  ...['localhost', 'LOCALHOST', '127.0.0.2', '::1'].map((host) => sameHost(host, ID_IN_USE)),
+  ...['localhost.example', 'not-localhost', '10.127.0.1', '::12'].map((host) => sameHost(host, 'revoked')),
+  ['its address', { id: 3 }, {}, /advertise host-2:9092: broker 3 already/],
+  ['its host and another port', { id: 3, port: 9093 }, {}, 'kept'],
+  ['its port on another host', { id: 3, host: 'host-3' }, {}, 'kept'],
+  ['its address on another listener', { id: 3, name: 'OLD' }, {}, 'kept'],
+  ['its address on a listener that it lacks', { id: 3 }, { name: 'NEW' }, 'kept'],
+]
+
+function sameHost(host: string, outcome: 'revoked' | RegExp): (typeof RIVALS)[number] {
+  return [`its id, its directories and the host ${host}`, { host }, { host }, outcome]
+}
+
+for (const [rule, rival, own, outcome] of RIVALS) {
+  const verb = outcome instanceof RegExp ? 'is rejected by' : outcome === 'kept' ? 'registers beside' : 'replaces'
+  test(`a broker ${verb} a live process with ${rule}`, async () => {
+    const { store, timers, watcher, register } = await scripted(live(processOf(rival)), processOf(own))
+    if (outcome instanceof RegExp) {
+      await assert.rejects(register(), { name: 'DuplicateBrokerError', message: outcome })
+      return assert.deepEqual([timers.monotonicMs(), store.commits], [2 * SESSION_MS, []])
+    }
+    const { session } = await register()
+    const { sessions, brokers, revision } = watcher.image
+    assert.deepEqual(
+      [timers.monotonicMs(), timers.pendingTimers, sessions.size, brokers.get(2)!.incarnation, session.epoch],
+      [0, 0, outcome === 'kept' ? 1 : 0, ME.incarnation, revision],
+    )
+  })
+}
+
+for (const [what, documents] of [
+  ['its id', live(processOf({ host: 'host-9' }))],
+  ['its id, but no registration', { 'alive/2': sessionOf('other') }],
+  ['its address', live(processOf({ id: 3 }))],
+] as const) {
+  test(`a broker registers as soon as the session of a process with ${what} ends`, async () => {
+    const { timers, store, register } = await scripted(documents)
+    timers.after(2 * SESSION_MS - 1, () => void store.write({ 'alive/2': null, 'alive/3': null }))
+    await register()
+    assert.deepEqual([timers.monotonicMs(), timers.pendingTimers, store.commits.length], [2 * SESSION_MS - 1, 0, 1])
+  })
+}
+
+for (const isApplied of [false, true]) {
+  test(`a registration that is ${isApplied ? 'applied' : 'lost'} without a response takes effect once`, async () => {
+    const { store, register } = await scripted()
+    store.beforeCommit = async (index, request) => {
+      if (index > 0) return
+      if (isApplied) await store.apply(request)
+      return { type: 'unknown' }
+    }
+    assert.deepEqual([(await register()).session.epoch, store.commits.length], [2, isApplied ? 1 : 2])
+  })
+}
+
+test('a broker is rejected if its registration is replaced immediately', async () => {
+  const { store, register } = await scripted()
+  store.beforeCommit = async (_, request) => {
+    await store.apply(request)
+    await store.write({ ...live(processOf()), 'alive/2': null })
+    return { type: 'committed', revision: 3 }
+  }
+  await assert.rejects(register(), ID_IN_USE)
+  assert.equal(store.commits.length, 1)
+})
+
+test('a wait for the image of a commit ends with its signal', async () => {
+  const one = await scripted()
+  one.store.beforeCommit = async () => ({ type: 'committed', revision: 99 })
+  const stop = new AbortController()
+  one.timers.after(100, () => stop.abort())
+  const waiting = settled({ ...one, signal: stop.signal }, { ifRevision: [], puts: [], deletes: [] })
+  await assert.rejects(one.bounded(waiting), { name: 'WatcherClosed' })
+})
+
+test('a broker has a session before it is unfenced, and serves only afterwards', async () => {
+  const { timers, store, session, events, setFenced, register } = await scripted()
+  void (await register()).serve().then(() => events.push('serves'))
+  await timers.run(1_000)
+  assert.deepEqual(
+    [events, session.isLive, (await store.documents())['alive/2']],
+    [['session'], true, sessionOf(ME.incarnation)],
+  )
+  await setFenced(false)
+  assert.deepEqual(events, ['session', 'serves'])
+})
+
+for (const [end, leaseEpoch] of [
+  ['revoked', 1],
+  ['expired', 2],
+] as const) {
+  test(`a session that is ${end} is not live until its key is written again, with lease ${leaseEpoch}`, async () => {
+    const { store, timers, session, events, write } = await serving()
+    store.beforeCommit = async () => void (await timers.sleep(100))
+    if (end === 'expired') store.loseLease(1)
+    await write({ 'alive/2': null })
+    assert.deepEqual([session.isLive, events], [false, ['session']])
+    await timers.run(100)
+    assert.deepEqual([session.isLive, events, session.lease!.epoch], [true, ['session', 'session'], leaseEpoch])
+    const puts = [{ key: 'alive/2', value: sessionOf(ME.incarnation) }]
+    assert.deepEqual(store.commits, [
+      { ifRevision: [{ key: 'alive/2', revision: 0 }], puts, deletes: [], lease: session.lease },
+    ])
+  })
+}
+
+test('a broker does not overwrite the session of another process', async () => {
+  const { store, timers, events, write } = await serving()
+  store.beforeCommit = () => store.write({ 'alive/2': sessionOf('other') })
+  await write({ 'alive/2': null })
+  await timers.run(2 * SESSION_MS)
+  assert.deepEqual(
+    [events, (await store.documents())['alive/2']],
+    [['session', 'DuplicateBrokerError'], sessionOf('other')],
+  )
+})
+
+for (const [isStopping, expected] of [
+  [false, ['session', 'StoreBroken']],
+  [true, ['session']],
+] as const) {
+  test(`a failed renewal is ${isStopping ? 'not reported during a shutdown' : 'reported'}`, async () => {
+    const { store, timers, events, write, dispose } = await serving()
+    store.beforeCommit = () => timers.sleep(100).then(() => Promise.reject(new StoreBroken()))
+    await write({ 'alive/2': null })
+    await (isStopping ? dispose() : timers.run(100))
+    assert.deepEqual(events, expected)
+  })
+}
+
+test('a shutdown waits for a renewal in flight, which then does not count as a session', async () => {
+  const { store, timers, events, write, dispose } = await serving()
+  store.beforeCommit = async () => void (await timers.sleep(100))
+  await write({ 'alive/2': null })
+  await dispose()
+  assert.deepEqual([timers.monotonicMs(), events, await store.documents('alive/')], [100, ['session'], {}])
+})
+
+for (const [change, value, error] of [
+  ['removed', null, 'UnregisteredBrokerError'],
+  ['replaced', live(processOf())['brokers/2']!, 'DuplicateBrokerError'],
+] as const) {
+  test(`a broker whose registration is ${change} fails, and does not fence it`, async () => {
+    const { store, events, registration, write, bounded, dispose } = await serving()
+    await write({ 'brokers/2': value })
+    await bounded(registration.leave(5_000))
+    await dispose()
+    assert.deepEqual([events, store.commits], [['session', error], []])
+  })
+}
+
+const HANDOVERS: [rule: string, partition: Partial<PartitionImage>, documents: Documents, waitsMs: number][] = [
+  ['waits for a partition that another broker can lead', { leader: 2 }, {}, 5_000],
+  ['does not wait for a partition that it follows', { leader: 1 }, {}, 0],
+  ['does not wait as the only member of an ISR', { leader: 2, isr: [2] }, {}, 0],
+  [
+    'does not wait for a follower that is stopping',
+    { leader: 2, isr: [2, 3] },
+    { 'alive/3': sessionOf('of-3', true) },
+    0,
+  ],
+]
+
+for (const [rule, partition, documents, waitsMs] of HANDOVERS) {
+  test(`a controlled shutdown ${rule}`, async () => {
+    const { store, timers, registration, write, bounded, dispose } = await serving([{}, partition])
+    await write(documents)
+    await bounded(registration.leave(5_000))
+    const announced = store.commits.map(({ puts }) => puts[0]!.value)
+    await dispose()
+    assert.deepEqual([timers.monotonicMs(), announced], [waitsMs, waitsMs > 0 ? [sessionOf(ME.incarnation, true)] : []])
+  })
+}
+
+test('a controlled shutdown continues when the last leadership has moved', async () => {
+  const { store, timers, session, registration, bounded } = await serving([{ leader: 2 }])
+  timers.after(700, () => void store.write(documentsAfter('', { brokers: [], partitions: [{ leader: 3 }] })))
+  await bounded(registration.leave(5_000))
+  session[Symbol.dispose]()
+  assert.deepEqual([timers.monotonicMs(), timers.pendingTimers], [700, 0])
+})
+
+test('a broker that never had a session shuts down without a commit', async () => {
+  const { store, bounded, register } = await scripted(documentsAfter('', { partitions: [{ leader: 2 }] }))
+  const registration = await register()
+  await bounded(registration.leave(5_000))
+  await bounded(registration[Symbol.asyncDispose]())
+  assert.equal(store.commits.length, 1)
+})
+
+test('a read after an unknown outcome ends with its signal', async (t) => {
+  const [one, stop] = [await scripted(), new AbortController()]
+  one.store.beforeCommit = async () => ({ type: 'unknown' })
+  t.mock.method(one.store, 'read', (_: string, options: { signal: AbortSignal }) => one.timers.sleep(60_000, options))
+  one.timers.after(100, () => stop.abort())
+  const waiting = settled({ ...one, signal: stop.signal }, { ifRevision: [], puts: [], deletes: [] })
+  await assert.rejects(one.bounded(waiting), { name: 'AbortError' })
+})
+
+test('a broker whose predecessor has no session revokes nothing', async () => {
+  const { store, register } = await scripted({ ...live(processOf()), 'alive/2': null })
+  await register()
+  assert.deepEqual(
+    store.commits.map(({ deletes }) => deletes),
+    [[]],
+  )
+})
+
+test('a broker that is unregistered before it is unfenced fails', async () => {
+  const { timers, events, write, register } = await scripted()
+  void (await register()).serve()
+  await timers.settle()
+  await write({ 'brokers/2': null })
+  assert.deepEqual(events, ['session', 'UnregisteredBrokerError'])
+})
+
+test('the end of a registration is no failure once the shutdown has begun', async () => {
+  const { watcher, events, write, register } = await scripted()
+  const removed = watcher.reached(3)
+  const registration = await register()
+  void removed.then(() => registration[Symbol.asyncDispose]())
+  await write({ 'brokers/2': null })
+  assert.deepEqual(events, [])
+})
+
+test('a session whose lease ends during its commit is not announced', async () => {
+  const { store, events, write } = await serving()
+  store.beforeCommit = async (index, request) => {
+    const outcome = await store.apply(request)
+    if (index === 0) store.loseLease(1)
+    return outcome
+  }
+  await write({ 'alive/2': null })
+  assert.deepEqual([events, store.commits.length], [['session', 'session'], 2])
+})
+
+test('a shutdown waits for the write that announces it, even after its timeout', async () => {
+  const { store, timers, registration, bounded, dispose } = await serving([{ leader: 2 }])
+  store.beforeCommit = async (index) => void (index === 0 && (await timers.sleep(7_000)))
+  await bounded(registration.leave(5_000))
+  await dispose()
+  assert.deepEqual([timers.monotonicMs(), await store.documents('alive/')], [7_000, {}])
+})
+
+type Serving = Awaited<ReturnType<typeof serving>>
+
+/** Ends the session, and lets no renewal complete before the shutdown. */
+async function endSession({ store, timers, write }: Serving, changes: Documents): Promise<void> {
+  store.beforeCommit = async (index) =>
+    index === 0 ? await timers.sleep(100).then(() => ({ type: 'conflict' }) as const) : undefined
+  await write(changes)
+}
+
+const NOT_FENCING: [rule: string, before: (one: Serving) => Promise<unknown>][] = [
+  ['is already fenced', (one) => one.setFenced(true)],
+  ['has lost its session key', (one) => endSession(one, { 'alive/2': null })],
+  ['finds the session of another process', (one) => one.write({ 'alive/2': sessionOf('other') })],
+  ['cannot be sure of its lease', async ({ session }) => Object.assign(session.lease!, { isLive: () => false })],
+]
+
+for (const [rule, before] of NOT_FENCING) {
+  test(`a stopping broker does not fence itself if it ${rule}`, async () => {
+    const one = await serving()
+    await one.bounded(one.registration.leave(5_000))
+    await before(one)
+    await one.dispose()
+    assert.deepEqual(
+      one.store.commits.filter(({ deletes }) => deletes.length > 0),
+      [],
+    )
+  })
+}
+
+for (const isControlled of [true, false]) {
+  test(`a shutdown releases the lease, and ${isControlled ? 'fences the broker' : 'leaves the fencing to the controller'}`, async () => {
+    const { store, watcher, logger, session, events, registration, bounded, dispose } = await serving()
+    const [broker, key] = [watcher.image.brokers.get(2)!, watcher.image.sessions.get(2)!]
+    if (isControlled) await bounded(registration.leave(5_000))
+    await dispose()
+    const fencing = {
+      ifRevision: [
+        { key: 'brokers/2', revision: broker.revision },
+        { key: 'alive/2', revision: key.revision },
+      ],
+      puts: [{ key: 'brokers/2', value: encodeBroker({ ...broker, fenced: true }) }],
+      deletes: ['alive/2'],
+    }
+    assert.deepEqual([store.commits, session.lease!.isLive()], [isControlled ? [fencing] : [], false])
+    assert.deepEqual([events, logger.lines], [['session'], []])
+  })
 }
 
 test('a broker survives a metadata store outage, and gets a new session afterwards', async () => {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
-import { type CommitRequest, encodeSession } from '@ottla/metadata'
+import { type CommitRequest, emptyImage, encodeSession, StoreBroken } from '@ottla/metadata'
 import { controllerFixture, plaintext } from '../../testing/controller-fixture.ts'
-import { SessionRevocation } from './session-revocation.ts'
+import { planRevocation, SessionRevocation } from './session-revocation.ts'
 
 /** Sets up a controller and a second broker, and records the session revocations that they commit to the store. */
 async function suspect(
@@ -24,6 +24,40 @@ async function suspect(
   const suspicions = new SessionRevocation({ store, watcher: fixture.watcher, logger, isStopping: () => isStopping })
   await suspicions.connectionRefused(brokerId)
   return { fixture, commits, logger, suspicions }
+}
+
+const SESSION = { key: 'alive/2', revision: 31 }
+const TERM = { key: 'controller', revision: 17 }
+
+for (const [rule, controllerId, ifRevision] of [
+  ['removes only the session that it has seen', 1, [SESSION]],
+  ['of the controller also ends the term that it has seen', 2, [SESSION, TERM]],
+] as const) {
+  test(`a revocation ${rule}`, () => {
+    const plan = planRevocation({ ...emptyImage, controllerId, controllerEpoch: 17 }, 2, 31)
+    assert.deepEqual(plan, { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) })
+  })
+}
+
+for (const [isStopping, level] of [
+  [false, 'warn'],
+  [true, 'debug'],
+] as const) {
+  test(`a revocation that fails is logged at level ${level}, and is not retried`, async () => {
+    const { fixture, commits, logger, suspicions } = await suspect(
+      2,
+      () => Promise.reject(new StoreBroken()),
+      isStopping,
+    )
+    await using _one = fixture
+    await suspicions.connectionRefused(2)
+    const lines = logger.lines.map((line) => [line.level, line.fields['event'], line.fields['brokerId']])
+    assert.deepEqual(lines, [
+      [level, 'session.revoked', 2],
+      [level, 'session.revocation-failed', 2],
+    ])
+    assert.equal(commits.length, 1)
+  })
 }
 
 test('revokes the session of a broker that refuses connections, and the broker starts a new session if it is still running', async () => {

@@ -131,12 +131,16 @@ test('a broker that leads no partition keeps its session, regardless of reports'
 
 const lease = (isLive: boolean): Lease => ({ isLive: () => isLive }) as unknown as Lease
 
-function reports(fixture: Fixture, options: { isLive?: boolean; outcome?: CommitOutcome } = {}) {
+function reports(
+  fixture: Fixture,
+  options: { isLive?: boolean; outcome?: CommitOutcome | Error; hasLease?: boolean } = {},
+) {
   const committed: CommitRequest[] = []
   const own = lease(options.isLive ?? true)
   const store = {
     commit: async (request: CommitRequest): Promise<CommitOutcome> => {
       committed.push(request)
+      if (options.outcome instanceof Error) throw options.outcome
       return options.outcome ?? { type: 'committed', revision: fixture.image.revision + 1 }
     },
   }
@@ -146,7 +150,7 @@ function reports(fixture: Fixture, options: { isLive?: boolean; outcome?: Commit
     store,
     watcher: fixture,
     logger,
-    lease: () => own,
+    lease: () => (options.hasLease === false ? null : own),
   })
   return { unresponsiveLeaders, committed, own }
 }
@@ -205,7 +209,9 @@ test('does not report an unresponsive leader if the follower or the leader has n
   dead.unresponsiveLeaders.report(1)
   const alive = reports(fixture)
   alive.unresponsiveLeaders.report(7)
-  assert.deepEqual([...dead.committed, ...alive.committed], [])
+  const starting = reports(fixture, { hasLease: false })
+  starting.unresponsiveLeaders.report(1)
+  assert.deepEqual([...dead.committed, ...alive.committed, ...starting.committed], [])
 })
 
 test('a follower that reported the leader attempts the session revocation once, and retries only after a commit conflict', async () => {
@@ -228,4 +234,112 @@ test('a follower that reported the leader attempts the session revocation once, 
   const bystander = reports(fixture)
   bystander.unresponsiveLeaders.publish(fixture.image)
   assert.deepEqual(bystander.committed, [])
+})
+
+/** Broker 1 is the controller, and these brokers have reported it. */
+function reportedController(reporters: readonly number[], { brokers = [1, 2, 3], leader = 3 } = {}): Fixture {
+  const fixture = new Fixture([{ leader }], brokers)
+  fixture.put(CONTROLLER_KEY, encodeController(1))
+  for (const id of reporters) fixture.addReport(id, 1)
+  return fixture
+}
+
+type Vote = { brokers: number[]; reporters: number[]; stopping?: number }
+
+const VOTES: [rule: string, Vote, isDeposed: boolean][] = [
+  ['both other brokers have reported it', { brokers: [1, 2, 3], reporters: [2, 3] }, true],
+  ['the only other broker has reported it', { brokers: [1, 2], reporters: [2] }, false],
+  ['half of the other brokers have reported it', { brokers: [1, 2, 3, 4, 5], reporters: [2, 3] }, false],
+  ['two of three other brokers have reported it', { brokers: [1, 2, 3, 4], reporters: [2, 3] }, true],
+  ['a stopping broker leaves a majority', { brokers: [1, 2, 3, 4, 5], reporters: [2, 3], stopping: 5 }, true],
+  ['a stopping broker has the second report', { brokers: [1, 2, 3], reporters: [2, 3], stopping: 3 }, false],
+  ['only others have reported it', { brokers: [1, 2, 3, 4], reporters: [3, 4] }, false],
+]
+
+for (const [rule, { brokers, reporters, stopping }, isDeposed] of VOTES) {
+  test(`a broker ${isDeposed ? 'ends' : 'does not end'} the term of a controller if ${rule}`, async () => {
+    const fixture = reportedController(reporters, { brokers })
+    if (stopping !== undefined) fixture.sign(stopping, true)
+    const { unresponsiveLeaders, committed } = reports(fixture, { isLive: false })
+    unresponsiveLeaders.report(1, 'controller')
+    unresponsiveLeaders.publish(fixture.image)
+    const { controllerEpoch, silentReports } = fixture.image
+    const votes = Array.from(silentReports, ([key, { revision }]) => ({ key, revision }))
+    const ifRevision = [{ key: CONTROLLER_KEY, revision: controllerEpoch }, ...votes]
+    assert.deepEqual(committed, isDeposed ? [{ ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }] : [])
+  })
+}
+
+const RETRIES: [outcome: CommitOutcome | Error, commits: number][] = [
+  [{ type: 'committed', revision: 99 }, 1],
+  [{ type: 'conflict' }, 2],
+  [{ type: 'unknown' }, 2],
+  [new Error('broken'), 2],
+]
+
+for (const [outcome, commits] of RETRIES) {
+  for (const [what, leader] of [
+    ['session', 1],
+    ['term', 3],
+  ] as const) {
+    const name = outcome instanceof Error ? 'an error' : `the outcome ${outcome.type}`
+    test(`the revocation of a ${what} is ${commits === 1 ? 'not ' : ''}repeated after ${name}`, async () => {
+      const fixture = reportedController([2, 3], { leader })
+      const { unresponsiveLeaders, committed } = reports(fixture, { outcome })
+      unresponsiveLeaders.report(1)
+      for (let round = 0; round < 2; round++) {
+        unresponsiveLeaders.publish(fixture.image)
+        unresponsiveLeaders.publish(fixture.image)
+        await time.settle()
+      }
+      const first = what === 'session' ? sessionKey(1) : CONTROLLER_KEY
+      assert.deepEqual(
+        committed.map(({ deletes }) => deletes[0]),
+        Array(commits).fill(first),
+      )
+    })
+  }
+}
+
+test('a report about another broker does not make this broker end the controller’s term', () => {
+  const fixture = reportedController([3, 4], { brokers: [1, 2, 3, 4] })
+  fixture.addReport(2, 3)
+  const { unresponsiveLeaders, committed } = reports(fixture)
+  unresponsiveLeaders.report(3)
+  unresponsiveLeaders.publish(fixture.image)
+  assert.deepEqual(committed, [])
+})
+
+for (const [first, second] of [
+  ['leader', 'controller'],
+  ['controller', 'leader'],
+] as const) {
+  test(`a report remains while a broker responds as the ${first}, but not as the ${second}`, async () => {
+    const fixture = new Fixture()
+    const { unresponsiveLeaders, committed, own } = reports(fixture)
+    const [key, value] = [
+      unresponsiveReportKey(1, 2),
+      encodeUnresponsiveReport(fixture.image.sessions.get(1)!.revision),
+    ]
+    unresponsiveLeaders.report(1, first)
+    fixture.addReport(2, 1)
+    await time.settle()
+    unresponsiveLeaders.report(1, second)
+    unresponsiveLeaders.withdraw(1, first)
+    assert.deepEqual(committed, [{ ifRevision: [], puts: [{ key, value }], deletes: [], lease: own }])
+    unresponsiveLeaders.withdraw(1, second)
+    assert.deepEqual(committed.slice(1), [{ ifRevision: [], puts: [], deletes: [key] }])
+  })
+}
+
+test('a leader without a session has nothing to revoke', () => {
+  const fixture = reportedController([2, 3], { leader: 1 })
+  fixture.put(sessionKey(1), null)
+  assert.equal(fixture.deleted, null)
+})
+
+test('the leader does not count among its followers', () => {
+  const fixture = new Fixture([{ replicas: [1, 2, 3, 4], isr: [1, 2, 3, 4] }], [1, 2, 3, 4])
+  for (const id of [2, 3]) fixture.addReport(id, 1)
+  assert.deepEqual(fixture.deleted, [sessionKey(1), unresponsiveReportKey(1, 2), unresponsiveReportKey(1, 3)])
 })
