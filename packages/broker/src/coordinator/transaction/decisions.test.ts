@@ -3,9 +3,11 @@ import { test } from 'node:test'
 import {
   complete,
   type Decision,
+  type DecisionContext,
   decideAddPartitions,
   decideEnd,
   decideInitProducerId,
+  type EndRequest,
   timedOut,
   verifyPartitions,
 } from './decisions.ts'
@@ -240,9 +242,249 @@ test('an invalid transaction state transition fails an assertion and is not stor
     [present, transaction({ state: 'CompleteCommit', partitions: NO_PARTITIONS })],
     [present, transaction({ state: 'PrepareCommit', epoch: 4 })],
     [present, transaction({ epoch: EPOCH_MAX + 2 })],
+    [present, transaction({ state: 'PrepareCommit', partitions: NO_PARTITIONS })],
     [transaction({ state: 'CompleteAbort' }), transaction({ state: 'Empty', partitions: PARTITIONS })],
   ]
   for (const [before, next] of wrong) assert.throws(() => assertChange(before, next), { name: 'AssertionError' })
+  assert.throws(() => complete(present, 200), { name: 'AssertionError' })
   assertChange(present, transaction({ state: 'PrepareCommit', epoch: 6 }))
   assertChange(present, transaction({ producerId: NEW_PID, epoch: 0 }))
+})
+
+type Decide = (present: Transaction, context: DecisionContext) => Decision<unknown>
+/** An error, a response without a change, or the fields that change together with the response. */
+type Expected = string | { readonly reply: unknown; readonly changes?: Partial<Transaction> }
+
+const id = (producerId: number, epoch: number) => ({ producerId, epoch })
+const initBy =
+  (expected: ReturnType<typeof id> | null): Decide =>
+  (present, context) =>
+    decideInitProducerId(present, { transactionalId: 'app', timeoutMs: 30_000, expected }, context)
+const endBy =
+  (producer: ReturnType<typeof id>, outcome: EndRequest['outcome'], version: EndRequest['version'] = 2): Decide =>
+  (present, context) =>
+    decideEnd(present, { ...producer, outcome, version }, context)
+const partitionsOf = (topics: Record<string, number[]>) =>
+  new Map(Object.entries(topics).map(([topic, indexes]) => [topic, new Set(indexes)]))
+const addBy =
+  (producer: ReturnType<typeof id>, topics: Record<string, number[]>): Decide =>
+  (present, context) =>
+    decideAddPartitions(present, { ...producer, partitions: partitionsOf(topics), version: 1 }, context)
+
+const [FENCED, UNMAPPED, CONCURRENT] = ['PRODUCER_FENCED', 'INVALID_PRODUCER_ID_MAPPING', 'CONCURRENT_TRANSACTIONS']
+const OWNER = id(PID, 5)
+const RESET = { state: 'Empty', timeoutMs: 30_000, startMs: -1 } as const
+const BUMPED = { previousProducerId: PID, epoch: 6 }
+const ABORTED = { state: 'CompleteAbort', lastEpoch: 4 } as const
+/** The producer id has just replaced OLD_PID, whose epochs are exhausted. */
+const ROTATED = { state: 'CompleteCommit', epoch: 0, lastEpoch: EPOCH_MAX } as const
+const COMMITTING = { state: 'PrepareCommit', epoch: 6, lastEpoch: 5 } as const
+const TIMED_OUT_AT_MAX = { epoch: EPOCH_MAX + 1, lastEpoch: EPOCH_MAX }
+
+const CASES: [rule: string, present: Partial<Transaction>, decide: Decide, expected: Expected][] = [
+  [
+    'a new producer allows no retry with the fenced epoch',
+    ABORTED,
+    initBy(null),
+    { reply: id(PID, 6), changes: { ...RESET, ...BUMPED, lastEpoch: NO_EPOCH } },
+  ],
+  [
+    'a producer that bumps its own epoch may retry',
+    ABORTED,
+    initBy(OWNER),
+    { reply: id(PID, 6), changes: { ...RESET, ...BUMPED, lastEpoch: 5 } },
+  ],
+  [
+    'a retried InitProducerId retains the epochs and the previous producer id',
+    ABORTED,
+    initBy(id(PID, 4)),
+    { reply: OWNER, changes: RESET },
+  ],
+  [
+    'the last epoch is issued',
+    { ...ABORTED, epoch: EPOCH_MAX - 1 },
+    initBy(null),
+    { reply: id(PID, EPOCH_MAX), changes: { ...RESET, ...BUMPED, epoch: EPOCH_MAX, lastEpoch: NO_EPOCH } },
+  ],
+  [
+    'InitProducerId replaces an exhausted producer id',
+    { ...ABORTED, epoch: EPOCH_MAX },
+    initBy(id(PID, EPOCH_MAX)),
+    { reply: id(NEW_PID, 0), changes: { ...RESET, ...id(NEW_PID, 0), previousProducerId: PID, lastEpoch: EPOCH_MAX } },
+  ],
+  ['the replaced producer id may retry InitProducerId', ROTATED, initBy(id(OLD_PID, EPOCH_MAX)), { reply: id(PID, 0) }],
+  ['another exhausted producer id may not', ROTATED, initBy(id(3, EPOCH_MAX)), FENCED],
+  [
+    'the replaced producer id cannot abort its successor’s transaction',
+    { epoch: EPOCH_MAX },
+    initBy(id(OLD_PID, EPOCH_MAX)),
+    FENCED,
+  ],
+  [
+    'a new producer aborts the open transaction at the cluster’s version',
+    { lastEpoch: 4, version: 1 },
+    initBy(null),
+    { reply: { error: CONCURRENT }, changes: { ...BUMPED, state: 'PrepareAbort', lastEpoch: NO_EPOCH, version: 2 } },
+  ],
+  [
+    'the owner aborts its open transaction, and may retry',
+    {},
+    initBy(OWNER),
+    { reply: { error: CONCURRENT }, changes: { ...BUMPED, state: 'PrepareAbort', lastEpoch: 5 } },
+  ],
+  [
+    'the first partition begins a transaction',
+    ABORTED,
+    addBy(OWNER, { u: [3] }),
+    {
+      reply: null,
+      changes: {
+        state: 'Ongoing',
+        previousProducerId: PID,
+        partitions: partitionsOf({ u: [3] }),
+        startMs: 100,
+        version: 1,
+      },
+    },
+  ],
+  [
+    'an empty request begins a transaction too',
+    ABORTED,
+    addBy(OWNER, {}),
+    { reply: null, changes: { state: 'Ongoing', previousProducerId: PID, startMs: 100, version: 1 } },
+  ],
+  [
+    'a partition of another topic is added',
+    {},
+    addBy(OWNER, { u: [1] }),
+    { reply: null, changes: { previousProducerId: PID, partitions: partitionsOf({ t: [0, 1], u: [1] }), version: 1 } },
+  ],
+  [
+    'version 1 commits without a bump',
+    {},
+    endBy(OWNER, 'commit', 1),
+    { reply: OWNER, changes: { state: 'PrepareCommit', previousProducerId: PID, version: 1 } },
+  ],
+  ['version 1 rejects another producer id', {}, endBy(id(OLD_PID, 5), 'commit', 1), UNMAPPED],
+  [
+    'version 2 commits with a bump',
+    { version: 1 },
+    endBy(OWNER, 'commit'),
+    { reply: id(PID, 6), changes: { ...BUMPED, state: 'PrepareCommit', lastEpoch: 5, version: 2 } },
+  ],
+  [
+    'an abort without a transaction starts now',
+    ABORTED,
+    endBy(OWNER, 'abort'),
+    { reply: id(PID, 6), changes: { ...BUMPED, state: 'PrepareAbort', lastEpoch: 5, startMs: 100 } },
+  ],
+  [
+    'the replaced producer id may retry its commit',
+    ROTATED,
+    endBy(id(OLD_PID, EPOCH_MAX), 'commit'),
+    { reply: id(PID, 0) },
+  ],
+  ['another producer id cannot retry that commit', ROTATED, endBy(id(3, EPOCH_MAX), 'commit'), UNMAPPED],
+  ['an earlier epoch cannot retry that commit', ROTATED, endBy(id(OLD_PID, EPOCH_MAX - 1), 'commit'), UNMAPPED],
+  [
+    'that commit cannot be retried after the next bump',
+    { ...ROTATED, epoch: 1 },
+    endBy(id(OLD_PID, EPOCH_MAX), 'commit'),
+    UNMAPPED,
+  ],
+  ['another producer id cannot retry a prepared commit', COMMITTING, endBy(id(OLD_PID, 5), 'commit'), CONCURRENT],
+  [
+    'a commit that version 1 prepared is not retried by epoch',
+    { ...COMMITTING, version: 1 },
+    endBy(OWNER, 'commit'),
+    CONCURRENT,
+  ],
+  ['a prepared commit cannot be aborted', COMMITTING, endBy(OWNER, 'abort'), 'INVALID_TXN_STATE'],
+  [
+    'a retry of a prepared commit returns the last epoch',
+    { ...COMMITTING, epoch: EPOCH_MAX },
+    endBy(OWNER, 'commit'),
+    { reply: id(PID, EPOCH_MAX) },
+  ],
+  [
+    'a retry of a completed abort returns the last epoch',
+    { ...ABORTED, epoch: EPOCH_MAX },
+    endBy(id(PID, 4), 'abort'),
+    { reply: id(PID, EPOCH_MAX) },
+  ],
+  [
+    'the fencing epoch begins no transaction',
+    { ...ABORTED, ...TIMED_OUT_AT_MAX },
+    addBy(id(PID, EPOCH_MAX + 1), { t: [0] }),
+    FENCED,
+  ],
+  [
+    'a prepared abort does not reveal the fencing epoch',
+    { ...TIMED_OUT_AT_MAX, state: 'PrepareAbort' },
+    endBy(id(PID, EPOCH_MAX), 'abort'),
+    CONCURRENT,
+  ],
+  [
+    'a completed abort at the fencing epoch replaces the producer id',
+    { ...ABORTED, ...TIMED_OUT_AT_MAX },
+    endBy(id(PID, EPOCH_MAX), 'abort'),
+    { reply: id(NEW_PID, 0), changes: { ...id(NEW_PID, 0), previousProducerId: PID } },
+  ],
+]
+
+for (const [rule, parts, decide, expected] of CASES) {
+  test(rule, () => {
+    const present = transaction(parts)
+    const decision = decide(present, { ...context, newProducerId: NEW_PID })
+    if (typeof expected === 'string') return assert.deepEqual(decision, { kind: 'rejected', error: expected })
+    const { reply, changes } = expected
+    const next = { ...present, updatedMs: 100, ...changes }
+    assert.deepEqual(decision, changes === undefined ? { kind: 'answered', reply } : { kind: 'changed', next, reply })
+  })
+}
+
+test('a new transactional id starts empty, at epoch 0', () => {
+  const request = { transactionalId: 'app', timeoutMs: 60_000, expected: null }
+  const next = transaction({
+    state: 'Empty',
+    previousProducerId: -1,
+    epoch: 0,
+    startMs: -1,
+    updatedMs: 100,
+    version: 0,
+  })
+  assert.deepEqual(decideInitProducerId(undefined, request, { ...context, newProducerId: PID }), {
+    kind: 'changed',
+    next,
+    reply: id(PID, 0),
+  })
+})
+
+test('a producer may continue after a timeout only with transaction version 2', () => {
+  for (const [finalized, lastEpoch] of [
+    [0, NO_EPOCH],
+    [1, NO_EPOCH],
+    [2, 5],
+  ] as const) {
+    const expected = transaction({ ...BUMPED, state: 'PrepareAbort', lastEpoch, updatedMs: 100, version: finalized })
+    assert.deepEqual(timedOut(transaction(), { nowMs: 100, finalized }), expected)
+  }
+})
+
+test('completion retains the outcome, forgets the partitions, and switches to the next producer id', () => {
+  const done = { previousProducerId: PID, updatedMs: 200 }
+  assert.deepEqual(
+    complete(transaction({ state: 'PrepareAbort' }), 200),
+    transaction({ ...done, state: 'CompleteAbort' }),
+  )
+  assert.deepEqual(
+    complete(transaction({ state: 'PrepareCommit', nextProducerId: NEW_PID }), 200),
+    transaction({ ...done, ...id(NEW_PID, 0), state: 'CompleteCommit' }),
+  )
+})
+
+test('partition verification fails for another producer id, and for partitions that an ended transaction still lists', () => {
+  assert.equal(verifyPartitions(transaction(), id(OLD_PID, 5)), UNMAPPED)
+  const ended = verifyPartitions(transaction({ state: 'CompleteAbort', partitions: PARTITIONS }), OWNER)
+  assert.ok(typeof ended === 'function' && !ended('t', 1))
 })

@@ -8,6 +8,7 @@
  * and epoch fail with CONCURRENT_TRANSACTIONS, as in Kafka. Only a retried EndTxn succeeds, because a partition may be unavailable for a
  * long time, during which the producer would not know whether its transaction has committed.
  */
+import { assert } from '@ottla/base'
 import type { ErrorName } from '@ottla/protocol'
 import {
   EPOCH_MAX,
@@ -339,6 +340,7 @@ function endWithEpochBump(
 
 /** Returns the state after the markers have been written to all partitions. */
 export function complete(present: Transaction, nowMs: number): Transaction {
+  assert(isPrepared(present), 'Only a prepared transaction can be completed')
   const { producerId, epoch } = nextIdentity(present)
   return {
     ...present,

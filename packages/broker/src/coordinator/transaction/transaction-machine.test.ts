@@ -2,14 +2,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
-import type { Step, Ticket } from '../runtime/state-machine.ts'
+import { type Step, step, type Ticket } from '../runtime/state-machine.ts'
 import type { ProducerIdAndEpoch } from './decisions.ts'
 import {
   EPOCH_MAX,
   NO_PARTITIONS,
   type Transaction,
+  type TransactionState,
   type TransactionVersion,
   transactionRecord,
+  transactionTombstone,
 } from './transaction.ts'
 import { TransactionMachine } from './transaction-machine.ts'
 
@@ -95,6 +97,7 @@ test('a transaction transitions from Ongoing through PrepareCommit to CompleteCo
   const fixture = new Fixture()
   assert.equal(fixture.init(), 'needs producer id')
   assert.deepEqual(fixture.init(9), { producerId: 9, epoch: 0 })
+  assert.equal(fixture.state, 'Empty 0')
   assert.equal(fixture.add(0), null)
   assert.deepEqual(fixture.end(0), { producerId: 9, epoch: 1 })
   assert.equal(fixture.state, 'PrepareCommit 1')
@@ -294,7 +297,7 @@ test('InitProducerId from a new producer fences all requests from earlier produc
       assert.equal(producer, newest, `a request of producer ${producer} succeeded after ${newest} took over`)
       if (result !== null) epochs[producer] = (result as ProducerIdAndEpoch).epoch
     }
-    for (let step = 0; step < 60; step++) {
+    for (let round = 0; round < 60; round++) {
       const what = random.below(12)
       if (what === 0) fixture.failOver()
       else if (what === 1) {
@@ -352,7 +355,9 @@ test('when many transactions time out at once, their aborts are split into chunk
   }
   fixture.run(fixture.machine.loaded())
   fixture.nowMs = 60_001
+  let steps = 0
   do {
+    assert.ok(steps++ < ids.length)
     const before = fixture.log.length
     fixture.fire('timed out')
     const bytes = fixture.log.slice(before).reduce((sum, { key, value }) => sum + key.length + value!.length, 0)
@@ -372,4 +377,172 @@ test('a transaction still times out after the clock was set back by an hour', ()
   fixture.nowMs = 61_001
   fixture.fire('timed out')
   assert.equal(fixture.machine.transactions.get('app')!.state, 'PrepareAbort')
+})
+
+const NOW_MS = 5_000_000_000
+const PARTITIONS = new Map([['t', new Set([0])]])
+
+/** A coordinator that has just loaded these transactions. By default each is open, and began now. */
+function loadedWith(...all: Partial<Transaction>[]): Fixture {
+  const fixture = new Fixture()
+  fixture.nowMs = NOW_MS
+  for (const { state = 'Ongoing', ...parts } of all) {
+    const partitions = state === 'Ongoing' || state.startsWith('Prepare') ? PARTITIONS : NO_PARTITIONS
+    const ids = {
+      transactionalId: 'app',
+      producerId: 9,
+      previousProducerId: 9,
+      nextProducerId: -1,
+      epoch: 5,
+      lastEpoch: -1,
+    }
+    const times = { timeoutMs: 60_000, startMs: NOW_MS, updatedMs: NOW_MS }
+    fixture.log.push(transactionRecord({ ...ids, ...times, state, partitions, version: 2, ...parts }, 2))
+  }
+  fixture.failOver()
+  return fixture
+}
+
+const EXPIRIES: [state: TransactionState, idleMs: number, isRemoved: boolean][] = [
+  ['Empty', SETTINGS.expirationMs - 1, false],
+  ['Empty', SETTINGS.expirationMs, true],
+  ['CompleteCommit', SETTINGS.expirationMs, true],
+  ['CompleteAbort', SETTINGS.expirationMs, true],
+  ['Ongoing', NOW_MS, false],
+  ['PrepareCommit', NOW_MS, false],
+  ['PrepareAbort', NOW_MS, false],
+]
+
+for (const [state, idleMs, isRemoved] of EXPIRIES) {
+  test(`a transactional id in ${state} is ${isRemoved ? 'removed' : 'retained'} after ${idleMs} ms without a change`, () => {
+    const fixture = loadedWith(
+      { state, startMs: 1, updatedMs: NOW_MS - idleMs },
+      { transactionalId: 'recent', state: 'Empty' },
+    )
+    fixture.fire('expired')
+    assert.deepEqual([...fixture.machine.transactions.keys()], isRemoved ? ['recent'] : ['app', 'recent'])
+  })
+}
+
+const TIMEOUTS: [rule: string, present: Partial<Transaction>, state: string, writes: number][] = [
+  ['a transaction that has just begun continues', {}, 'Ongoing 5', 0],
+  ['a transaction continues at its timeout', { startMs: NOW_MS - 60_000 }, 'Ongoing 5', 0],
+  [
+    'a transaction is aborted after its timeout, however recently it changed',
+    { startMs: NOW_MS - 60_001 },
+    'PrepareAbort 6',
+    1,
+  ],
+  ['a transaction that began in the future restarts', { startMs: NOW_MS + 1 }, 'Ongoing 5', 1],
+  ['a two-phase commit never times out', { startMs: 1, timeoutMs: 2_147_483_647 }, 'Ongoing 5', 0],
+  ['a prepared commit never times out', { startMs: 1, state: 'PrepareCommit' }, 'PrepareCommit 5', 0],
+  ['a completed commit never times out', { startMs: 1, state: 'CompleteCommit' }, 'CompleteCommit 5', 0],
+]
+
+for (const [rule, present, state, writes] of TIMEOUTS) {
+  test(rule, () => {
+    const fixture = loadedWith(present)
+    fixture.fire('timed out')
+    const isPrepared = state.startsWith('Prepare')
+    assert.deepEqual(
+      [fixture.state, fixture.log.length - 1, fixture.prepared.length, fixture.timers.has('prepared app')],
+      [state, writes, isPrepared ? 1 : 0, isPrepared],
+    )
+  })
+}
+
+test('each periodic check schedules the next, even if its records are rejected', () => {
+  const { timers } = loadedWith()
+  for (const [key, afterMs] of [
+    ['timed out', SETTINGS.timeoutCheckMs],
+    ['expired', SETTINGS.expiryCheckMs],
+  ] as const) {
+    const taken = timers.get(key)!.fire(NOW_MS)
+    const next = [...taken.timers, ...taken.rejected!('NOT_COORDINATOR').timers]
+    assert.deepEqual(
+      next.map((timer) => [timer.key, timer.afterMs]),
+      [
+        [key, afterMs],
+        [key, afterMs],
+      ],
+    )
+  }
+})
+
+test('the tombstones of many expired transactional ids are split into steps', () => {
+  const ids = Array.from({ length: 10 }, (_, i) => `${i}`.padEnd(30_000))
+  const fixture = loadedWith(
+    ...ids.map((transactionalId) => ({ transactionalId, state: 'Empty', updatedMs: 1 }) as const),
+  )
+  for (const left of [
+    [2, 0],
+    [0, SETTINGS.expiryCheckMs],
+  ]) {
+    fixture.fire('expired')
+    assert.deepEqual([fixture.machine.transactions.size, fixture.timers.get('expired')!.afterMs], left)
+  }
+})
+
+test('marker delivery is restarted every second until the markers are written', () => {
+  const fixture = loadedWith({})
+  fixture.end(5)
+  const retry = fixture.timers.get('prepared app')!
+  fixture.timers.clear()
+  fixture.run(retry.fire(NOW_MS))
+  assert.deepEqual([fixture.prepared.length, fixture.timers.get('prepared app')?.afterMs], [2, 1_000])
+  fixture.markersWritten()
+  assert.deepEqual(retry.fire(NOW_MS), step())
+  fixture.machine.apply(transactionTombstone('app'))
+  assert.deepEqual(retry.fire(NOW_MS), step())
+})
+
+test('a delayed start of marker delivery applies only to the transaction that it was decided for', () => {
+  const committing = { state: 'PrepareCommit' } as const
+  for (const [parts, deliveries] of [
+    [{}, 1],
+    [{ producerId: 10 }, 0],
+    [{ epoch: 6 }, 0],
+    [{ startMs: NOW_MS + 1 }, 0],
+    [{ state: 'Ongoing' }, 0],
+    [null, 0],
+  ] as const) {
+    const fixture = loadedWith(committing)
+    const delayed = fixture.timers.get('prepared app')!.fire(NOW_MS)
+    const [present] = fixture.prepared.splice(0)
+    fixture.machine.apply(
+      parts === null ? transactionTombstone('app') : transactionRecord({ ...present!, ...parts }, 2),
+    )
+    fixture.run(delayed)
+    assert.equal(fixture.prepared.length, deliveries, JSON.stringify(parts))
+  }
+})
+
+test('the completion record is written after half a second, without an fsync', () => {
+  const fixture = loadedWith({ state: 'PrepareCommit' })
+  fixture.markersWritten()
+  const { afterMs, fire } = fixture.timers.get('prepared app')!
+  const records = [transactionRecord(fixture.machine.transactions.get('app')!, 2)]
+  assert.deepEqual([afterMs, fire(NOW_MS)], [500, step({ records, areRecordsRepeatable: true })])
+})
+
+test('a request is checked against the state of its own transactional id', () => {
+  const fixture = loadedWith({}, { transactionalId: 'other', epoch: 4 })
+  assert.equal(
+    fixture.machine.verifyPartitions({ transactionalId: 'other', producerId: 9, epoch: 5 }),
+    'PRODUCER_FENCED',
+  )
+  assert.deepEqual([fixture.add(5), fixture.init(), fixture.state], [null, 'CONCURRENT_TRANSACTIONS', 'PrepareAbort 6'])
+})
+
+test('unknown records, metadata changes and unloading have no effect', () => {
+  const { machine } = loadedWith({})
+  machine.apply({ key: Buffer.from([0, 99]), value: null })
+  assert.deepEqual([machine.imageChanged(), machine.unloaded(), machine.transactions.size], [step(), step(), 1])
+})
+
+test('a change that breaks an invariant fails an assertion before it is stored', () => {
+  // No coordinator stores an open transaction with the fencing epoch, because its abort would have no epoch.
+  const fixture = loadedWith({ epoch: EPOCH_MAX + 1, startMs: 1 })
+  assert.throws(() => fixture.init(), /out of range/)
+  assert.throws(() => fixture.fire('timed out'), /out of range/)
 })

@@ -96,6 +96,10 @@ export function assertChange(present: Transaction | undefined, next: Transaction
     return assert(state === 'Empty', `Transaction "${transactionalId}" must start in state Empty`)
   const isAllowed = VALID_PREVIOUS_STATES[state].includes(present.state)
   assert(isAllowed, `Invalid state transition of transaction "${transactionalId}" from ${present.state} to ${state}`)
+  assert(
+    present.state !== 'Ongoing' || partitions.size >= present.partitions.size,
+    `Transaction "${transactionalId}" must retain its partitions until their markers are written`,
+  )
   const isSameProducer = producerId === present.producerId
   assert(!isSameProducer || epoch >= present.epoch, `The epoch of "${transactionalId}" must not decrease`)
 }
