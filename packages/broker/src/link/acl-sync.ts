@@ -6,18 +6,10 @@
 import type { Client } from '@ottla/client'
 import { type AdminOptions, alterQuotas, createAcls, hasError, listAcls, listQuotas } from '@ottla/client/admin'
 import type { Acl } from '@ottla/protocol'
-import { canApply } from '../security/acl-authorizer.ts'
 import { type ComparedClusters, WAIT } from './compared-clusters.ts'
+import { type AclScope, aclsLeftBehind, aclsToCopy, aclText } from './copied-acls.ts'
 
 type Clusters = Pick<ComparedClusters, 'source' | 'own' | 'bounds'>
-
-/** ACLs on cluster, user and delegation token resources may belong to the source cluster's operators, so they are only reported. */
-const OF_APPLICATIONS: ReadonlySet<string> = new Set(['topic', 'group', 'transactionalId'])
-
-/** Whether to copy the ACL. The source may have ACLs that cannot match any client, which this cluster would reject. */
-function isWanted(acl: Acl): boolean {
-  return OF_APPLICATIONS.has(acl.resourceType) && canApply(acl)
-}
 
 /** Returns the ACLs of a cluster, or null if it has no authorizer. */
 async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | null> {
@@ -27,17 +19,8 @@ async function aclsOf(client: Client, options: AdminOptions): Promise<Acl[] | nu
   })
 }
 
-function without(acls: readonly Acl[], others: readonly Acl[]): Acl[] {
-  const known = new Set(others.map(aclText))
-  return acls.filter((acl) => isWanted(acl) && !known.has(aclText(acl)))
-}
-
-function aclText({ permission, principal, host, operation, resourceType, patternType, resourceName }: Acl): string {
-  return `${permission} ${principal} from ${host} to ${operation} ${resourceType} "${resourceName}" (${patternType})`
-}
-
 export async function copyAcls({ source, own, bounds }: Clusters): Promise<void> {
-  const missing = without((await aclsOf(source, bounds)) ?? [], (await aclsOf(own, bounds)) ?? [])
+  const missing = aclsToCopy((await aclsOf(source, bounds)) ?? [], (await aclsOf(own, bounds)) ?? [])
   if (missing.length === 0) return
   const rejected = (await createAcls(own, missing, bounds)).find(({ error }) => error !== null)
   if (rejected !== undefined) throw rejected.error
@@ -50,14 +33,14 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
     ours === null
       ? (['different', 'Set authorizer.class.name on the brokers of this cluster'] as const)
       : (['pending', WAIT] as const)
-  for (const acl of without(theirs, ours ?? [])) {
+  for (const acl of aclsToCopy(theirs, ours ?? [])) {
     differences.add('acls', {
       status,
       reason: `A source cluster ACL is missing from this cluster: ${aclText(acl)}`,
       remedy,
     })
   }
-  for (const acl of without(ours ?? [], theirs)) {
+  for (const acl of aclsToCopy(ours ?? [], theirs)) {
     const reason = `An ACL exists only in this cluster: ${aclText(acl)}`
     differences.add('acls', {
       status: 'note',
@@ -68,15 +51,9 @@ export async function compareAcls({ source, own, bounds, differences }: Compared
 }
 
 /** Describes the source's ACLs that are missing in this cluster and that the link will not add. */
-export async function uncopiedAcls(
-  { source, own, bounds }: Clusters,
-  { copies, linkUser }: { readonly copies: boolean; readonly linkUser: string | null },
-): Promise<string[]> {
+export async function uncopiedAcls({ source, own, bounds }: Clusters, scope: AclScope): Promise<string[]> {
   const [theirs, ours] = await Promise.all([aclsOf(source, bounds), aclsOf(own, bounds)])
-  const known = new Set(ours?.map(aclText))
-  const isOfLink = ({ principal }: Acl): boolean => linkUser !== null && principal === `User:${linkUser}`
-  const left = (theirs ?? []).filter((acl) => !(copies && isWanted(acl)) && !isOfLink(acl))
-  return left.map(aclText).filter((text) => !known.has(text))
+  return aclsLeftBehind(theirs ?? [], ours ?? [], scope).map(aclText)
 }
 
 /** Returns each quota entity of the source, together with its local quotas, if any. */

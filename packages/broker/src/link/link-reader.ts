@@ -23,6 +23,7 @@ import { BatchedPositions } from './batched-positions.ts'
 import { LinkFailures } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
 import { partitionKey } from './mirrored-offsets.ts'
+import { promotionAction } from './promotion-action.ts'
 import { batchesConflict, fetchBatches, fetchesById } from './stored-batches.ts'
 
 export interface MirroredPartition {
@@ -333,19 +334,16 @@ export class LinkReader implements AsyncDisposable {
   }
 
   #check(mirror: Mirror, promotion: Promotion): void {
-    const { partition } = mirror
     mirror.updateLag()
     const nowMs = this.#options.client.ports.clock.monotonicMs()
     // A promotion may have stopped mirroring since the failure.
     const isDue = mirror.state === 'failed' && mirror.retryAtMs <= nowMs
     if (isDue || mirror.state === 'waiting') void this.#begin(mirror, promotion)
     this.#followStart(mirror)
-    if (mirror.state === 'ending' && partition.highWatermark === partition.logEndOffset) mirror.state = 'ended'
-    const isOpen = mirror.state !== 'ending' && mirror.state !== 'ended' && mirror.state !== 'starting'
-    if (promotion === 'now' && isOpen) this.#end(mirror)
-    else if (promotion === null) mirror.lastOffset = null
-    else if (mirror.state === 'copying' && partition.logEndOffset >= (mirror.lastOffset ?? Number.POSITIVE_INFINITY))
-      this.#end(mirror)
+    const action = promotionAction(mirror, promotion)
+    if (action === 'finish') mirror.state = 'ended'
+    else if (action === 'end') this.#end(mirror)
+    if (promotion === null) mirror.lastOffset = null
   }
 
   #followStart({ position, partition }: Mirror): void {
