@@ -238,52 +238,6 @@ test('releasing a record as unprocessed does not increase its delivery count, ev
   }
 })
 
-test('a delayed record does not cause later accepted records, rejected records or offset gaps to be retained in the in-flight state', () => {
-  const records = empty()
-  acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
-  for (let at = 1; at < 3_000; at += 3) {
-    acquire(records, [batch(at, at + 1), batch(at + 2, at + 2, false)])
-    acknowledge(records, 'a', ack(at, at + 1, ACCEPT, REJECT))
-    assert.equal(store(records).deliveryCompleteCount, at + 2)
-  }
-  assert.deepEqual([records.spans.length, records.counts], [1, { locked: 0, waiting: 0, delayed: 1 }])
-})
-
-test('records with random due times are all delivered when due', () => {
-  const random = seededRandom('due times')
-  const dueMs = Array.from({ length: 40_000 }, () => 1 + random.below(1_000))
-  const records = empty()
-  let delivered = 0
-  for (let nowMs = 0; nowMs <= 1_000; nowMs += 250) {
-    for (let from = records.nextOffset(nowMs); from < dueMs.length; from = records.nextOffset(nowMs)) {
-      const all = dueMs.slice(from, from + 500).map((ms, i) => ({ first: from + i, last: from + i, dueMs: ms }))
-      const read = { ...batch(from, from + all.length - 1), delayed: all.filter((one) => one.dueMs > nowMs) }
-      const ranges = acquire(records, [read], { nowMs })
-      acknowledge(records, 'a', ...ranges.map(({ first, last }) => ack(first, last, ACCEPT)))
-      for (const { first, last } of ranges) delivered += last - first + 1
-      store(records)
-    }
-    assert.equal(delivered, dueMs.filter((ms) => ms <= nowMs).length)
-  }
-})
-
-test('the index of ten million delayed records stays small, and the next leader reads only the due records', () => {
-  const records = empty()
-  const [size, step] = [10_000_000, 50_000]
-  for (let at = 0; at < size; at += step) {
-    const delayed = Array.from({ length: step / 50 }, (_, i) => at + i * 50).map((first) => {
-      return { first, last: first + 49, dueMs: first === 7_000_000 ? 500 : 1_000 + (first % 977) }
-    })
-    acquire(records, [{ ...batch(at, at + step - 1), delayed }])
-  }
-  const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: 0, delayMs: 0 })
-  assert.ok(bytes.length < 200_000, `${bytes.length} bytes`)
-  const next = new InFlightRecords(store(records), { index: decodeDueIndex(bytes) })
-  assert.deepEqual([next.nextOffset(499), next.nextDueMs(499), next.counts.delayed], [size, 500, size])
-  const [from, end] = [next.nextOffset(500), next.readEnd(next.nextOffset(500), 500)]
-  assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
-})
-
 test('reads alternate between due delayed records and new records', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 999), delayed: [{ first: 0, last: 999, dueMs: 10 }] }])
@@ -349,4 +303,248 @@ test('counts unacknowledged records that were deleted from the log, and writes d
   )
   records.archive(dead)
   assert.equal(records.startOffset, 10)
+})
+
+const [AVAILABLE, ACKNOWLEDGED, ARCHIVING, ARCHIVED] = [0, 2, 3, 4]
+const DEAD_LETTERS = { ...RULES, hasDeadLetters: true }
+
+function stateBatch(firstOffset: number, lastOffset: number, deliveryState: number, deliveryCount: number) {
+  return { firstOffset, lastOffset, deliveryState, deliveryCount }
+}
+
+/** Consumer "b" holds the offsets 10 and 11 with a long lock, and "a" holds 12 to 14 in the given delivery attempt. */
+function held(attempt = 1): InFlightRecords {
+  const records = new InFlightRecords({ startOffset: 10, batches: [stateBatch(12, 14, AVAILABLE, attempt - 1)] })
+  const rules = { ...RULES, deliveriesMax: 100 }
+  acquire(records, [batch(10, 11)], { member: 'b', nowMs: 1_000, max: 2, rules })
+  assert.deepEqual(acquire(records, [batch(12, 14)], { rules }), [range(12, 14, attempt)])
+  return records
+}
+
+type Event = (records: InFlightRecords, rules: DeliveryRules) => unknown
+const acking =
+  (type: number): Event =>
+  (records, rules) =>
+    records.acknowledge('a', [ack(12, 14, type)], { lockEndMs: 99, rules })
+const expiring =
+  (nowMs: number): Event =>
+  (records, rules) =>
+    records.expire(nowMs, rules)
+const leaving: Event = (records, rules) => records.release('a', rules)
+
+/** `stored` is the state of the offsets 12 to 14 in the next write, without and with a dead-letter topic. */
+const OUTCOMES: [rule: string, attempt: number, event: Event, stored: (number | null)[], cause?: string][] = [
+  ['accepted records are acknowledged', 5, acking(ACCEPT), [ACKNOWLEDGED, ACKNOWLEDGED]],
+  ['a gap is archived without a dead letter', 1, acking(GAP), [ARCHIVED, ARCHIVED]],
+  ['rejected records are archived at the first attempt', 1, acking(REJECT), [ARCHIVED, ARCHIVING], 'rejected'],
+  [
+    'records that are rejected at the last attempt count as rejected',
+    5,
+    acking(REJECT),
+    [ARCHIVED, ARCHIVING],
+    'rejected',
+  ],
+  ['released records are available before the last attempt', 4, acking(RELEASE), [AVAILABLE, AVAILABLE]],
+  ['released records are archived at the last attempt', 5, acking(RELEASE), [ARCHIVED, ARCHIVING], 'exhausted'],
+  ['a renewal stores nothing', 5, acking(RENEW), [null, null]],
+  ['unprocessed records store nothing', 5, acking(UNPROCESSED), [null, null]],
+  ['a lock holds until its end', 5, expiring(LOCK_MS - 1), [null, null]],
+  ['an expired lock releases records before the last attempt', 4, expiring(LOCK_MS), [AVAILABLE, AVAILABLE]],
+  ['an expired lock archives records at the last attempt', 5, expiring(LOCK_MS), [ARCHIVED, ARCHIVING], 'exhausted'],
+  ['a leaving consumer releases only its own records', 4, leaving, [AVAILABLE, AVAILABLE]],
+  ['a leaving consumer archives records at the last attempt', 5, leaving, [ARCHIVED, ARCHIVING], 'exhausted'],
+]
+
+for (const [rule, attempt, event, stored, cause] of OUTCOMES) {
+  test(rule, () => {
+    for (const [at, rules] of [RULES, DEAD_LETTERS].entries()) {
+      const [records, state] = [held(attempt), stored[at]!]
+      event(records, rules)
+      assert.equal(records.isUnsaved, state !== null)
+      const batches = state === null ? [] : [stateBatch(12, 14, state, attempt)]
+      const deliveryCompleteCount = state === ACKNOWLEDGED || state === ARCHIVED ? 3 : 0
+      assert.deepEqual(store(records), { startOffset: 10, batches, deliveryCompleteCount })
+      const dead = state === ARCHIVING ? [{ ...range(12, 14, attempt), cause }] : []
+      assert.deepEqual(
+        [records.deadRanges(rules), records.archivedCount, records.isUnsaved],
+        [dead, cause ? 3 : 0, false],
+      )
+      records.verify()
+    }
+  })
+}
+
+const INVALID = 'INVALID_RECORD_STATE'
+const ACKNOWLEDGEMENTS: [rule: string, batches: AcknowledgedBatch[], result: string, logStartOffset?: number][] = [
+  ['adjacent batches are accepted', [ack(12, 12, ACCEPT), ack(13, 14, ACCEPT)], 'to be stored'],
+  ['overlapping batches are rejected', [ack(12, 13, ACCEPT), ack(13, 14, ACCEPT)], INVALID],
+  ['batches in descending order are rejected', [ack(14, 14, ACCEPT), ack(12, 12, ACCEPT)], INVALID],
+  ['another consumer’s record is rejected', [ack(11, 12, ACCEPT)], INVALID],
+  ['a record that was not read is rejected', [ack(14, 15, ACCEPT)], 'INVALID_REQUEST'],
+  ['a renewal together with an acceptance is stored', [ack(12, 13, ACCEPT, RENEW)], 'to be stored'],
+  ['deleted records are ignored, even those of another consumer', [ack(10, 11, ACCEPT)], 'done', 12],
+  ['the part of a batch above the deleted records counts', [ack(10, 12, ACCEPT)], 'to be stored', 12],
+  ['the record at the log start offset is checked', [ack(10, 11, ACCEPT)], INVALID, 11],
+]
+
+for (const [rule, batches, result, logStartOffset = 0] of ACKNOWLEDGEMENTS) {
+  test(`acknowledgement: ${rule}`, () => {
+    const records = held()
+    records.logStartsAt(logStartOffset, RULES)
+    assert.equal(acknowledge(records, 'a', ...batches), result)
+    assert.equal(
+      records.spans.some(({ next }) => next !== null),
+      result === 'to be stored',
+    )
+  })
+}
+
+/** `lost` is the number of records that the new log start offset deletes before a consumer has decided on them. */
+const DELETIONS: [rule: string, event: Event, offset: number, lost: number, dead: string[]][] = [
+  ['an unchanged log start offset deletes nothing', () => {}, 10, 0, []],
+  ['held records are lost', () => {}, 13, 3, ['10-12 deleted']],
+  ['records that were never read are lost', () => {}, 20, 10, ['10-19 deleted']],
+  ['records whose acceptance is pending are not lost', acking(ACCEPT), 14, 2, ['10-11 deleted']],
+  ['a pending acceptance above the offset is unaffected', acking(ACCEPT), 12, 2, ['10-11 deleted']],
+  ['records whose rejection is pending are not counted twice', acking(REJECT), 14, 2, ['10-13 deleted']],
+  ['records that wait for a dead letter are not counted twice', expiring(LOCK_MS), 14, 2, ['10-13 deleted']],
+]
+
+for (const [rule, event, offset, lost, dead] of DELETIONS) {
+  test(`log start: ${rule}`, () => {
+    const records = held(5)
+    event(records, DEAD_LETTERS)
+    const before = records.archivedCount
+    assert.deepEqual([records.logStartsAt(offset, DEAD_LETTERS), records.archivedCount - before], [lost, lost])
+    const ranges = records.deadRanges(DEAD_LETTERS)
+    assert.deepEqual(
+      [ranges.map(({ first, last, cause }) => `${first}-${last} ${cause}`), store(records).startOffset],
+      [dead, 10],
+    )
+  })
+}
+
+test('archiving finishes exactly the given records, even if some were deleted in the meantime', () => {
+  for (const [logStartOffset, waiting] of [
+    [0, 1],
+    [13, 1],
+    [14, 1],
+    [15, 0],
+  ] as const) {
+    const records = held(5)
+    records.expire(LOCK_MS, DEAD_LETTERS)
+    store(records)
+    records.logStartsAt(logStartOffset, DEAD_LETTERS)
+    records.archive([{ ...range(12, 13, 5), cause: 'exhausted' }])
+    assert.deepEqual([store(records).batches, records.counts.waiting], [[stateBatch(12, 13, ARCHIVED, 5)], waiting])
+    records.verify()
+  }
+})
+
+test('one write of dead letters has at most 1,000 ranges', () => {
+  const batches = Array.from({ length: 1_001 }, (_, at) => stateBatch(2 * at, 2 * at, ARCHIVING, 5))
+  const dead = new InFlightRecords({ startOffset: 0, batches }).deadRanges(DEAD_LETTERS)
+  assert.deepEqual([dead.length, dead[0]], [1_000, { ...range(0, 0, 5), cause: 'exhausted' }])
+})
+
+test('a failed write is repeated for expired locks, and undone for acknowledgements', () => {
+  for (const [attempt, event, repeated] of [
+    [4, expiring(LOCK_MS), [stateBatch(12, 14, AVAILABLE, 4)]],
+    [5, expiring(LOCK_MS), [stateBatch(12, 14, ARCHIVED, 5)]],
+    [4, acking(REJECT), []],
+  ] as const) {
+    const records = held(attempt)
+    event(records, RULES)
+    store(records, false)
+    assert.deepEqual([records.isUnsaved, store(records).batches, records.isUnsaved], [true, repeated, false])
+  }
+})
+
+test('a rejection that was not stored does not become the cause of a dead letter', () => {
+  const records = held(5)
+  acking(REJECT)(records, DEAD_LETTERS)
+  store(records, false)
+  acking(RELEASE)(records, DEAD_LETTERS)
+  store(records)
+  assert.deepEqual(records.deadRanges(DEAD_LETTERS), [{ ...range(12, 14, 5), cause: 'exhausted' }])
+})
+
+test('an acknowledgement that arrives during a write takes effect only with the next write', () => {
+  const records = held()
+  acknowledge(records, 'a', ack(14, 14, ACCEPT))
+  records.beginWrite()
+  acknowledge(records, 'b', ack(10, 11, ACCEPT))
+  records.endWrite(true, 0, RULES)
+  assert.deepEqual([records.startOffset, records.isUnsaved], [10, true])
+  assert.deepEqual(store(records), { startOffset: 12, batches: [], deliveryCompleteCount: 1 })
+})
+
+test('a pending acknowledgement suspends the lock, and an expiry counts the records that it releases', () => {
+  const records = held()
+  acknowledge(records, 'a', ack(12, 12, ACCEPT))
+  assert.deepEqual([records.expire(LOCK_MS, RULES), records.expiryMs], [2, 1_000 + LOCK_MS])
+  assert.deepEqual(records.counts, { locked: 3, waiting: 2, delayed: 0 })
+})
+
+test('a state that the coordinator lacks is written whole, in offset order', () => {
+  const batches = [
+    stateBatch(10, 10, AVAILABLE, 2),
+    stateBatch(11, 12, ACKNOWLEDGED, 1),
+    stateBatch(14, 14, ARCHIVING, 5),
+  ]
+  const unsaved = new InFlightRecords({ startOffset: 10, batches }, { isStored: false })
+  assert.deepEqual(store(unsaved), { startOffset: 10, batches, deliveryCompleteCount: 2 })
+  assert.deepEqual(store(new InFlightRecords({ startOffset: 10, batches })).batches, [])
+  assert.deepEqual(
+    [true, false].map((isStored) => new InFlightRecords({ startOffset: 10, batches: [] }, { isStored }).isUnsaved),
+    [false, true],
+  )
+})
+
+test('a delayed record does not cause later accepted records, rejected records or offset gaps to be retained in the in-flight state', () => {
+  const records = empty()
+  acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])
+  for (let at = 1; at < 3_000; at += 3) {
+    acquire(records, [batch(at, at + 1), batch(at + 2, at + 2, false)])
+    acknowledge(records, 'a', ack(at, at + 1, ACCEPT, REJECT))
+    assert.equal(store(records).deliveryCompleteCount, at + 2)
+  }
+  assert.deepEqual([records.spans.length, records.counts], [1, { locked: 0, waiting: 0, delayed: 1 }])
+})
+
+test('the index of ten million delayed records stays small, and the next leader reads only the due records', () => {
+  const records = empty()
+  const [size, step] = [10_000_000, 50_000]
+  for (let at = 0; at < size; at += step) {
+    const delayed = Array.from({ length: step / 50 }, (_, i) => at + i * 50).map((first) => {
+      return { first, last: first + 49, dueMs: first === 7_000_000 ? 500 : 1_000 + (first % 977) }
+    })
+    acquire(records, [{ ...batch(at, at + step - 1), delayed }])
+  }
+  const bytes = encodeDueIndex({ ...records.indexSnapshot(), leaderEpoch: 0, delayMs: 0 })
+  assert.ok(bytes.length < 200_000, `${bytes.length} bytes`)
+  const next = new InFlightRecords(store(records), { index: decodeDueIndex(bytes) })
+  assert.deepEqual([next.nextOffset(499), next.nextDueMs(499), next.counts.delayed], [size, 500, size])
+  const [from, end] = [next.nextOffset(500), next.readEnd(next.nextOffset(500), 500)]
+  assert.ok(from <= 7_000_000 && 7_000_000 < end && end - from <= 2_048, `${from} to ${end}`)
+})
+
+test('records with random due times are all delivered when due', () => {
+  const random = seededRandom('due times')
+  const dueMs = Array.from({ length: 40_000 }, () => 1 + random.below(1_000))
+  const records = empty()
+  let delivered = 0
+  for (let nowMs = 0; nowMs <= 1_000; nowMs += 250) {
+    let reads = 0
+    for (let from = records.nextOffset(nowMs); from < dueMs.length; from = records.nextOffset(nowMs)) {
+      assert.ok(reads++ < 2_000, 'The reads must make progress')
+      const all = dueMs.slice(from, from + 500).map((ms, i) => ({ first: from + i, last: from + i, dueMs: ms }))
+      const read = { ...batch(from, from + all.length - 1), delayed: all.filter((one) => one.dueMs > nowMs) }
+      const ranges = acquire(records, [read], { nowMs })
+      acknowledge(records, 'a', ...ranges.map(({ first, last }) => ack(first, last, ACCEPT)))
+      for (const { first, last } of ranges) delivered += last - first + 1
+      store(records)
+    }
+    assert.equal(delivered, dueMs.filter((ms) => ms <= nowMs).length)
+  }
 })

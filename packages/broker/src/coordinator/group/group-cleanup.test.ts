@@ -1,13 +1,192 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { errorName } from '@ottla/protocol'
+import { emptyImage, type TopicImage } from '@ottla/metadata'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
+import { type Step, step } from '../runtime/state-machine.ts'
+import type { OffsetAging } from './group.ts'
+import { Cleanup } from './group-cleanup.ts'
+import { groupTombstone } from './group-records.ts'
+import type { AnyGroup } from './groups-by-id.ts'
+import { GroupOffsets } from './offsets-of-groups.ts'
 import { CHECK_INTERVAL_MS, GroupMachineFixture, WEEK_MS } from './testing/group-machine-fixture.ts'
-import { imageWith } from './testing/transcript.ts'
+import { decoded, imageWith, START_MS } from './testing/transcript.ts'
 
 /** One check interval before the one-week offset retention period ends. */
 const BEFORE_A_WEEK_MS = WEEK_MS - CHECK_INTERVAL_MS
 /** The upper bound for the size of a tombstone batch, well below the maximum batch size. */
 const PIECE_BYTES_MAX = 300_000
+
+const RETENTION_MS = 60_000
+
+/** A cleanup over groups that are empty by default. Its steps are not executed, except through `run`. */
+class Groups {
+  readonly groups = new Map<string, AnyGroup>()
+  readonly offsets = new GroupOffsets()
+  readonly cleanup = new Cleanup({
+    groups: this.groups,
+    offsets: this.offsets,
+    retentionMs: () => RETENTION_MS,
+    checkIntervalMs: () => CHECK_INTERVAL_MS,
+    removal: ({ groupId }) =>
+      step({ records: [groupTombstone('groupMetadata', { group: groupId })], cancelled: [groupId] }),
+  })
+
+  add(
+    groupId: string,
+    { kind = 'classic', isEmpty = true, aging = 'from commit', subscribed = 'u' }: GroupText = {},
+  ): void {
+    const group = {
+      groupId,
+      kind,
+      isEmpty: () => isEmpty,
+      offsetAging: () => aging,
+      subscribedTopics: () => new Set([subscribed]),
+    }
+    this.groups.set(groupId, group as unknown as AnyGroup)
+  }
+
+  commit(group: string, { ageMs = 0, partition = 0, expiresInMs, producerId = -1 }: OffsetText = {}): void {
+    const times = {
+      commitTimestamp: START_MS - ageMs,
+      expireTimestamp: expiresInMs === undefined ? -1 : START_MS + expiresInMs,
+    }
+    const value = { offset: 5, leaderEpoch: -1, metadata: '', topicId: ZERO_UUID, ...times }
+    this.offsets.apply(
+      { type: 'offsetCommit', key: { group, topic: 't', partition }, value },
+      { ...ORIGIN, producerId },
+    )
+  }
+
+  pass(): Step {
+    return this.cleanup.nextPass().timers[0]!.fire(START_MS)
+  }
+
+  topicChanged(before: string | undefined, after: string | undefined, name = 't'): Step {
+    const topicOf = (id: string | undefined) => (id === undefined ? undefined : ({ id } as TopicImage))
+    return this.cleanup.imageChanged({
+      before: emptyImage,
+      image: emptyImage,
+      topics: [{ name, before: topicOf(before), after: topicOf(after) }],
+    })
+  }
+
+  /** Applies the step's offset tombstones. Returns the number of its records, and the delays of its timers. */
+  run({ records, timers }: Step): number[] {
+    for (const record of decoded(records)) if (record.type === 'offsetCommit') this.offsets.apply(record, ORIGIN)
+    return [records.length, ...timers.map(({ afterMs }) => afterMs)]
+  }
+}
+
+const ORIGIN = { timestampMs: START_MS, producerId: -1, producerEpoch: -1, baseOffset: 0, endOffset: 0 }
+type GroupText = { kind?: string; isEmpty?: boolean; aging?: OffsetAging; subscribed?: string }
+type OffsetText = { ageMs?: number; partition?: number; expiresInMs?: number; producerId?: number }
+const OLD = { ageMs: RETENTION_MS }
+const emptyFor = (ms: number) => ({ aging: { fromMs: START_MS - ms } })
+
+/** `removed` lists the partitions whose offsets expire, and then the group. */
+const EXPIRIES: [rule: string, group: GroupText, offsets: OffsetText[], removed: (number | 'group')[]][] = [
+  ['an empty group without offsets is removed', {}, [], ['group']],
+  ['a group with members is retained', { isEmpty: false }, [], []],
+  ['an empty share group is retained', { kind: 'share' }, [], []],
+  ['an offset is retained within the retention period', {}, [{ ageMs: RETENTION_MS - 1 }], []],
+  ['an offset expires at the end of the retention period', {}, [OLD], [0, 'group']],
+  ['one recent offset retains the group', {}, [OLD, { partition: 1 }], [0]],
+  ['a subscriber retains the offset', { isEmpty: false, subscribed: 't' }, [OLD], []],
+  ['a subscriber of another topic does not', { isEmpty: false }, [OLD], [0]],
+  ['a group may retain all its offsets', { aging: 'kept' }, [{ ...OLD, expiresInMs: -1 }], []],
+  ['an offset is retained if the group became empty recently', emptyFor(RETENTION_MS - 1), [OLD], []],
+  [
+    'an offset expires when the group has been empty for the retention period',
+    emptyFor(RETENTION_MS),
+    [OLD],
+    [0, 'group'],
+  ],
+  ['a recent offset of a long empty group is retained', emptyFor(WEEK_MS), [{ ageMs: RETENTION_MS - 1 }], []],
+  ['an old offset is retained before its own expiry time', {}, [{ ...OLD, expiresInMs: 1 }], []],
+  ['a recent offset expires at its own expiry time', {}, [{ expiresInMs: 0 }], [0, 'group']],
+  ['a transaction retains the offset that it may change', {}, [OLD, { producerId: 70 }], []],
+  ['a transaction in another partition retains only the group', {}, [OLD, { producerId: 70, partition: 1 }], [0]],
+]
+
+for (const [rule, group, offsets, removed] of EXPIRIES) {
+  test(rule, () => {
+    const groups = new Groups()
+    groups.add('g', group)
+    for (const offset of offsets) groups.commit('g', offset)
+    const { records, cancelled, timers } = groups.pass()
+    assert.deepEqual(
+      [
+        decoded(records).map(({ key }) => ('partition' in key ? key.partition : 'group')),
+        cancelled,
+        timers.map(({ afterMs }) => afterMs),
+      ],
+      [removed, removed.includes('group') ? ['g'] : [], [CHECK_INTERVAL_MS]],
+    )
+  })
+}
+
+test('a slice checks 500 groups, and skips a group that was deleted since the pass began', () => {
+  const groups = new Groups()
+  for (let group = 0; group < 502; group++) groups.add(`g${group}`)
+  const first = groups.pass()
+  groups.groups.delete('g0')
+  assert.deepEqual(
+    [first, first.timers[0]!.fire(START_MS)].map((each) => groups.run(each)),
+    [
+      [500, 0],
+      [1, CHECK_INTERVAL_MS],
+    ],
+  )
+  assert.deepEqual(groups.run(first.rejected!('NOT_COORDINATOR')), [0, CHECK_INTERVAL_MS])
+})
+
+/** Nine offsets of this group. Each tombstone counts as 32 KiB, so eight fill a step. */
+function withLargeGroup(): Groups {
+  const [groups, groupId] = [new Groups(), 'g'.repeat(32_768 - 16 - 11)]
+  groups.add(groupId)
+  for (let partition = 0; partition < 9; partition++) groups.commit(groupId, { ...OLD, partition })
+  return groups
+}
+
+test('a group whose tombstones fill a step is removed only with its last offset', () => {
+  const groups = withLargeGroup()
+  const first = groups.pass()
+  assert.deepEqual(
+    [groups.run(first), groups.run(first.timers[0]!.fire(START_MS))],
+    [
+      [8, 0],
+      [2, CHECK_INTERVAL_MS],
+    ],
+  )
+})
+
+test('the offsets of a deleted topic are removed in steps, each of which is retried if it is rejected', () => {
+  const groups = withLargeGroup()
+  let next = groups.topicChanged('a', undefined)
+  for (const expected of [[8, 0], [1]]) {
+    const retry = next.rejected!('NOT_COORDINATOR')
+    const retried = retry.timers[0]!.fire(START_MS)
+    assert.deepEqual([groups.run(retry), groups.run(retried)], [[0, 1_000], expected])
+    next = retried.timers[0]?.fire(START_MS) ?? next
+  }
+  assert.deepEqual(groups.topicChanged('b', 'b', 'u'), step())
+})
+
+for (const [rule, before, after, name, isRemoved] of [
+  ['a deleted topic loses its offsets', 'a', undefined, 't', true],
+  ['a recreated topic loses its offsets', 'a', 'b', 't', true],
+  ['a changed topic retains its offsets', 'a', 'a', 't', false],
+  ['a new topic retains offsets that were committed before it', undefined, 'a', 't', false],
+  ['the deletion of another topic removes nothing', 'a', undefined, 'u', false],
+] as const) {
+  test(rule, () => {
+    const groups = new Groups()
+    groups.commit('g')
+    const taken = groups.topicChanged(before, after, name)
+    if (isRemoved) assert.deepEqual([groups.run(taken), groups.offsets.count], [[1], 0])
+    else assert.deepEqual(taken, step())
+  })
+}
 
 test('offsets of a group without members expire based on commit time, and the group is removed when its last offset expires', () => {
   const fixture = new GroupMachineFixture()

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { ProtocolError } from '@ottla/protocol'
-import { ParkedResponses } from './parked-responses.ts'
+import { PARKED_STEPS_MAX, ParkedResponses } from './parked-responses.ts'
 import { type PendingResponse, respond } from './state-machine.ts'
 
 function fixture() {
@@ -71,4 +71,31 @@ test('each response in a long queue is sent exactly once', () => {
     outcomes,
     Array.from({ length: 5000 }, (_, index) => `${index} given`),
   )
+})
+
+test('a response is sent exactly when the high watermark reaches its end offset', () => {
+  const { parked, outcomes, answers } = fixture()
+  parked.park(answers('a'), 5, 100)
+  parked.park(answers('b'), 6, 100)
+  parked.passed(5)
+  assert.deepEqual([outcomes, parked.count], [['a given'], 1])
+  assert.throws(() => parked.park(answers('c'), 5, 100), /offset order/)
+})
+
+test('the queue stays usable after any number of responses were sent', () => {
+  const { parked } = fixture()
+  for (let offset = 1; offset <= 2_000; offset++) {
+    parked.park([], offset, 100)
+    parked.passed(offset < 10 ? offset : offset - 1)
+  }
+  assert.equal(parked.count, 1)
+})
+
+test('the number of parked steps is bounded', () => {
+  const { parked, outcomes, answers } = fixture()
+  parked.rejectAll('NOT_COORDINATOR')
+  for (let step = 1; step < PARKED_STEPS_MAX; step++) parked.park([], 5, 100)
+  parked.park(answers('last'), 5, 100)
+  parked.park(answers('excess'), 5, 100)
+  assert.deepEqual([outcomes, parked.isFull], [['excess COORDINATOR_NOT_AVAILABLE'], true])
 })

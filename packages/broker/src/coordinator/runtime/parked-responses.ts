@@ -52,6 +52,7 @@ export class ParkedResponses {
     if (this.isFull) return rejectResponses(responses, 'COORDINATOR_NOT_AVAILABLE')
     const last = this.count > 0 ? this.#queue.at(-1)! : null
     assert(last === null || last.endOffset <= endOffset, 'Deferred responses must be added in offset order')
+    assert(this.#head < TAKEN_MAX && (last !== null || this.#head === 0), 'The queue must release its sent responses')
     // The timeout setting may have been lowered, but a later entry must not expire before an earlier one.
     const decidedMs = this.#options.clock.monotonicMs()
     const deadlineMs = Math.max(last?.deadlineMs ?? 0, decidedMs + timeoutMs)

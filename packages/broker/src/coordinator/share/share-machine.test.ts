@@ -1,112 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
-import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { emptyImage, type TopicImage } from '@ottla/metadata'
-import type { ProtocolError } from '@ottla/protocol'
-import type { CoordinatorRecord, Step, Ticket } from '../runtime/state-machine.ts'
-import { ShareMachine } from './share-machine.ts'
-import { NO_STATE, type SharePartitionState, type StateUpdate } from './share-partition-state.ts'
-
-const TOPIC = 'A'.repeat(22)
-const SETTINGS = { updatesPerSnapshot: 3, coldSnapshotMs: 300_000, deletionMs: 300_000 }
-const RELEASED = { firstOffset: 3, lastOffset: 5, deliveryState: 0, deliveryCount: 1 }
-const ACCEPTED = { firstOffset: 6, lastOffset: 7, deliveryState: 2, deliveryCount: 1 }
-
-interface Logged {
-  readonly record: CoordinatorRecord
-  readonly baseOffset: number
-  readonly endOffset: number
-}
-
-/** A state machine with instant replication, and its log, which can be replayed into a new state machine. */
-class Fixture {
-  readonly partitionCounts = new Map([[TOPIC, 2]])
-  readonly log: Logged[] = []
-  readonly timers = new Map<string, Step['timers'][number]>()
-  machine!: ShareMachine
-  endOffset = 0
-  nowMs = 1_000_000
-
-  constructor() {
-    this.load()
-  }
-
-  load(): void {
-    this.machine = new ShareMachine({
-      settings: () => SETTINGS,
-      partitionCountOf: (topicId) => this.partitionCounts.get(topicId),
-      onOldRecords: (neededOffset) => {
-        while (this.log.length > 0 && this.log[0]!.endOffset <= neededOffset) this.log.shift()
-      },
-    })
-    for (const { record, ...origin } of this.log) this.machine.apply(record, origin)
-    this.timers.clear()
-    this.run(this.machine.loaded())
-  }
-
-  run({ records, timers, responses }: Step): void {
-    const place = { baseOffset: this.endOffset, endOffset: this.endOffset + records.length }
-    this.endOffset = place.endOffset
-    for (const record of records) {
-      this.log.push({ record, ...place })
-      this.machine.apply(record, place)
-    }
-    for (const timer of timers) this.timers.set(timer.key, timer)
-    this.machine.verify()
-    for (const response of responses) response.give()
-  }
-
-  fire(key: string): void {
-    const timer = this.timers.get(key)!
-    this.timers.delete(key)
-    this.nowMs += timer.afterMs
-    this.run(timer.fire(this.nowMs))
-  }
-
-  submit<Reply>(decide: (ticket: Ticket<Reply>) => Step): Reply | string {
-    let outcome: Reply | string = 'nothing'
-    const resolve = (reply: Reply): void => {
-      outcome = reply
-    }
-    const reject = ({ error }: ProtocolError): void => {
-      outcome = error
-    }
-    this.run(decide({ resolve, reject }))
-    return outcome
-  }
-
-  initialize(stateEpoch: number, startOffset = -1, partition = 0) {
-    const request = { id: idOf(partition), stateEpoch, startOffset }
-    return this.submit<null>((ticket) => this.machine.initialize(request, ticket, this.nowMs))
-  }
-
-  read(leaderEpoch: number, partition = 0) {
-    const request = { id: idOf(partition), leaderEpoch }
-    return this.submit<SharePartitionState>((ticket) => this.machine.read(request, ticket, this.nowMs))
-  }
-
-  write(changes: Partial<StateUpdate> & { stateEpoch?: number }, partition = 0) {
-    const nothing = { startOffset: -1, deliveryCompleteCount: 0, batches: [], leaderEpoch: 9, stateEpoch: 9 }
-    const request = { id: idOf(partition), ...nothing, ...changes }
-    return this.submit<null>((ticket) => this.machine.write(request, ticket, this.nowMs))
-  }
-
-  summary(partition = 0) {
-    return this.submit<SharePartitionState>((ticket) => this.machine.summary(idOf(partition), ticket))
-  }
-
-  delete(partition = 0) {
-    return this.submit<null>((ticket) => this.machine.delete(idOf(partition), ticket))
-  }
-}
-
-function idOf(partition: number) {
-  return { groupId: 'g', topicId: TOPIC, partition }
-}
+import { step } from '../runtime/state-machine.ts'
+import { NO_STATE, type SharePartitionState } from './share-partition-state.ts'
+import { ACCEPTED, idOf, RELEASED, SETTINGS, ShareMachineFixture, TOPIC } from './testing/share-machine-fixture.ts'
 
 test('share-partition state survives a failover', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   fixture.read(7)
   fixture.write({ startOffset: 3, deliveryCompleteCount: 2, batches: [RELEASED, ACCEPTED] })
@@ -121,7 +21,7 @@ test('share-partition state survives a failover', () => {
 })
 
 test('reading the state with a new leader epoch fences writes from earlier leaders, even after a failover', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   fixture.read(7)
   for (const load of [false, true]) {
@@ -133,7 +33,7 @@ test('reading the state with a new leader epoch fences writes from earlier leade
 })
 
 test('after a reinitialization, rejects writes from a leader that has not re-read the state', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   fixture.read(7)
   fixture.write({ startOffset: 3, batches: [RELEASED], stateEpoch: 1 })
@@ -145,7 +45,7 @@ test('after a reinitialization, rejects writes from a leader that has not re-rea
 })
 
 test('a stale duplicate of the initialization request does not reset the state', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1, -1)
   fixture.write({ startOffset: 3, batches: [ACCEPTED] })
   assert.equal(fixture.initialize(1, -1), null)
@@ -155,7 +55,7 @@ test('a stale duplicate of the initialization request does not reset the state',
 })
 
 test('rejects reads and writes of an uninitialized share-partition, and returns placeholder values in its summary', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   assert.deepEqual([fixture.read(0), fixture.write({})], ['INVALID_REQUEST', 'INVALID_REQUEST'])
   assert.equal(fixture.summary(), NO_STATE)
   assert.equal(fixture.delete(), null)
@@ -163,7 +63,7 @@ test('rejects reads and writes of an uninitialized share-partition, and returns 
 })
 
 test('requests for a nonexistent partition are rejected', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   for (const [partition, error] of [
     [-1, 'INVALID_REQUEST'],
     [2, 'UNKNOWN_TOPIC_OR_PARTITION'],
@@ -176,7 +76,7 @@ test('requests for a nonexistent partition are rejected', () => {
 })
 
 test('requests with a negative epoch are rejected', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   assert.deepEqual(
     [fixture.initialize(-1), fixture.read(-1), fixture.write({ leaderEpoch: -1 }), fixture.write({ stateEpoch: -1 })],
@@ -185,14 +85,14 @@ test('requests with a negative epoch are rejected', () => {
 })
 
 test('rejects a state batch whose last offset is below its first offset', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: 9 }] }), 'INVALID_REQUEST')
   assert.equal(fixture.write({ batches: [{ ...RELEASED, firstOffset: -1 }] }), 'INVALID_REQUEST')
 })
 
 test('prunes the records that precede the oldest snapshot still in use', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1, 0)
   for (let startOffset = 1; startOffset <= 4; startOffset++) fixture.write({ startOffset })
   // The fourth write created a snapshot, so all earlier records can be pruned.
@@ -203,7 +103,7 @@ test('prunes the records that precede the oldest snapshot still in use', () => {
 })
 
 test('an idle share-partition does not prevent the pruning of other records', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1, 50, 1)
   fixture.initialize(1, 0)
   for (let startOffset = 1; startOffset <= 20; startOffset++) fixture.write({ startOffset })
@@ -218,7 +118,7 @@ test('an idle share-partition does not prevent the pruning of other records', ()
 })
 
 test('deletes the share state of a deleted topic, even if the deletion happened during a failover', () => {
-  const fixture = new Fixture()
+  const fixture = new ShareMachineFixture()
   fixture.initialize(1)
   fixture.initialize(1, 5, 1)
   fixture.partitionCounts.clear()
@@ -239,47 +139,214 @@ test('deletes the share state of a deleted topic, even if the deletion happened 
   assert.equal(fixture.log.length, 0)
 })
 
-test('after any sequence of operations, replaying the pruned log restores the same states', async () => {
-  await eachSeed({ file: import.meta.url, count: 200 }, (seed) => {
-    const fixture = new Fixture()
-    const random = seededRandom(seed)
-    const epochs = [1, 1]
-    const some = [
-      (partition: number) => fixture.initialize(++epochs[partition]!, random.below(9) - 1, partition),
-      (partition: number) => fixture.delete(partition),
-      (partition: number) => fixture.read(random.below(5), partition),
-      () => fixture.fire('cold snapshots'),
-      () => fixture.fire('old records'),
-    ]
-    for (let i = 0; i < 60; i++) {
-      const partition = random.below(2)
-      const firstOffset = random.below(30)
-      const batch = { firstOffset, lastOffset: firstOffset + random.below(5), deliveryState: 2 * random.below(3) }
-      const batches = [{ ...batch, deliveryCount: 1 + random.below(3) }]
-      if (random.below(2) === 0) fixture.write({ startOffset: random.below(10) - 1, batches }, partition)
-      else some[random.below(some.length)]!(partition)
-      const before = [fixture.summary(0), fixture.summary(1)]
-      if (random.below(4) === 0) fixture.load()
-      assert.deepEqual([fixture.summary(0), fixture.summary(1)], before)
-    }
+const UNKNOWN_PARTITION = 'UNKNOWN_TOPIC_OR_PARTITION'
+const afterTopicDeletion = (request: (fixture: ShareMachineFixture) => unknown) => (fixture: ShareMachineFixture) => {
+  fixture.partitionCounts.clear()
+  return request(fixture)
+}
+
+/** The share-partition has state epoch 4, leader epoch 7 and start offset 20. `after` lists the same three fields. */
+const REQUESTS: [
+  rule: string,
+  request: (fixture: ShareMachineFixture) => unknown,
+  error: string | null,
+  records: number,
+  after?: number[],
+][] = [
+  ['the leader reads again without a record', (fixture) => fixture.read(7), null, 0],
+  ['a new leader records its epoch', (fixture) => fixture.read(8), null, 1, [4, 8, 20]],
+  ['an earlier leader cannot read', (fixture) => fixture.read(6), 'FENCED_LEADER_EPOCH', 0],
+  [
+    'the leader writes',
+    (fixture) => fixture.write({ stateEpoch: 4, leaderEpoch: 7, startOffset: 25 }),
+    null,
+    1,
+    [4, 7, 25],
+  ],
+  ['a write does not raise the epochs', (fixture) => fixture.write({ stateEpoch: 5, leaderEpoch: 8 }), null, 1],
+  [
+    'an earlier leader cannot write',
+    (fixture) => fixture.write({ stateEpoch: 4, leaderEpoch: 6 }),
+    'FENCED_LEADER_EPOCH',
+    0,
+  ],
+  [
+    'an earlier state cannot be written',
+    (fixture) => fixture.write({ stateEpoch: 3, leaderEpoch: 7 }),
+    'FENCED_STATE_EPOCH',
+    0,
+  ],
+  [
+    'one invalid batch rejects the write',
+    (fixture) => fixture.write({ batches: [RELEASED, { ...ACCEPTED, lastOffset: 5 }] }),
+    'INVALID_REQUEST',
+    0,
+  ],
+  [
+    'a batch may hold only offset 0',
+    (fixture) => fixture.write({ batches: [{ ...ACCEPTED, firstOffset: 0, lastOffset: 0 }] }),
+    null,
+    1,
+  ],
+  ['an earlier state epoch cannot initialize', (fixture) => fixture.initialize(3, 10), 'FENCED_STATE_EPOCH', 0],
+  ['a retried initialization changes nothing', (fixture) => fixture.initialize(4), null, 0],
+  ['the same state epoch may set a start offset', (fixture) => fixture.initialize(4, 10), null, 1, [4, 0, 10]],
+  ['a later state epoch resets the state', (fixture) => fixture.initialize(5), null, 1, [5, 0, -1]],
+  ['a deletion removes the state', (fixture) => fixture.delete(), null, 1, [0, 0, -1]],
+  ['a deleted topic cannot be read', afterTopicDeletion((fixture) => fixture.read(8)), UNKNOWN_PARTITION, 0],
+  ['a deleted topic cannot be written', afterTopicDeletion((fixture) => fixture.write({})), UNKNOWN_PARTITION, 0],
+]
+
+for (const [rule, request, error, records, after = [4, 7, 20]] of REQUESTS) {
+  test(rule, () => {
+    const fixture = new ShareMachineFixture()
+    fixture.initialize(4, 20)
+    fixture.read(7)
+    const reply = request(fixture)
+    fixture.partitionCounts.set(TOPIC, 2)
+    const { stateEpoch, leaderEpoch, startOffset } = fixture.summary() as SharePartitionState
+    assert.deepEqual(
+      [typeof reply === 'string' ? reply : null, fixture.log.length - 2, [stateEpoch, leaderEpoch, startOffset]],
+      [error, records, after],
+    )
   })
+}
+
+test('a reinitialization continues the snapshot epochs, and still fences earlier leaders', () => {
+  const fixture = new ShareMachineFixture()
+  assert.equal(fixture.initialize(0, 20), null)
+  fixture.read(7)
+  fixture.initialize(5)
+  const expected = { ...NO_STATE, snapshotEpoch: 1, stateEpoch: 5, createdMs: fixture.nowMs, writtenMs: fixture.nowMs }
+  assert.deepEqual([fixture.summary(), fixture.read(6)], [expected, 'FENCED_LEADER_EPOCH'])
 })
 
-test('a state that is too large for one record is split across several records, and survives pruning and failovers', () => {
-  const fixture = new Fixture()
-  fixture.initialize(1, 0)
-  const [writes, runs] = [40, 5_000]
-  for (let write = 0; write < writes; write++) {
-    // Each write acknowledges non-contiguous offsets across the whole partition.
-    const offsets = Array.from({ length: runs }, (_, i) => 1 + 2 * (i * writes + write))
-    fixture.write({ startOffset: 0, batches: offsets.map((at) => ({ ...ACCEPTED, firstOffset: at, lastOffset: at })) })
-    assert.ok(fixture.log.every(({ record }) => record.value!.length < 600_000))
-    fixture.fire('old records')
-    if (write % 13 === 0) fixture.load()
+test('the state of a topic is deleted only if no topic has its id', () => {
+  const fixture = new ShareMachineFixture()
+  fixture.initialize(1)
+  fixture.fire('deleted topics')
+  assert.deepEqual([fixture.machine.size, fixture.timers.has('deleted topics')], [1, false])
+  const [topic, recreated] = [{ id: TOPIC }, { id: 'B'.repeat(22) }] as TopicImage[]
+  for (const [before, after, checks] of [
+    [undefined, topic, 0],
+    [topic, topic, 0],
+    [topic, recreated, 1],
+  ] as const) {
+    const topics = [
+      { name: 'u', before: recreated, after: recreated },
+      { name: 't', before, after },
+    ]
+    assert.equal(fixture.machine.imageChanged({ before: emptyImage, image: emptyImage, topics }).timers.length, checks)
   }
-  assert.ok(fixture.log.length < 20, 'Old records are deleted')
-  fixture.write({ startOffset: 0, batches: [{ ...RELEASED, firstOffset: 1, lastOffset: 2, deliveryCount: 3 }] })
+})
+
+test('cold snapshots and tombstones of many share-partitions are split into steps', () => {
+  const fixture = new ShareMachineFixture()
+  for (let group = 0; group < 20; group++) {
+    const request = { id: { ...idOf(0), groupId: `${group % 10}`.padEnd(30_000) }, stateEpoch: 1, startOffset: 0 }
+    fixture.submit<null>((ticket) => fixture.machine.initialize(request, ticket, fixture.nowMs))
+  }
+  for (let stateEpoch = 1; stateEpoch < 14; stateEpoch++) fixture.initialize(stateEpoch, 0, 1)
+  const fired = (key: string) => {
+    const before = fixture.endOffset
+    fixture.fire(key)
+    return [fixture.endOffset - before, fixture.timers.get(key)?.afterMs]
+  }
+  assert.deepEqual(
+    [fired('cold snapshots'), fired('cold snapshots')],
+    [
+      [8, 0],
+      [3, SETTINGS.coldSnapshotMs],
+    ],
+  )
+  fixture.partitionCounts.clear()
+  assert.deepEqual(
+    [fired('deleted topics'), fired('deleted topics')],
+    [
+      [8, 0],
+      [3, undefined],
+    ],
+  )
+})
+
+test('a snapshot is rewritten once it is cold, if that frees at least two records for each share-partition', () => {
+  const { coldSnapshotMs } = SETTINGS
+  for (const [writes, ageMs, snapshotEpoch] of [
+    [1, coldSnapshotMs, 1],
+    [1, -coldSnapshotMs, 1],
+    [1, coldSnapshotMs - 1, 0],
+    [0, coldSnapshotMs, 0],
+  ] as const) {
+    const fixture = new ShareMachineFixture()
+    fixture.initialize(1, 0)
+    if (writes === 1) fixture.write({})
+    const taken = fixture.timers.get('cold snapshots')!.fire(fixture.nowMs + ageMs)
+    fixture.run(taken)
+    assert.equal((fixture.summary() as SharePartitionState).snapshotEpoch, snapshotEpoch)
+    assert.equal(taken.rejected!('NOT_COORDINATOR').timers[0]?.afterMs, coldSnapshotMs)
+  }
+})
+
+test('old records are pruned only once the step is committed', () => {
+  const fixture = new ShareMachineFixture()
+  for (const stateEpoch of [1, 2]) fixture.initialize(stateEpoch)
+  const taken = fixture.timers.get('old records')!.fire(fixture.nowMs)
+  assert.equal(fixture.log.length, 2)
+  fixture.run(taken)
+  assert.equal(fixture.log.length, 1)
+})
+
+test('unknown records and unloading have no effect', () => {
+  const { machine } = new ShareMachineFixture()
+  machine.apply({ key: Buffer.from([0, 99]), value: null }, { baseOffset: 0, endOffset: 1 })
+  assert.deepEqual([machine.unloaded(), machine.size], [step(), 0])
+})
+
+/** Acknowledges `count` records that are not adjacent to each other, or to those of another `turn` below 100. */
+function scatter(fixture: ShareMachineFixture, turn: number, count: number): void {
+  const offsets = Array.from({ length: count }, (_, at) => 1 + 2 * (100 * at + turn))
+  const batches = offsets.map((offset) => ({ ...ACCEPTED, firstOffset: offset, lastOffset: offset }))
+  fixture.write({ startOffset: 0, batches, dueIndex: Buffer.from([turn]) })
+}
+
+test('every fourth write is a snapshot, which replaces the update unless the state needs slices', () => {
+  for (const [runsMax, records] of [
+    [4, 1],
+    [3, 2],
+  ] as const) {
+    const fixture = new ShareMachineFixture(runsMax)
+    fixture.initialize(1, 0)
+    // The released record makes the batches exceed the limit, so that the finished records are packed.
+    fixture.write({ batches: [{ ...RELEASED, firstOffset: 100, lastOffset: 100 }] })
+    for (const [turn, count] of [1, 1, 2].entries()) scatter(fixture, turn, count)
+    fixture.fire('old records')
+    assert.deepEqual([fixture.log.length, (fixture.summary() as SharePartitionState).snapshotEpoch], [records, 1])
+  }
+})
+
+test('a sliced state is restored from the pruned log after every write', () => {
+  const fixture = new ShareMachineFixture(4)
+  fixture.initialize(1, 0)
+  for (let turn = 0; turn < 48; turn++) {
+    scatter(fixture, turn, turn === 0 ? 600 : 1)
+    fixture.fire('old records')
+    if (turn % 3 === 0) fixture.load()
+    const { finished, dueIndex } = fixture.summary() as SharePartitionState
+    assert.deepEqual([finished.size, dueIndex], [600 + turn, Buffer.from([turn])])
+  }
+  assert.ok(fixture.log.length < 35, 'The log holds at most two rounds of three slices')
+  fixture.initialize(2, 0)
+  for (let turn = 0; turn < 4; turn++) scatter(fixture, turn, 200)
+  fixture.initialize(3, 0)
+  fixture.fire('old records')
+  assert.equal(fixture.log.length, 1, 'A whole snapshot supersedes an incomplete round')
+})
+
+test('an update whose snapshot was pruned is ignored', () => {
+  const fixture = new ShareMachineFixture()
+  fixture.initialize(1, 0)
+  fixture.write({ startOffset: 3 })
+  fixture.log.shift()
   fixture.load()
-  const { finished, batches } = fixture.summary() as SharePartitionState
-  assert.deepEqual([finished.size, batches.map(({ firstOffset }) => firstOffset)], [writes * runs, [2]])
+  assert.equal(fixture.summary(), NO_STATE)
 })

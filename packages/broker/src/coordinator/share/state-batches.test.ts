@@ -48,6 +48,7 @@ test('merging state batches keeps the state with the highest precedence for each
       assert.deepEqual(merged.filter((one) => has(one, offset)).map(rank), ranks.length > 0 ? [Math.max(...ranks)] : [])
     }
     assert.ok(merged.every((one, i) => i === 0 || merged[i - 1]!.lastOffset < one.firstOffset))
+    assert.ok(merged.every(({ firstOffset, lastOffset }) => firstOffset <= lastOffset))
   })
 })
 

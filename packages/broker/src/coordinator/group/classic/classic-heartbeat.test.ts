@@ -84,6 +84,8 @@ test('rejects commits from unknown members, fenced instances, wrong generations 
     [{ memberId: memberId!, generationOrEpoch: 2 }, 'ILLEGAL_GENERATION'],
     [{ memberId: memberId!, generationOrEpoch: -1 }, 'ILLEGAL_GENERATION'],
     [{}, 'UNKNOWN_MEMBER_ID'],
+    [{ isTransactional: true, generationOrEpoch: 0 }, 'UNKNOWN_MEMBER_ID'],
+    [{ isTransactional: true, groupInstanceId: 'i' }, 'FENCED_INSTANCE_ID'],
   ]
   for (const [request, error] of rejections) assert.deepEqual(commit(fixture, request), { error, kept: [] })
   assert.equal(commit(fixture, { isTransactional: true }).error, null)

@@ -27,8 +27,7 @@ function renewSession(context: ClassicContext, request: HeartbeatCall['request']
 export function checkCommit(group: ClassicGroupState, request: CommitRequest): CommitCheck {
   const error = commitError(group, request)
   const member = group.members.get(request.memberId)
-  const keepsAlive = group.phase === 'Stable' || group.phase === 'PreparingRebalance'
-  if (error !== null || request.isTransactional || member === undefined || !keepsAlive) return { error, timers: [] }
+  if (error !== null || request.isTransactional || member === undefined) return { error, timers: [] }
   const { memberId, terms } = member
   return { error, timers: [expiryTimer(group, memberId, terms.sessionTimeoutMs)] }
 }

@@ -63,6 +63,8 @@ export interface LoggedRecord {
 const NO_TRANSACTION = { producerId: -1, producerEpoch: -1 }
 /** The origin of a record that is committed immediately. */
 const COMMITTED = { baseOffset: 0, endOffset: 0 }
+/** Makes a test fail instead of hang if a timer restarts itself without a delay. */
+const TIMERS_PER_ADVANCE_MAX = 50_000
 export const START_MS = 1_700_000_000_000
 
 export class Transcript<S extends Subject> {
@@ -150,7 +152,8 @@ export class Transcript<S extends Subject> {
   /** Advances the clock. Timers fire in order, each at its scheduled time. */
   advance(ms: number): void {
     const untilMs = this.nowMs + ms
-    for (;;) {
+    for (let fired = 0; ; fired++) {
+      assert.ok(fired < TIMERS_PER_ADVANCE_MAX, 'The timers must let the clock advance')
       const due = [...this.#timers.values()].filter(({ atMs }) => atMs <= untilMs).sort((a, b) => a.atMs - b.atMs)[0]
       if (due === undefined) break
       this.#timers.delete(due.start.key)
