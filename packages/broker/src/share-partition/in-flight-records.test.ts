@@ -501,6 +501,116 @@ test('a state that the coordinator lacks is written whole, in offset order', () 
   )
 })
 
+/** The offsets 100 to 199 are due at 500, 200 to 299 at 900, and 300 to 399 at 500. Consumer "a" holds 400 to 409. */
+function delayedRecords(): InFlightRecords {
+  const records = empty(100)
+  const delayed = [500, 900, 500].map((dueMs, at) => ({ first: 100 + 100 * at, last: 199 + 100 * at, dueMs }))
+  acquire(records, [{ ...batch(100, 409), delayed }])
+  return records
+}
+
+const FULL = { ...RULES, recordsInFlightMax: 10 }
+const releasing = (records: InFlightRecords) => records.release('a', RULES)
+/** The records are released, and the next read finds that 402 to 409 are now due at 700. */
+const delayingReleased = (records: InFlightRecords) => {
+  releasing(records)
+  acquire(records, [{ ...batch(400, 409), delayed: [{ first: 402, last: 409, dueMs: 700 }] }])
+}
+
+type Read = [nextOffset: number, readEnd: number, nextDueMs: number, mayAcquire: boolean]
+const READS: [rule: string, event: Event, nowMs: number, rules: DeliveryRules, read: Read][] = [
+  ['new records are read until a delayed record is due', () => {}, 499, RULES, [410, Infinity, 500, true]],
+  ['a due range is read up to the first range that is not due', () => {}, 500, RULES, [100, 200, Infinity, true]],
+  ['adjacent due ranges are read together', () => {}, 900, RULES, [100, 400, Infinity, true]],
+  ['nothing is read at the in-flight limit', () => {}, 500, FULL, [410, Infinity, Infinity, false]],
+  ['released records are read even at the in-flight limit', releasing, 500, FULL, [400, Infinity, Infinity, true]],
+  [
+    'a read of released records ends with them',
+    (records) => [acknowledge(records, 'a', ack(400, 404, RELEASE)), store(records)],
+    499,
+    RULES,
+    [400, 405, 500, true],
+  ],
+  ['a released record waits for its new due time', delayingReleased, 699, FULL, [410, Infinity, 700, false]],
+  ['a released record is read at its new due time', delayingReleased, 700, FULL, [402, Infinity, Infinity, true]],
+  [
+    'changed settings make released records due',
+    (records) => [delayingReleased(records), records.forgetDueTimes()],
+    1,
+    FULL,
+    [402, Infinity, Infinity, true],
+  ],
+  [
+    'changed settings make delayed records due',
+    (records) => records.forgetDueTimes(),
+    1,
+    RULES,
+    [100, Infinity, Infinity, true],
+  ],
+  [
+    'deleted records are no longer due',
+    (records) => records.logStartsAt(250, DEAD_LETTERS),
+    500,
+    RULES,
+    [300, 400, Infinity, true],
+  ],
+]
+
+for (const [rule, event, nowMs, rules, read] of READS) {
+  test(rule, () => {
+    const records = delayedRecords()
+    event(records, rules)
+    const offset = records.nextOffset(nowMs, rules)
+    assert.deepEqual(
+      [offset, records.readEnd(offset, nowMs), records.nextDueMs(nowMs), records.mayAcquire(rules, nowMs)],
+      read,
+    )
+  })
+}
+
+test('without delayed records, a read has no end, and there is no index to store', () => {
+  const records = held()
+  records.release('b', RULES)
+  assert.deepEqual(
+    [records.readEnd(10, 1), records.indexVersion, records.nextDueMs(1), records.spansInFlight],
+    [Infinity, null, Infinity, 2],
+  )
+})
+
+test('the stored index makes the next leader read the records that are in flight, or that wait for a dead letter', () => {
+  const records = delayedRecords()
+  const later = [
+    { first: 300, last: 399, dueMs: 500 },
+    { first: 400, last: 409, dueMs: 0 },
+  ]
+  assert.deepEqual(records.indexSnapshot().ranges, [
+    { first: 100, last: 199, dueMs: 500 },
+    { first: 200, last: 299, dueMs: 900 },
+    ...later,
+  ])
+  records.logStartsAt(300, DEAD_LETTERS)
+  assert.deepEqual(records.indexSnapshot().ranges, [{ first: 100, last: 299, dueMs: 0 }, ...later])
+})
+
+test('a new leader reads every unfinished record that the stored index does not cover, in offset order', () => {
+  const stored = { startOffset: 100, batches: [stateBatch(400, 409, ACKNOWLEDGED, 1)] }
+  const ranges = [{ first: 200, last: 299, dueMs: 900 }]
+  for (const [index, expected] of [
+    [null, [{ first: 100, last: 409, dueMs: 0 }]],
+    [
+      { endOffset: 300, rangeSize: 64, ranges },
+      [{ first: 100, last: 199, dueMs: 0 }, ...ranges, { first: 300, last: 409, dueMs: 0 }],
+    ],
+  ] as const) {
+    const records = new InFlightRecords(stored, { index })
+    assert.deepEqual(records.indexSnapshot().ranges, expected)
+    assert.deepEqual(
+      [1, 2].map(() => records.takeTurn(1, { rules: RULES, logEnd: 500 })),
+      [100, 100],
+    )
+  }
+})
+
 test('a delayed record does not cause later accepted records, rejected records or offset gaps to be retained in the in-flight state', () => {
   const records = empty()
   acquire(records, [{ ...batch(0, 0), delayed: [{ first: 0, last: 0, dueMs: 1e9 }] }])

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ZERO_UUID } from '@ottla/protocol'
+import { errorName, ZERO_UUID } from '@ottla/protocol'
+import type { CoordinatorRecord } from '../runtime/state-machine.ts'
+import { GroupOffsets } from './offsets-of-groups.ts'
 import { GroupMachineFixture } from './testing/group-machine-fixture.ts'
-import { imageWith, START_MS, topicIdOf } from './testing/transcript.ts'
+import { decoded, imageWith, START_MS, topicIdOf } from './testing/transcript.ts'
 
 test('a commit writes one record, and a fetch returns the committed offset', () => {
   const fixture = new GroupMachineFixture()
@@ -255,4 +257,169 @@ test('a stale duplicate of a commit does not rewind the offsets of an open trans
   fixture.machine.markerAppended({ producerId: 70, outcome: 'commit', endOffset: 0 })
   assert.deepEqual(fixture.fetch(), ['t-0=9'])
   fixture.commitInTransaction(70, { offset: 3, connectionId: 1 })
+})
+
+/** The offsets of group "g". Each change is a batch of one record, the first of which ends at offset 21. */
+class Offsets extends GroupOffsets {
+  #endOffset = 20
+
+  /** Commits an offset for `t-partition`, or deletes it if `offset` is null. */
+  change(partition: number, offset: number | null, producerId = -1): this {
+    const fields = { leaderEpoch: -1, metadata: '', topicId: ZERO_UUID, commitTimestamp: 1, expireTimestamp: -1 }
+    const record = {
+      type: 'offsetCommit',
+      key: { group: 'g', topic: 't', partition },
+      value: offset === null ? null : { ...fields, offset },
+    } as const
+    this.apply(record, {
+      timestampMs: 1,
+      producerId,
+      producerEpoch: 0,
+      baseOffset: this.#endOffset,
+      endOffset: ++this.#endOffset,
+    })
+    return this
+  }
+
+  end(producerId: number, outcome: 'commit' | 'abort'): this {
+    this.endTransaction({ producerId, outcome, endOffset: ++this.#endOffset })
+    return this
+  }
+
+  replicate(highWatermark = this.#endOffset): this {
+    this.uncommitted.committed(highWatermark)
+    return this
+  }
+
+  /** The offsets of t-0 and t-1 (-1 for none), and the high watermark that the response waits for. */
+  read(requireStable: boolean): number[] {
+    const [named] = this.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0, 1] }], requireStable)
+    const all = this.fetchAll('g', () => ZERO_UUID, requireStable).flatMap(({ partitions }) => partitions)
+    const offsets = named!.partitions.map(({ committedOffset }) => committedOffset)
+    assert.deepEqual(
+      all.map(({ committedOffset }) => committedOffset).filter((offset) => offset >= 0),
+      offsets.filter((offset) => offset >= 0),
+    )
+    return [...offsets, this.reading('g', requireStable).requiredHighWatermark]
+  }
+}
+
+/** Each case begins with the replicated offset 5 for t-0. */
+const READS: [rule: string, change: (offsets: Offsets) => unknown, plain: number[], stable: number[]][] = [
+  ['a replicated offset is returned at once', () => {}, [5, -1, 0], [5, -1, 0]],
+  [
+    'unreplicated commits are hidden or awaited',
+    (offsets) => offsets.change(0, 6).change(0, 7).change(1, 8),
+    [5, -1, 0],
+    [7, 8, 24],
+  ],
+  ['an unreplicated deletion is hidden or awaited', (offsets) => offsets.change(0, null), [5, -1, 0], [-1, -1, 22]],
+  [
+    'partly replicated commits are awaited',
+    (offsets) => offsets.change(0, 6).change(0, 7).replicate(22),
+    [7, -1, 23],
+    [7, -1, 23],
+  ],
+  [
+    'an open transaction is hidden, or makes the offset unstable',
+    (offsets) => offsets.change(0, 6, 70),
+    [5, -1, 0],
+    [-1, -1, 22],
+  ],
+  [
+    'an unreplicated commit marker is hidden or awaited',
+    (offsets) => offsets.change(0, 6, 70).replicate().end(70, 'commit'),
+    [5, -1, 0],
+    [6, -1, 23],
+  ],
+  [
+    'another producer’s marker changes nothing',
+    (offsets) => offsets.change(1, 6, 70).replicate().end(71, 'commit'),
+    [5, -1, 0],
+    [5, -1, 0],
+  ],
+  [
+    'a producer’s next transaction does not revive an aborted offset',
+    (offsets) => offsets.change(0, 6, 70).end(70, 'abort').change(1, 7, 70).end(70, 'commit').replicate(),
+    [5, 7, 0],
+    [5, 7, 0],
+  ],
+  [
+    'a commit during replay is returned at once',
+    (offsets) => offsets.replicate(30).change(0, 6),
+    [6, -1, 0],
+    [6, -1, 0],
+  ],
+]
+
+for (const [rule, change, plain, stable] of READS) {
+  test(rule, () => {
+    const offsets = new Offsets().change(0, 5).replicate()
+    change(offsets)
+    assert.deepEqual([offsets.read(false), offsets.read(true)], [plain, stable])
+  })
+}
+
+test('each offset gets one tombstone, however many transactions contain it', () => {
+  const offsets = new Offsets().change(0, 5).change(0, 6, 70).change(1, 7, 70).change(1, 8, 71)
+  const partitions = (records: Iterable<CoordinatorRecord>) =>
+    decoded([...records]).map(({ key }) => 'partition' in key && key.partition)
+  assert.deepEqual(partitions(offsets.tombstones('g')), [0, 1])
+  assert.deepEqual(
+    [0, 1, 2].map((partition) => partitions(offsets.tombstone('g', 't', partition))),
+    [[0], [1], []],
+  )
+  // The sequence numbers of the four commits are 0 to 3.
+  assert.deepEqual(
+    [0, 1, 2, 3].map((sequence) => partitions(offsets.tombstonesOfTopics(new Map([['t', sequence]])))),
+    [[], [0], [0], [0, 1]],
+  )
+})
+
+test('a group has an open transaction until the last one ends', () => {
+  const offsets = new Offsets().change(0, 6, 70).change(0, 7, 71)
+  assert.deepEqual([offsets.hasTopic('t'), offsets.hasTopic('u')], [true, false])
+  assert.deepEqual(
+    [70, 71].map((producerId) => offsets.end(producerId, 'abort').hasOpenTransaction('g')),
+    [true, false],
+  )
+})
+
+test('a commit rewinds if any one of its offsets is below the committed offset', () => {
+  const offsets = new Offsets().change(1, 5)
+  const rewinds = (committedOffset: number) => {
+    const partitions = [0, 1].map((partitionIndex) => ({
+      partitionIndex,
+      committedOffset,
+      committedLeaderEpoch: -1,
+      committedMetadata: '',
+    }))
+    return offsets.wouldRewind(
+      'g',
+      ['u', 't'].map((name) => ({ name, topicId: ZERO_UUID, partitions })),
+    )
+  }
+  assert.deepEqual([4, 5].map(rewinds), [true, false])
+})
+
+test('a partition that the member may not commit gets its error and no record', () => {
+  const partitions = [0, 1].map((partitionIndex) => ({
+    partitionIndex,
+    committedOffset: 5,
+    committedLeaderEpoch: -1,
+    committedMetadata: '',
+  }))
+  const partitionError = ({ name }: { name: string }, partition: number) =>
+    name === 't' && partition === 0 ? 'STALE_MEMBER_EPOCH' : null
+  const commit = {
+    groupId: 'g',
+    topics: [{ name: 't', topicId: ZERO_UUID, partitions }],
+    retentionTimeMs: -1,
+    metadataLengthMax: 9,
+  }
+  const { records, reply } = new Offsets().commit({ ...commit, check: { partitionError } }, 1)
+  assert.deepEqual(
+    [decoded(records).map(({ key }) => key), reply.topics[0]!.partitions.map(({ errorCode }) => errorName(errorCode))],
+    [[{ group: 'g', topic: 't', partition: 1 }], ['STALE_MEMBER_EPOCH', 'NONE']],
+  )
 })
