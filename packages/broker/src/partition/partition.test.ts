@@ -7,6 +7,8 @@ import { UNWRITTEN_BYTES_MAX } from '@ottla/storage/testing/internals.ts'
 import { DIRECTORY, LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER, PartitionFixture, type Produced } from '../testing/partition-fixture.ts'
+import type { RemoteRecords } from './remote/remote-records.ts'
+import { DiskReserve } from './storage/disk-reserve.ts'
 import { NEVER_FAILED } from './storage/leading-epochs.ts'
 import { partitionRules } from './topic-rules.ts'
 
@@ -504,3 +506,305 @@ test('a follower that resets its log to a later start offset raises its high wat
   assert.deepEqual([partition.logStartOffset, partition.highWatermark], [100, 100])
   partition.verify()
 })
+
+type Options = NonNullable<Parameters<typeof PartitionFixture.open>[0]>
+
+const REPLICATED = { ...LEADER, replicas: [1, 2], isr: [1, 2], leaderEpoch: 4, partitionEpoch: 9 }
+const FOLLOWING = { ...REPLICATED, leader: 2 }
+const next = (image: PartitionImage, change: Partial<PartitionImage>) => ({
+  ...image,
+  partitionEpoch: image.partitionEpoch + 1,
+  ...change,
+})
+const rulesOf = (configs: object) => partitionRules(brokerConfig(), { configs: new Map(Object.entries(configs)) })
+const TIERED = rulesOf({ 'remote.storage.enable': 'true' })
+
+/** Opens a log with the offsets 4 to 9, as after a restart. */
+async function reopened(options: Options) {
+  const parts = new LogFixture()
+  const log = await parts.finished(parts.open())
+  for (let count = 0; count < 5; count++)
+    parts.append(log, { count: 2, leaderEpoch: Math.min(count, options.image?.leaderEpoch ?? 0) })
+  await parts.finished(log[Symbol.asyncDispose]())
+  const cluster = { lowerCheckpoints: async () => {}, logStartMoved: () => {}, ...options.cluster }
+  return PartitionFixture.open({ ...{ log: { ...parts.options, logStartOffset: 4 } }, parts, ...options, cluster })
+}
+
+/** An object store that records what the partition asks of it. */
+function remoteOf(calls: string[]) {
+  const remote = { recover: () => void calls.push('now'), recoverSoon: () => void calls.push('soon'), close: () => {} }
+  return {
+    rules: TIERED,
+    remoteStartOffset: 0,
+    remoteStorage: { open: () => ({ remote: remote as RemoteRecords, diskless: null }) },
+  }
+}
+
+const OPENINGS: [what: string, Options, highWatermark: number, logStartOffset: number][] = [
+  ['a replica without a checkpoint', { image: REPLICATED }, 4, 4],
+  ['a replica with a checkpoint', { image: REPLICATED, highWatermark: 6 }, 6, 4],
+  ['a replica whose checkpoint is beyond its log', { image: FOLLOWING, highWatermark: 12 }, 10, 4],
+  ['a sole replica', { highWatermark: 6, failedEpoch: 0, image: { ...LEADER, leader: -1 } }, 10, 4],
+  ['a sole tiered replica, which must first agree with its manifest', { ...remoteOf([]), highWatermark: 6 }, 6, 0],
+  [
+    'a replica that has missed the end of its earlier tier',
+    { ...remoteOf([]), image: FOLLOWING, hasEarlierTier: true },
+    4,
+    4,
+  ],
+]
+
+for (const [what, options, highWatermark, logStartOffset] of OPENINGS) {
+  test(`the committed records after a restart of ${what}`, async () => {
+    const { partition } = await reopened(options)
+    assert.deepEqual([partition.logStartOffset, partition.highWatermark], [logStartOffset, highWatermark])
+    assert.deepEqual([partition.lastStableOffset, partition.knownStableOffset], [highWatermark, highWatermark])
+  })
+}
+
+for (const [leaderEpoch, claimed, error] of [
+  [4, -1, null],
+  [4, 0, 'FENCED_LEADER_EPOCH'],
+  [4, 3, 'FENCED_LEADER_EPOCH'],
+  [4, 4, null],
+  [4, 5, 'UNKNOWN_LEADER_EPOCH'],
+] as const) {
+  test(`in leader epoch ${leaderEpoch}, a request with epoch ${claimed} gets ${error ?? 'no error'}`, async () => {
+    const { partition } = await PartitionFixture.open({ image: { ...REPLICATED, leaderEpoch } })
+    assert.equal(partition.checkLeaderEpoch(claimed), error)
+  })
+}
+
+for (const [what, isIntact, isrs, recoveredEpoch] of [
+  [
+    'a log after a crash',
+    false,
+    [
+      [1, 2],
+      [1, 2],
+    ],
+    5,
+  ],
+  [
+    'an intact log of an ISR member',
+    true,
+    [
+      [1, 2],
+      [1, 2],
+    ],
+    -1,
+  ],
+  ['an intact log that was outside the ISR at first', true, [[2], [1, 2]], 5],
+  ['an intact log that has left the ISR', true, [[1, 2], [2]], 5],
+] as const) {
+  test(`a leader that is elected with ${what} has the recovered epoch ${recoveredEpoch}`, async () => {
+    const { partition } = await reopened({ image: { ...FOLLOWING, isr: isrs[0] }, isIntact })
+    partition.update(next(partition.image, { isr: isrs[1] }))
+    assert.equal(partition.recoveredEpoch, -1)
+    for (const leaderEpoch of [5, 6]) partition.update(next(partition.image, { leader: 1, leaderEpoch, isr: [1, 2] }))
+    assert.equal(partition.recoveredEpoch, recoveredEpoch)
+  })
+}
+
+const NEW = { ...REPLICATED, leaderEpoch: 0 }
+
+for (const [what, open, options, isRecovering] of [
+  ['a new log', PartitionFixture.open, { image: NEW }, false],
+  ['a reopened empty log', PartitionFixture.open, { image: NEW, isReopened: true }, true],
+  ['an empty log in a later epoch', PartitionFixture.open, { image: REPLICATED }, true],
+  ['a log with records', reopened, { image: NEW }, true],
+  ['a follower', reopened, { image: FOLLOWING }, false],
+  [
+    'a log that is not tiered',
+    reopened,
+    { image: REPLICATED, rules: rulesOf({ 'remote.log.delete.on.disable': 'true' }) },
+    false,
+  ],
+  ['a broker without an object store', reopened, { image: REPLICATED, remoteStorage: null }, false],
+] as const) {
+  test(`${what} ${isRecovering ? 'must' : 'need not'} be compared with the object store before appends`, async () => {
+    const calls: string[] = []
+    const { parts, partition } = await open({ ...remoteOf(calls), ...options })
+    const error = isRecovering || !partition.isLeader ? 'NOT_LEADER_OR_FOLLOWER' : null
+    assert.deepEqual([partition.appendError, calls], [error, isRecovering ? ['now'] : []])
+    const brief = [5999, 1].map((ms) => {
+      parts.time.advance(ms)
+      return partition.isRecoveringBriefly
+    })
+    assert.deepEqual(brief, [isRecovering, false])
+  })
+}
+
+test('a follower that has caught up is elected without a recovery, and one that has not must recover', async () => {
+  for (const [highWatermark, expected] of [
+    [10, []],
+    [11, ['soon']],
+  ] as const) {
+    const calls: string[] = []
+    const { partition } = await reopened({ ...remoteOf(calls), image: FOLLOWING })
+    partition.followerRole.observeLeader({ highWatermark, logStartOffset: 0 })
+    assert.deepEqual(
+      [1, 2].map((id) => partition.isNearlyInSync(id)),
+      [highWatermark === 10, false],
+    )
+    partition.update(next(FOLLOWING, { leader: 1, leaderEpoch: 5 }))
+    assert.deepEqual(
+      [calls, partition.isRecovering, partition.isNearlyInSync(2)],
+      [expected, highWatermark === 11, false],
+    )
+  }
+})
+
+test('a recovering leader commits only uploaded records, and the others when the recovery ends', async () => {
+  const starts: number[] = []
+  const cluster = { advanceLogStart: async (_: unknown, offset: number) => void starts.push(offset) }
+  const { parts, partition } = await reopened({ ...remoteOf([]), remoteStartOffset: 2, cluster })
+  const events: string[] = []
+  partition.waiters.add({ wake: () => void events.push('wake'), changed: () => void events.push('changed') })
+  for (const startOffset of [2, 3]) await parts.finished(partition.commitUploaded({ startOffset, endOffset: 8 }))
+  assert.deepEqual([starts, partition.highWatermark], [[3], 8])
+  partition.endRecovery()
+  assert.deepEqual([partition.highWatermark, partition.appendError], [10, null])
+  events.length = 0
+  partition.beginRecovery()
+  assert.equal(partition.appendError, 'NOT_LEADER_OR_FOLLOWER')
+  partition.endRecovery()
+  assert.deepEqual(events, ['changed', 'wake'])
+})
+
+for (const [leaderEpoch, isComplete, outcome] of [
+  [5, false, 'waiting'],
+  [6, true, 'waiting'],
+  [6, false, 'NOT_LEADER_OR_FOLLOWER'],
+] as const) {
+  test(`a producer of epoch 4 is ${outcome} in epoch ${leaderEpoch} if the log is ${isComplete ? '' : 'not '}complete`, async () => {
+    const one = await reopened({ ...remoteOf([]), image: REPLICATED })
+    one.partition.endRecovery()
+    const produced = one.produce(-1)
+    if (!isComplete) one.partition.beginRecovery()
+    one.partition.update(next(REPLICATED, { leaderEpoch }))
+    await one.settle()
+    assert.equal(produced.outcome, outcome)
+  })
+}
+
+for (const [what, before, after, image, isComplete, expected] of [
+  ['enabling tiering starts a recovery', rulesOf({}), TIERED, REPLICATED, false, ['soon']],
+  ['another setting does not end a recovery', TIERED, TIERED, REPLICATED, false, []],
+  ['a new tier has nothing that its leader lacks', rulesOf({}), { ...TIERED, tierId: 'new' }, REPLICATED, true, []],
+  ["a new tier does not complete a follower's log", TIERED, { ...TIERED, tierId: 'new' }, FOLLOWING, false, []],
+] as const) {
+  test(what, async () => {
+    const calls: string[] = []
+    const { partition } = await reopened({ ...remoteOf(calls), rules: before, image })
+    partition.configure(after, partition.log.settings)
+    assert.deepEqual([partition.isComplete, calls], [isComplete, expected])
+  })
+}
+
+test('a replica that is elected during a truncation accepts no appends, and begins its epoch at the new end of its log', async () => {
+  const one = await reopened({ image: FOLLOWING, highWatermark: 10 })
+  const { parts, partition } = one
+  const truncating = partition.restartAfter({ startOffset: 6, epochs: [], producers: null })
+  partition.update(next(FOLLOWING, { leader: 1, leaderEpoch: 5 }))
+  assert.equal(one.rejection(1), 'NOT_LEADER_OR_FOLLOWER')
+  await parts.finished(truncating)
+  assert.deepEqual(
+    [partition.highWatermark, partition.leaderRole!.epochStartOffset, partition.removedTombstones.endOffset],
+    [6, 6, 6],
+  )
+})
+
+for (const [what, change, logEndOffset] of [
+  ['the current leader', null, 8],
+  ['an earlier leader', { leaderEpoch: 5 }, 10],
+  ['the leader before this replica was elected', { leader: 1, leaderEpoch: 5 }, 10],
+  ['the leader of a removed replica', 'resign', 10],
+] as const) {
+  test(`a truncation that ${what} demands is ${logEndOffset === 8 ? 'applied' : 'skipped'}`, async () => {
+    const { parts, partition } = await reopened({ image: FOLLOWING })
+    const role = partition.followerRole
+    if (change === 'resign') partition.resign()
+    else partition.update(next(FOLLOWING, change ?? {}))
+    await parts.finished(role.truncateToShared({ epoch: 3, endOffset: 8 }))
+    assert.deepEqual([partition.logEndOffset, partition.lastRecordEpoch], [logEndOffset, logEndOffset === 8 ? 3 : 4])
+  })
+}
+
+test('a follower backs up the records below its high watermark before it truncates them', async () => {
+  const { parts, partition } = await reopened({ image: FOLLOWING, highWatermark: 10 })
+  await parts.finished(partition.followerRole.truncateToShared({ epoch: 3, endOffset: 8 }))
+  assert.deepEqual([partition.highWatermark, parts.disk.list('/data/.ottla_truncated/committed/t-0').length], [8, 1])
+})
+
+test("a follower commits the records below the leader's start offset, wakes its readers, and reports the new start", async () => {
+  const events: string[] = []
+  const cluster: Options['cluster'] = {
+    advanceLogStart: async ({ logStart }, offset) => logStart.advance(offset),
+    logStartMoved: () => void events.push('reported'),
+  }
+  const { parts, partition } = await reopened({ image: FOLLOWING, cluster })
+  partition.waiters.add({ wake: () => void events.push(`wake at ${partition.highWatermark}`) })
+  for (const logStartOffset of [4, 5, 8])
+    await parts.finished(partition.followerRole.appendFetched([], { highWatermark: 6, logStartOffset }))
+  assert.deepEqual(events, ['wake at 6', 'reported', 'wake at 8', 'reported'])
+})
+
+for (const [image, isExpired, areAllInSync] of [
+  [REPLICATED, false, true],
+  [{ ...REPLICATED, isr: [1] }, false, false],
+  [REPLICATED, true, false],
+  [LEADER, true, true],
+] as const) {
+  test(`the ISR ${image.isr} of ${image.replicas} is ${areAllInSync ? '' : 'not '}complete if the session is ${isExpired ? 'expired' : 'live'}`, async () => {
+    const { partition } = await PartitionFixture.open({
+      image,
+      cluster: { session: { epoch: 1, isLive: !isExpired, isExpired } },
+    })
+    assert.equal(partition.areAllInSync, areAllInSync)
+  })
+}
+
+for (const [what, image, epoch, requests] of [
+  ['a leader at the imported epoch', REPLICATED, 4, 1],
+  ['a leader above the imported epoch', REPLICATED, 3, 0],
+  ['a follower', FOLLOWING, 4, 0],
+] as const) {
+  test(`${what} requests ${requests} epoch bumps`, async () => {
+    let count = 0
+    const { partition } = await PartitionFixture.open({ image, cluster: { epochNeeded: () => void count++ } })
+    partition.needsEpochAbove(epoch)
+    assert.deepEqual([count, partition.awaitsNewEpoch], [requests, false])
+  })
+}
+
+test('a diskless partition on a broker without an object store rejects appends, and names the cause', async () => {
+  const one = await PartitionFixture.open({ rules: { ...TIERED, isDiskless: true } })
+  assert.match(JSON.stringify(one.append(1)), /KAFKA_STORAGE_ERROR.*no object store/)
+})
+
+for (const [topicName, usableBytes, outcome] of [
+  ['t', 1600, 'appended'],
+  ['t', 1599, 'KAFKA_STORAGE_ERROR'],
+  ['__consumer_offsets', 1599, 'appended'],
+] as const) {
+  test(`with a disk reserve of 1600 bytes and ${usableBytes} free, a batch for ${topicName} is ${outcome}`, async () => {
+    const disk = { totalBytes: 100_000, usableBytes }
+    const reserve = new DiskReserve(
+      { path: '/data', space: () => disk },
+      { configuredBytes: () => 1600, logger: new LogFixture().logger },
+    )
+    const one = await PartitionFixture.open({ topicName, reserve })
+    const first = { producerId: 7, producerEpoch: 0, baseSequence: 0 }
+    assert.deepEqual(
+      [one.rejection(1, first), one.partition.traffic.inBytes],
+      [outcome, outcome === 'appended' ? testBatch(first).length : 0],
+    )
+    disk.usableBytes = 50_000
+    reserve.measure()
+    assert.equal(
+      one.rejection(1, { ...first, baseSequence: 1 }),
+      outcome === 'appended' ? outcome : 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+    )
+  })
+}

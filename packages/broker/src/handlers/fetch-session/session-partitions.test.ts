@@ -5,7 +5,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ZERO_UUID } from '@ottla/protocol'
 import { FetchFixture } from '../../testing/fetch-fixture.ts'
 import { type FetchSessionRequest, FetchSessions } from './fetch-sessions.ts'
-import type { FetchPartition, FetchReader, SessionPartitions } from './session-partitions.ts'
+import { type FetchPartition, type FetchReader, SessionPartitions } from './session-partitions.ts'
 
 const CONSUMER: FetchReader = {
   follower: null,
@@ -167,4 +167,124 @@ test('all partitions of a session are read again if the client’s rack, isolati
     fetch(partitions, reader)
     assert.equal(partitions.due().length, 0)
   }
+})
+
+const AT_40 = { ...requested(0), fetchOffset: 40, currentLeaderEpoch: 5, lastFetchedEpoch: 4 }
+const indexesOf = (partitions: readonly { requested: FetchPartition }[]) =>
+  partitions.map((one) => one.requested.partition)
+
+for (const [change, isReadAgain, sentOffsets] of [
+  [{}, false, [40, 10]],
+  [{ fetchOffset: 39 }, true, [40, 10]],
+  [{ currentLeaderEpoch: 4 }, true, [-1, -1]],
+  [{ lastFetchedEpoch: 3 }, true, [40, 10]],
+  [{ maxBytes: 99 }, true, [40, 10]],
+  [{ topicId: 'AAAAAAAAAAAAAAAAAAAABQ' }, true, [40, 10]],
+  [{ topicName: '', topicId: 't' }, true, [40, 10]],
+] as const) {
+  test(`a sessionless request with ${JSON.stringify(change)} ${isReadAgain ? 'checks' : 'skips'} an idle partition`, async () => {
+    const { fetch } = await fixture()
+    const partitions = new SessionPartitions()
+    partitions.list([AT_40])
+    fetch(partitions)
+    const one = Object.assign(partitions.listed[0]!, { highWatermark: 40, logStartOffset: 10 })
+    partitions.list([{ ...AT_40, ...change }])
+    assert.deepEqual(partitions.due(), isReadAgain ? [one] : [])
+    assert.deepEqual([one.requested, one.highWatermark, one.logStartOffset], [{ ...AT_40, ...change }, ...sentOffsets])
+  })
+}
+
+const FOLLOWER = { ...CONSUMER, follower: { replicaId: 2, brokerEpoch: 5 } }
+
+for (const [before, change] of [
+  [CONSUMER, { rack: 'a' }],
+  [CONSUMER, { readCommitted: true }],
+  [CONSUMER, { mayReadFollowers: false }],
+  [CONSUMER, { principal: 'User:b' }],
+  [FOLLOWER, { follower: null }],
+  [FOLLOWER, { follower: { replicaId: 3, brokerEpoch: 5 } }],
+  [FOLLOWER, { follower: { replicaId: 2, brokerEpoch: 6 } }],
+] as const) {
+  test(`a reader with only ${JSON.stringify(change)} changed inherits no idle partition`, async () => {
+    const { begin, fetch, fetching } = await fixture()
+    const { partitions } = begin(0)
+    const [one] = partitions.due()
+    assert.equal(one!.isFollower, false)
+    fetch(partitions, before)
+    partitions.begin(fetching, { reader: { ...before }, nowMs: 100 })
+    assert.deepEqual([partitions.due(), one!.isFollower], [[], before === FOLLOWER])
+    partitions.begin(fetching, { reader: { ...before, ...change }, nowMs: 200 })
+    assert.deepEqual([partitions.due(), one!.caughtUpMs], [[one], 100])
+  })
+}
+
+test('a sessionless request replaces the partitions, and a repeated partition has its first position and last values', async () => {
+  const { partition, fetch } = await fixture()
+  const partitions = new SessionPartitions()
+  partitions.list([0, 1, 2].map(requested))
+  fetch(partitions)
+  partitions.list([
+    requested(3),
+    { ...requested(2), fetchOffset: 1 },
+    { ...requested(3), fetchOffset: 9 },
+    requested(0),
+  ])
+  assert.deepEqual(
+    [indexesOf(partitions.listed), indexesOf(partitions.due())],
+    [
+      [3, 2, 0],
+      [3, 2],
+    ],
+  )
+  assert.deepEqual([partitions.count, partition.waiters.count, partitions.listed[0]!.requested.fetchOffset], [3, 2, 9])
+  partitions.list([requested(0)])
+  assert.deepEqual([partitions.count, partitions.due()], [1, []])
+})
+
+test('partitions are served in the order in which they were added, and go last once they have returned records', async () => {
+  const { begin } = await fixture()
+  const { partitions } = begin(2, 0)
+  const first = partitions.get(requested(2))!
+  partitions.served(first)
+  assert.deepEqual([indexesOf(partitions.due()), first.highWatermark, first.logStartOffset], [[0, 2], -1, -1])
+  partitions.addOrUpdate(requested(1))
+  partitions.forget(requested(7))
+  assert.deepEqual(indexesOf(partitions.due()), [0, 2, 1])
+})
+
+for (const event of ['wake', 'changed', 'forget'] as const) {
+  test(`after ${event}, later fetches no longer confirm the follower's progress on a partition`, async () => {
+    const { partition, begin, fetching, beginFetch } = await fixture()
+    const { partitions } = begin(0)
+    const one = partitions.due()[0]!
+    const next = (nowMs: number) => {
+      partitions.end(fetching, nowMs - 10)
+      partitions.begin(fetching, { reader: FOLLOWER, nowMs })
+      return [one.caughtUpMs, one.sentAfterMs]
+    }
+    beginFetch(partitions, FOLLOWER)
+    assert.deepEqual(next(500), [500, 490])
+    one[event]()
+    assert.deepEqual(next(900), [500, 490])
+    assert.equal(one.markIdle(), false, 'the partition must be read first')
+    one.found(partition)
+    assert.equal(one.markIdle(), event !== 'forget')
+  })
+}
+
+test('a partition that has changed during its read stays due', async () => {
+  const { partition } = await fixture()
+  const partitions = SessionPartitions.ofOneFetch([requested(0), requested(1)])
+  const fetching = { wake: () => {} }
+  partitions.begin(fetching, { reader: CONSUMER, nowMs: 100 })
+  const [changed, unchanged] = partitions.due()
+  for (const one of partitions.due()) one.found(partition)
+  changed!.changed()
+  for (const one of partitions.due())
+    partitions.markIdle(one, { partitionIndex: 0, errorCode: 0, highWatermark: 0, records: [] })
+  assert.deepEqual([partitions.due(), partitions.isFetching], [[changed], true])
+  unchanged!.found(null)
+  assert.equal(partition.waiters.count, 1)
+  partitions.end(fetching, 200)
+  assert.deepEqual([partition.waiters.count, partitions.isFetching], [0, false])
 })

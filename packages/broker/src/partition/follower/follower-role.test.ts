@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { assignOffset, sealCrc } from '@ottla/protocol/records'
-import { DEFAULT_LOG_SETTINGS } from '@ottla/storage'
+import { DEFAULT_LOG_SETTINGS, RemoteLogError } from '@ottla/storage'
 import { LogFixture, readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { RemovedTombstones } from '../storage/removed-tombstones.ts'
 import { TruncatedRecords } from '../storage/truncated-records.ts'
+import { type LeaderRange, OutOfSpaceError, type SharedEnd } from './followed-partition.ts'
 import { type FollowerHost, FollowerRole } from './follower-role.ts'
 
 const NO_MARKS = { highWatermark: 0, logStartOffset: 0 }
@@ -349,3 +350,325 @@ test("discards the log and its producer state if the logs share nothing above th
   await parts.finished(role.truncateToShared({ epoch: 1, endOffset: 3, logStartOffset: 3 }))
   assert.deepEqual([log.logStartOffset, log.logEndOffset, log.firstOpenOffset], [3, 3, Infinity])
 })
+
+interface Replica extends Partial<Pick<FollowerHost, 'leaderEpoch' | 'logStartOffset'>> {
+  readonly compacted?: true
+  readonly isTiered?: true
+  readonly isStartUnknown?: true
+}
+
+/** Creates a follower with the offsets 10 to 19 of epoch 2 and 20 to 29 of epoch 4, whose high watermark is 16. */
+async function from10To30({ compacted, isTiered, isStartUnknown, leaderEpoch = 5, logStartOffset }: Replica = {}) {
+  const one = await fixture({ rules: { compacted: compacted === true } })
+  const { parts, log, host } = one
+  for (let from = 0; from < 30; from += 2) parts.append(log, { count: 2, leaderEpoch: from < 20 ? 2 : 4 })
+  await parts.finished(log.whenSynced())
+  log.changes.advanceLogStartOffset(10)
+  const starts: number[] = []
+  Object.assign(host, {
+    highWatermark: 16,
+    leaderEpoch,
+    isTiered: () => isTiered === true,
+    isStartUnknown: () => isStartUnknown === true,
+    leaderStartsAt: (offset: number) => void starts.push(offset),
+  })
+  if (logStartOffset !== undefined) Object.defineProperty(host, 'logStartOffset', { value: logStartOffset })
+  /** Returns the range of the log after a change, whether it still has leader epochs, and the reasons of the backups. */
+  const after = async (change: Promise<void>): Promise<string> => {
+    await parts.finished(change)
+    const saved = Object.entries(host.truncatedRecords.bytes()).flatMap(([reason, bytes]) =>
+      bytes > 0 ? [reason] : [],
+    )
+    return [`${log.logStartOffset}–${log.logEndOffset}`, ...saved].join(' ')
+  }
+  return { ...one, starts, after }
+}
+
+const DIVERGENCES: [rule: string, Replica, SharedEnd, outcome: string][] = [
+  ["the shared epoch ends earlier in the leader's log", {}, { epoch: 4, endOffset: 24 }, '10–24'],
+  ["the shared epoch ends earlier in the follower's log", {}, { epoch: 2, endOffset: 26 }, '10–20'],
+  ["the follower lacks the leader's epoch", {}, { epoch: 3, endOffset: 26 }, '10–20'],
+  ['the epoch is unknown, so only committed records are safe', {}, { epoch: 5, endOffset: 26 }, '10–16'],
+  ['the leader has everything', {}, { epoch: 4, endOffset: 40 }, '10–30'],
+  ['the leader lacks committed records', {}, { epoch: 2, endOffset: 14 }, '10–14 committed'],
+  [
+    'a recovered leader lacks older records',
+    {},
+    { epoch: 2, endOffset: 26, recoveredEpoch: 5 },
+    '10–20 possibly-committed',
+  ],
+  [
+    'a compacted leader lacks only an epoch',
+    { compacted: true },
+    { epoch: 2, endOffset: 30, recoveredEpoch: 5 },
+    '10–20',
+  ],
+  ['the logs diverge at the log start offset', { isTiered: true }, { epoch: 2, endOffset: 10 }, '10–10 committed'],
+  ['the logs diverge below the log start offset', {}, { epoch: 2, endOffset: 8 }, '8–8 committed'],
+  ['tiered logs diverge below the log start offset', { isTiered: true }, { epoch: 2, endOffset: 8 }, '0–0 committed'],
+  ["the logs diverge above the leader's start", {}, { epoch: 4, endOffset: 24, logStartOffset: 23 }, '10–24'],
+  ["the logs diverge at the leader's start", {}, { epoch: 4, endOffset: 24, logStartOffset: 24 }, '24–24'],
+  [
+    "tiered logs diverge at the leader's start",
+    { isTiered: true },
+    { epoch: 4, endOffset: 24, logStartOffset: 24 },
+    '10–24',
+  ],
+]
+
+for (const [rule, replica, shared, outcome] of DIVERGENCES) {
+  test(`the log 10–30 becomes ${outcome} if ${rule}`, async () => {
+    const { role, after } = await from10To30(replica)
+    assert.equal(await after(role.truncateToShared(shared)), outcome)
+  })
+}
+
+const AHEAD = { startOffset: 50, endOffset: 60 }
+
+const RESETS: [rule: string, Replica, LeaderRange, outcome: string, adoptedStarts?: number[]][] = [
+  ['the leader has deleted all its records', {}, AHEAD, '50–50'],
+  ["the leader's log ends inside it", { leaderEpoch: 4 }, { startOffset: 2, endOffset: 24 }, '10–24'],
+  [
+    "a recovered leader's log ends inside it",
+    {},
+    { startOffset: 2, endOffset: 24, recoveredEpoch: 5 },
+    '10–24 possibly-committed',
+  ],
+  ["the leader's log ends at its start", {}, { startOffset: 2, endOffset: 10 }, '10–10 committed'],
+  ["the leader's log ends below its start", {}, { startOffset: 2, endOffset: 9 }, '2–2 committed'],
+  ['the leader demands a reset although the logs have the same end', {}, { startOffset: 2, endOffset: 30 }, '2–2'],
+  [
+    'it comes from another cluster and is longer',
+    { leaderEpoch: 3 },
+    { startOffset: 2, endOffset: 24 },
+    '2–2 committed',
+  ],
+  ['it comes from another cluster and is shorter', { leaderEpoch: 3 }, AHEAD, '50–50 committed'],
+  [
+    "its partition starts at the leader's start",
+    { logStartOffset: 50 },
+    { ...AHEAD, tieredStartOffset: 50 },
+    '50–50',
+    [50],
+  ],
+  ["its partition starts after the leader's", { logStartOffset: 51 }, { ...AHEAD, tieredStartOffset: 50 }, '0–0'],
+  [
+    "its partition's start is unknown",
+    { logStartOffset: 51, isStartUnknown: true },
+    { ...AHEAD, tieredStartOffset: 50 },
+    '50–50',
+    [50],
+  ],
+]
+
+for (const [rule, replica, range, outcome, adoptedStarts = []] of RESETS) {
+  test(`the out-of-range log 10–30 becomes ${outcome} if ${rule}`, async () => {
+    const { parts, role, starts, after } = await from10To30(replica)
+    assert.deepEqual([await after(role.resetTo(range)), starts], [outcome, adoptedStarts])
+    const warnings = parts.logger.lines.filter(({ fields }) => fields.event === 'replica.restarted')
+    assert.equal(warnings.length, outcome.startsWith('10') ? 0 : 1)
+  })
+}
+
+test('a tiered log restarts with the history of the uploaded records, and not without it', async () => {
+  const { host, role, starts, after } = await from10To30({ isTiered: true })
+  const reset = () => role.resetTo({ ...AHEAD, tieredStartOffset: 12 })
+  host.historyBelow = async () => null
+  await assert.rejects(after(reset()), RemoteLogError)
+  assert.equal(await after(role.settled()), '10–30')
+  host.historyBelow = async (offset) => ({
+    startOffset: offset + 2,
+    epochs: [{ epoch: 3, startOffset: 12 }],
+    producers: null,
+  })
+  assert.deepEqual([await after(reset()), starts, role.fetchPosition.lastFetchedEpoch], ['52–52', [12], 3])
+})
+
+test('a replica that is elected during a backup or a download keeps its log and its start offset', async () => {
+  for (const [change, during] of [
+    [(role: FollowerRole) => role.truncateToShared({ epoch: 2, endOffset: 14 }), 'backup'],
+    [(role: FollowerRole) => role.resetTo({ startOffset: 2, endOffset: 9 }), 'backup'],
+    [(role: FollowerRole) => role.resetTo({ ...AHEAD, tieredStartOffset: 50 }), 'download'],
+  ] as const) {
+    const { host, role, follows, starts, after } = await from10To30()
+    const elect = async () => {
+      follows.is = false
+      return null
+    }
+    if (during === 'backup') host.truncatedRecords.save = elect
+    else host.historyBelow = elect
+    assert.deepEqual([await after(change(role)), starts], ['10–30', []])
+  }
+})
+
+test('a replica that is elected during the fsync ignores the offsets of the previous leader', async () => {
+  const { host, role, reported, fetched, follows, after } = await from10To30()
+  const appending = role.appendFetched([fetched(30, 2, 5)], { highWatermark: 32, logStartOffset: 20 })
+  follows.is = false
+  assert.deepEqual([await after(appending), host.highWatermark, reported], ['10–32', 16, []])
+})
+
+test('a follower is not settled before a log change in progress has ended and its log is fsynced', async () => {
+  const { parts, log, host, role } = await from10To30()
+  host.work.inFlight = parts.time.sleep(10).then(() => void parts.append(log, { leaderEpoch: 4 }))
+  assert.equal(role.isSettled, false)
+  await parts.finished(role.settled())
+  assert.equal(log.syncedOffset, 31)
+})
+
+/** The log ends at 30. */
+for (const [rule, known, responses, hasCommitted, hasCaughtUp, recoveredEpoch] of [
+  ['starts without any knowledge', null, [], false, false, null],
+  ['does not adopt the recovered epoch before it has caught up', null, [[31, 3]], false, false, null],
+  ['adopts the recovered epoch at the high watermark', null, [[30, 3]], true, true, 3],
+  [
+    'remembers that it had caught up, and then adopts every later epoch',
+    null,
+    [
+      [30, 3],
+      [31, 4],
+    ],
+    false,
+    true,
+    4,
+  ],
+  ['never lowers the recovered epoch', 4, [[30, 3]], true, true, 4],
+  ['has no recovered epoch if the leader reports none', null, [[30, undefined]], true, true, -1],
+] as const) {
+  test(`a follower ${rule}`, async () => {
+    const { host, role, starts } = await from10To30()
+    host.work.recoveredEpoch = known
+    for (const [highWatermark, epoch] of responses)
+      role.observeLeader({ highWatermark, logStartOffset: 7, ...(epoch && { recoveredEpoch: epoch }) })
+    assert.deepEqual(
+      [role.hasCommitted, role.hasCaughtUp, host.work.recoveredEpoch],
+      [hasCommitted, hasCaughtUp, recoveredEpoch],
+    )
+    assert.deepEqual([role.isOutOfSpace, starts], [false, responses.map(() => 7)])
+  })
+}
+
+test("a follower without disk space drops the records, but applies the leader's start offset", async () => {
+  const { parts, log, host, role, reported, fetched } = await from10To30()
+  host.admit = (bytes) => reported.push(`${bytes} bytes`) === 0
+  host.outOfSpace = () => void reported.push('out of space')
+  const records = [fetched(30, 2, 5), fetched(32, 2, 5)]
+  await assert.rejects(
+    parts.finished(role.appendFetched(records, { highWatermark: 34, logStartOffset: 32 })),
+    OutOfSpaceError,
+  )
+  assert.deepEqual([log.logEndOffset, role.isOutOfSpace], [30, true])
+  assert.deepEqual(reported, [`${2 * records[0]!.length} bytes`, 'start 30', 'out of space'])
+  await parts.finished(role.appendFetched([], NO_MARKS))
+  assert.equal(role.isOutOfSpace, false)
+})
+
+const whole = (batch: Buffer) => batch
+const cut = (batch: Buffer) => batch.subarray(0, -1)
+const tooShort = (batch: Buffer) => batch.fill(0, 8, 12)
+const flipped = (batch: Buffer) => batch.fill(0xee, batch.length - 1)
+
+for (const [what, baseOffset, damage, leaderStart, outcome] of [
+  ['ends below the log end offset', 28, whole, 30, '10–30'],
+  ['spans the log end offset', 29, whole, 29, 'CORRUPT_MESSAGE'],
+  ['spans the end of records that the leader has deleted', 29, whole, 30, '29–31'],
+  ['follows records that the leader has deleted', 30, whole, 30, '10–32'],
+  ['is incomplete', 29, cut, 30, '10–30'],
+  ['has an impossible length', 29, tooShort, 30, 'CORRUPT_MESSAGE'],
+  ['has a wrong checksum', 29, flipped, 30, 'CORRUPT_MESSAGE'],
+] as const) {
+  test(`the log 10–30 and a fetched batch that ${what}: ${outcome}`, async () => {
+    const { role, fetched, after } = await from10To30()
+    const appending = after(
+      role.appendFetched([damage(fetched(baseOffset, 2, 5))], { highWatermark: 16, logStartOffset: leaderStart }),
+    )
+    if (outcome === 'CORRUPT_MESSAGE') await assert.rejects(appending, { error: outcome })
+    assert.equal(
+      await after(
+        appending.then(
+          () => {},
+          () => {},
+        ),
+      ),
+      outcome === 'CORRUPT_MESSAGE' ? '10–30' : outcome,
+    )
+  })
+}
+
+test('a former leader forgets an epoch without records, and reports the epoch of its last record', async () => {
+  const { log, host, role } = await from10To30()
+  log.leaderEpochs.assign(5, 30)
+  assert.equal(role.fetchPosition.lastFetchedEpoch, 4)
+  assert.deepEqual([new FollowerRole(host).fetchPosition.lastFetchedEpoch, log.leaderEpochs.latestEpoch], [4, 4])
+})
+
+test("a follower that does not know its partition's start reports 0, unless it has neither records nor history", async () => {
+  const { host, role, after } = await from10To30({ isStartUnknown: true })
+  const starts = [role.fetchPosition.logStartOffset]
+  for (const epochs of [[], [{ epoch: 0, startOffset: 12 }]]) {
+    host.historyBelow = async (startOffset) => ({ startOffset, epochs, producers: null })
+    await after(role.resetTo(AHEAD))
+    starts.push(role.fetchPosition.logStartOffset)
+  }
+  assert.deepEqual(starts, [0, 50, 0])
+})
+
+for (const [compacted, endOffset, transactional, firstOpenOffset] of [
+  [true, 9, true, 2],
+  [true, 9, false, undefined],
+  [true, 0, true, undefined],
+  [false, 9, true, undefined],
+] as const) {
+  test(`only a compacted log that may lack markers reports its open transaction: ${[compacted, endOffset, transactional]}`, async () => {
+    const { parts, log, host, role } = await fixture({ rules: { compacted } })
+    parts.append(log, { count: 2 })
+    parts.append(log, { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional })
+    host.removedTombstones.copiedFrom({ endOffset, cleanOffset: 0 })
+    const position = { fetchOffset: 3, lastFetchedEpoch: 0, logStartOffset: 0, cleanOffset: compacted ? 0 : -1 }
+    assert.deepEqual(role.fetchPosition, { ...position, ...(firstOpenOffset && { firstOpenOffset }) })
+  })
+}
+
+for (const [rule, compacted, batches, marks, bounds] of [
+  ['a leader that has not compacted', true, 1, { compactedOffset: 0 }, [0, 0]],
+  ['a leader without a lower bound', true, 1, { compactedOffset: 9, cleanOffset: 0 }, [9, 0]],
+  ['a response without records', true, 0, { compactedOffset: 9 }, [0, 0]],
+  ['a topic that is not compacted', false, 1, { compactedOffset: 9 }, [0, 0]],
+] as const) {
+  test(`the tombstone bounds of an empty log, with ${rule}`, async () => {
+    const { parts, role, host, fetched } = await fixture({ rules: { compacted } })
+    await parts.finished(
+      role.appendFetched([fetched(0, 4, 0)].slice(0, batches), { highWatermark: 16, logStartOffset: 0, ...marks }),
+    )
+    assert.deepEqual([host.removedTombstones.endOffset, host.removedTombstones.cleanOffset], bounds)
+  })
+}
+
+/** The log ends at 30. */
+for (const [own, leaders, save, expected] of [
+  [40, 0, 'succeeds', 0],
+  [40, 39, 'succeeds', 39],
+  [30, 0, 'is not needed', 30],
+  [40, 40, 'is not needed', 40],
+  [40, 0, 'fails', 40],
+  [40, 0, 'fails after an election', 0],
+] as const) {
+  test(`the clean offset ${own} and the leader's ${leaders} give ${expected} if the checkpoint ${save}`, async () => {
+    const { parts, log, host, role, fetched, follows } = await from10To30({ compacted: true })
+    const { removedTombstones } = host
+    removedTombstones.copiedFrom({ endOffset: 50, cleanOffset: own })
+    const saveCleanOffset = async () => {
+      follows.is = save !== 'fails after an election'
+      if (save !== 'succeeds') throw new Error('No space')
+    }
+    Object.assign(host, { saveCleanOffset })
+    const [result] = await parts.finished(
+      Promise.allSettled([role.appendFetched([fetched(30, 2, 5)], { ...NO_MARKS, cleanOffset: leaders })]),
+    )
+    assert.equal(result.status, save.startsWith('fails') ? 'rejected' : 'fulfilled')
+    assert.deepEqual(
+      [removedTombstones.cleanOffset, removedTombstones.endOffset, log.logEndOffset],
+      [expected, 50, save === 'is not needed' ? 32 : 30],
+    )
+  })
+}

@@ -2,7 +2,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { ProtocolError } from '@ottla/protocol'
-import { OffsetWaiters } from './acknowledgements.ts'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { Acknowledgements, OffsetWaiters, PromiseWaiter } from './acknowledgements.ts'
+import type { Acks } from './partition-requests.ts'
 
 function fixture() {
   const time = new FakeTime()
@@ -107,4 +109,157 @@ test('a wait without a timeout needs no timer', async () => {
   waiters.passed(1)
   await time.settle()
   assert.deepEqual(outcomes.slice(1), ['endless passed'])
+})
+
+/** A log with the fsynced offsets 0 to 3, whose next fsync completes when the test calls `sync`. */
+async function leaderLog(writeCaching = false) {
+  const parts = new LogFixture({ settings: { writeCaching } })
+  const log = await parts.finished(parts.open())
+  const acknowledgements = new Acknowledgements({ log, clock: parts.time, timers: parts.time })
+  parts.append(log, { count: 4 })
+  await parts.finished(log.whenSynced())
+  parts.observer.written = () => acknowledgements.written()
+  parts.observer.synced = () => acknowledgements.synced()
+  parts.disk.holdSyncs()
+  const outcomes: string[] = []
+  const request = (acks: Acks) => {
+    const expect = () => void outcomes.push('waiting')
+    return {
+      acks,
+      timeoutMs: 1000,
+      waiter: { expect, settle: (error: Error | null) => void outcomes.push(error?.name ?? 'done') },
+    }
+  }
+  const append = (acks: Acks) => acknowledgements.appended(request(acks), parts.append(log, { count: 2 }))
+  const sync = () => {
+    parts.disk.releaseSyncs()
+    return parts.time.settle()
+  }
+  /** Writes, fsyncs and commits the log, and returns the step that has completed the request. */
+  const completion = async (): Promise<string> => {
+    for (const [name, step] of Object.entries({
+      nothing: () => {},
+      'the write': () => parts.time.settle(),
+      'the fsync': sync,
+      'a partial commit': () => acknowledgements.committed(log.logEndOffset - 1),
+      'the commit': () => acknowledgements.committed(log.logEndOffset),
+    })) {
+      const done = step()
+      if (done !== undefined) await done
+      if (outcomes.length === 0 || outcomes.at(-1) === 'done') return name
+    }
+    return 'never'
+  }
+  return { parts, log, acknowledgements, outcomes, request, append, sync, completion }
+}
+
+for (const [acks, writeCaching, waitsFor, isSynced] of [
+  [0, false, 'nothing', false],
+  [1, false, 'the write', false],
+  [-1, false, 'the commit', true],
+  [-1, true, 'the commit', false],
+  ['internal', false, 'nothing', true],
+] as const) {
+  test(`a batch with acks=${acks} and write.caching=${writeCaching} waits for ${waitsFor}`, async () => {
+    const { log, acknowledgements, append, sync, completion } = await leaderLog(writeCaching)
+    append(acks)
+    const before = [acknowledgements.count, acknowledgements.firstUnsyncedAcksAll]
+    assert.deepEqual(before, [waitsFor === 'nothing' ? 0 : 1, isSynced ? 4 : Infinity])
+    assert.equal(await completion(), waitsFor)
+    await sync()
+    assert.deepEqual([log.syncedOffset, acknowledgements.firstUnsyncedAcksAll], [isSynced ? 6 : 4, Infinity])
+  })
+}
+
+/** The log ends with the offset 4, which was appended with acks=0, and is not fsynced. */
+for (const [what, acks, lastOffset, highWatermark, state, waitsFor] of [
+  ['any batch', 0, 4, 0, 'buffered', 'nothing'],
+  ['any batch', 'internal', 4, 0, 'buffered', 'nothing'],
+  ['a written batch', 1, 3, 0, 'buffered', 'nothing'],
+  ['a buffered batch', 1, 4, 4, 'buffered', 'the write'],
+  ['a committed and fsynced batch', -1, 3, 4, 'written', 'nothing'],
+  ['an fsynced batch that a follower lacks', -1, 3, 3, 'written', 'the commit'],
+  ['a buffered batch', -1, 4, 4, 'buffered', 'the commit'],
+  ['a visible batch that is not fsynced', -1, 4, 5, 'written', 'the fsync'],
+  ['a visible batch with write.caching', -1, 4, 5, 'cached', 'nothing'],
+  ['an uncommitted batch with write.caching', -1, 4, 4, 'cached', 'the commit'],
+] as const) {
+  test(`a duplicate with acks=${acks} of ${what} waits for ${waitsFor}`, async () => {
+    const { parts, log, acknowledgements, request, completion } = await leaderLog(state === 'cached')
+    acknowledgements.appended(request(0), parts.append(log))
+    if (state !== 'buffered') await parts.finished(log.whenWritten())
+    acknowledgements.duplicate(request(acks), { lastOffset, highWatermark })
+    const needsSync = waitsFor === 'the commit' && state !== 'cached'
+    assert.deepEqual([acknowledgements.firstUnsyncedAcksAll, await completion()], [needsSync ? 4 : Infinity, waitsFor])
+  })
+}
+
+test('a duplicate that waits only for followers does not hold back the high watermark', async () => {
+  const { acknowledgements, request, completion } = await leaderLog()
+  acknowledgements.duplicate(request(-1), { lastOffset: 3, highWatermark: 0 })
+  assert.deepEqual([acknowledgements.firstUnsyncedAcksAll, await completion()], [Infinity, 'the commit'])
+})
+
+test('a duplicate fails if its fsync fails', async () => {
+  const { parts, log, acknowledgements, request, outcomes, sync } = await leaderLog()
+  parts.append(log)
+  parts.disk.failNext({ operation: 'sync', code: 'EIO' })
+  acknowledgements.duplicate(request(-1), { lastOffset: 4, highWatermark: 5 })
+  await sync()
+  assert.deepEqual(outcomes, ['waiting', 'LogOfflineError'])
+})
+
+test('a request without a waiter is not queued', async () => {
+  const { parts, log, acknowledgements } = await leaderLog()
+  for (const acks of [1, -1] as const) {
+    acknowledgements.appended({ acks, timeoutMs: 1000 }, parts.append(log))
+    acknowledgements.duplicate({ acks, timeoutMs: 1000 }, { lastOffset: 4, highWatermark: log.logEndOffset })
+  }
+  assert.equal(acknowledgements.count, 0)
+})
+
+test('an fsync releases only the acks=all batches that were written before it began', async () => {
+  const { parts, acknowledgements, append, sync } = await leaderLog()
+  for (let iteration = 0; iteration < 2; iteration++) {
+    append(-1)
+    append(-1)
+    await parts.time.settle()
+  }
+  const firsts = [acknowledgements.firstUnsyncedAcksAll]
+  parts.observer.synced = () => {
+    acknowledgements.synced()
+    firsts.push(acknowledgements.firstUnsyncedAcksAll)
+  }
+  await sync()
+  assert.deepEqual(firsts, [4, 8, Infinity])
+})
+
+test('a failure rejects the producers that wait for the write and for the commit', async () => {
+  const { acknowledgements, append, outcomes } = await leaderLog()
+  acknowledgements.fail(new RangeError())
+  acknowledgements.committed(4)
+  acknowledgements.verify(4)
+  append(1)
+  append(-1)
+  acknowledgements.verify(7)
+  assert.throws(() => acknowledgements.verify(8), /must not remain queued/)
+  assert.equal(acknowledgements.count, 2)
+  acknowledgements.fail(new RangeError())
+  assert.deepEqual(outcomes, ['waiting', 'waiting', 'RangeError', 'RangeError'])
+})
+
+test('a promise waiter has a promise only if it must wait, which settles with the outcome', async () => {
+  const [passed, failed] = [new PromiseWaiter(), new PromiseWaiter()]
+  assert.equal(passed.whenAcknowledged, null)
+  passed.expect()
+  failed.expect()
+  passed.settle(null)
+  failed.settle(new RangeError())
+  const settled = await Promise.allSettled(
+    [passed, failed].map((one) => Promise.race([one.whenAcknowledged, 'pending'])),
+  )
+  assert.deepEqual(settled, [
+    { status: 'fulfilled', value: undefined },
+    { status: 'rejected', reason: new RangeError() },
+  ])
 })

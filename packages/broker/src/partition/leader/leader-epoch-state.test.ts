@@ -334,3 +334,109 @@ test('an out-of-sync follower is considered to be catching up until it has made 
   fetched(leader, 2, 100, 100, hourMs + 1000)
   assert.ok(!leader.isAnyCatchingUp(hourMs + 1000), 'the other follower is in sync')
 })
+
+for (const [rule, fetch, isr, mayJoin] of [
+  ['may join at the high watermark', { fetchOffset: 90 }, [1, 2], true],
+  ['must not join one record below the high watermark', { fetchOffset: 89 }, [1, 2], false],
+  ["must not join one record below the leader's log start offset", { logStartOffset: 39 }, [1, 2], false],
+  ['must not join twice', {}, [1, 3], false],
+  ['must not join unless it is a replica', { replicaId: 9, brokerEpoch: 19 }, [1, 2], false],
+] as const) {
+  test(`a follower ${rule}`, () => {
+    const leader = term(isr, { epochStartOffset: 80 })
+    const all = {
+      replicaId: 3,
+      brokerEpoch: 13,
+      fetchOffset: 95,
+      logStartOffset: 40,
+      leaderEndOffset: 100,
+      nowMs: 7,
+      ...fetch,
+    }
+    leader.observeFetch(all)
+    assert.equal(leader.mayJoin(all.replicaId, own(90, 40), alive), mayJoin)
+  })
+}
+
+test('only the pending proposal is current and can be withdrawn, and it blocks a shrink', () => {
+  const leader = term([1, 2])
+  const earlier = leader.proposeWith(3)
+  assert.deepEqual(
+    earlier.isr.map(({ brokerEpoch }) => brokerEpoch),
+    [11, -1, -1],
+    'no follower has fetched',
+  )
+  leader.withdraw(earlier)
+  const later = leader.proposeWith(3)
+  leader.withdraw(earlier)
+  assert.deepEqual([leader.isCurrent(earlier), leader.isCurrent(later)], [false, true])
+  assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 500, nowMs: 1e9, lagMaxMs: 1 }), null)
+})
+
+test('a proposed ISR member may already be electable, so it must confirm the leadership too', () => {
+  const leader = term([1])
+  leader.proposeWith(2)
+  assert.equal(leader.followersConfirmSince(100), false)
+  const position = { fetchOffset: 5, logStartOffset: 0, leaderEndOffset: 5, nowMs: 200 }
+  leader.observeFetch({ ...position, replicaId: 2, brokerEpoch: 12, sentAfterMs: 100 })
+  assert.equal(leader.followersConfirmSince(100), true)
+})
+
+test('the high watermark waits for the slowest joining follower, also after a repeated fetch or another ISR change', () => {
+  const leader = term([1])
+  const joined = () => leader.endOfJoiners({ brokers: alive, nowMs: 50, lagMaxMs: 1000 })
+  assert.equal(leader.endOfJoiners({ brokers: { eligibleEpoch: () => -1 }, nowMs: 50, lagMaxMs: 1000 }), Infinity)
+  fetched(leader, 2, 60, 60, 10)
+  fetched(leader, 3, 70, 70, 20)
+  fetched(leader, 2, 60, 70, 30)
+  assert.equal(joined(), 60)
+  leader.update(set([1, 2], 1), 40)
+  leader.update(set([1, 2], 2), 40)
+  assert.equal(joined(), 70)
+})
+
+test('a follower that has only moved its log start offset counts as progress, and holds back the low watermark while it is alive', () => {
+  const leader = term([1, 2])
+  const start = (replicaId: number, logStartOffset: number) =>
+    leader.observeFetch({ replicaId, brokerEpoch: 20, fetchOffset: 70, logStartOffset, leaderEndOffset: 100, nowMs: 0 })
+  assert.deepEqual(
+    [start(2, 40), start(3, 20), start(3, 30), leader.lowWatermark(50, alive)],
+    ['moved', 'moved', 'moved', 30],
+  )
+})
+
+test('a follower is unresponsive after more than a second without a fetch', () => {
+  const leader = term([1, 2, 3])
+  fetched(leader, 2, 100, 100, 5000)
+  fetched(leader, 3, 100, 100, 4999)
+  assert.deepEqual([leader.unresponsiveFollowers(6000), leader.followersWith(100)], [[3], [2, 3]])
+})
+
+test('an ISR member that is not a replica confirms nothing, and is proposed for removal', () => {
+  const leader = term([1, 9])
+  const rules = { brokers: alive, nowMs: 10, lagMaxMs: 1000 }
+  assert.deepEqual([leader.syncedOffsetOf(9), leader.highWatermark(written(100), 1)], [-1, -1])
+  assert.deepEqual(
+    [leader.followersConfirmSince(0), leader.isFollowed(10), leader.isJoining(9, rules)],
+    [false, false, false],
+  )
+  const proposal = leader.proposeWithoutLagging({ ...rules, leaderEndOffset: 100 })!
+  assert.deepEqual(proposal.isr, [{ id: 1, brokerEpoch: 11 }])
+  leader.withdraw(proposal)
+  assert.deepEqual(leader.proposeWith(2).isr[1], { id: 9, brokerEpoch: -1 })
+})
+
+for (const [replicas, isr, isAlone, isAnyOutOfSync] of [
+  [[1], [1], true, false],
+  [[1, 2], [1], false, true],
+  [[1, 2], [1, 2], false, false],
+] as const) {
+  test(`describes the replicas ${replicas} with the ISR ${isr}`, () => {
+    const leader = term([1], { epochStartOffset: 80 })
+    leader.update({ replicas, isr, partitionEpoch: 1 }, 0)
+    assert.deepEqual(
+      [leader.isr, leader.isAlone, leader.isAnyOutOfSync, leader.epochStartOffset],
+      [isr, isAlone, isAnyOutOfSync, 80],
+    )
+  })
+}

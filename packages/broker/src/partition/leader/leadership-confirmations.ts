@@ -3,7 +3,7 @@
  * live session does not prove leadership: a reassignment, an election or a session revocation can replace a leader whose image is stale.
  *
  * Either of two proofs is sufficient:
- * - Each electable replica has fetched from this leader since that time (`LeaderEpochState.wasLeaderAt`). While a request waits, the leader
+ * - Each electable replica has fetched from this leader since that time (`LeaderEpochState.followersConfirmSince`). While a request waits, the leader
  *   completes its followers' fetches immediately, so this proof takes one round trip and does not need the metadata store.
  * - The image includes everything that the metadata store had committed by that time. The leader requests this proof only if a follower is
  *   slow or unavailable.

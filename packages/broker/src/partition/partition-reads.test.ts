@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { batchBaseOffset, batchesIn, buildEndTransactionBatch } from '@ottla/protocol/records'
+import { noRecords, type ReadLease, type ReadRequest } from '@ottla/storage'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { FetchWaiters } from './leader/fetch-waiters.ts'
+import { PartitionReads } from './partition-reads.ts'
+import type { Tiers } from './remote/tiers.ts'
+
+const ALL = { offset: 2, maxBytes: 10_000, minOneBatch: true }
+const offsetsOf = ({ parts }: ReadLease) =>
+  parts.flatMap((part) => [...batchesIn(part)].map((batch) => batchBaseOffset(batch, 0)))
+
+/** The log has batches at 0, 2, 4 and 6. The partition starts at 2, its last stable offset is 4, and its high watermark 6. */
+async function readable(tiers: Partial<Tiers> | null = null) {
+  const parts = new LogFixture()
+  const log = await parts.finished(parts.open())
+  for (let count = 0; count < 3; count++) parts.append(log, { count: 2 })
+  parts.append(log, { count: 2, producerId: 7, producerEpoch: 0, baseSequence: 0, transactional: true })
+  await parts.finished(log.whenSynced())
+  const offsets = { logStartOffset: 2, lastStableOffset: 4, highWatermark: 6 }
+  const waiters = new FetchWaiters()
+  const partition = {
+    topicName: 't',
+    index: 0,
+    log,
+    ...offsets,
+    isTiered: tiers !== null,
+    waiters,
+    logStart: { tiers: tiers as Tiers | null },
+  }
+  return { parts, log, waiters, reads: new PartitionReads(partition, { clock: parts.time, logger: parts.logger }) }
+}
+
+for (const [reader, end, batches] of [
+  ['committed consumer', 4, [2]],
+  ['consumer', 6, [2, 4]],
+  [undefined, 6, [2, 4]],
+  ['follower', 8, [2, 4, 6]],
+] as const) {
+  test(`a ${reader ?? 'reader by default'} sees the records below offset ${end}`, async () => {
+    const { reads } = await readable()
+    assert.deepEqual(offsetsOf(await reads.read(ALL, reader)), batches)
+    assert.deepEqual(offsetsOf(await reads.read({ ...ALL, maxOffset: 100 }, reader)), batches)
+    assert.deepEqual(offsetsOf(await reads.read({ ...ALL, maxOffset: 4 }, reader)), [2])
+    assert.equal(batchBaseOffset((await reads.batchAt(end - 2, reader))!, 0), end - 2)
+    assert.equal(await reads.batchAt(1, reader), null)
+    await assert.rejects(reads.batchAt(end, reader), /not readable yet/)
+  })
+}
+
+const ONE = { offset: 2, maxBytes: 1, minOneBatch: true }
+
+for (const [reader, method, expected] of [
+  ['consumer', 'read', [{ ...ALL, maxOffset: 6 }]],
+  ['committed consumer', 'read', [{ ...ALL, maxOffset: 4, needsAborted: true }]],
+  ['follower', 'read', []],
+  ['consumer', 'batchAt', [{ ...ONE, maxOffset: 6, exceedsQuota: false }]],
+  ['follower', 'batchAt', [{ ...ONE, maxOffset: Infinity, exceedsQuota: true }]],
+] as const) {
+  test(`what ${method} of a ${reader} requests from the tiers`, async () => {
+    const requests: ReadRequest[] = []
+    const read = (request: ReadRequest) => {
+      requests.push(request)
+      return noRecords('end')
+    }
+    const { reads } = await readable({ read })
+    await (method === 'read' ? reads.read(ALL, reader) : reads.batchAt(2, reader))
+    assert.deepEqual(requests, expected)
+  })
+}
+
+test('batchAt repeats a pending read whenever the partition changes, for up to ten seconds', async () => {
+  let count = 0
+  const { parts, waiters, reads } = await readable({ read: () => noRecords(++count < 5 ? 'pending' : 'end') })
+  const reading = assert.rejects(reads.batchAt(2), /timed out/)
+  for (const ms of [9999, 1]) {
+    await parts.time.run(ms)
+    waiters.wake()
+  }
+  await parts.finished(reading)
+  assert.deepEqual([count, waiters.count], [2, 0])
+})
+
+test('batchAt returns a copy, charges it, and releases the memory', async () => {
+  const calls: unknown[] = []
+  const read = async (request: ReadRequest): Promise<ReadLease> => ({
+    ...(await log.read(request)),
+    served: (offset) => void calls.push(offset),
+    release: () => void calls.push('released'),
+  })
+  const { log, reads } = await readable({ read })
+  ;(await reads.batchAt(3))!.fill(0)
+  assert.deepEqual([calls, offsetsOf(await reads.read(ONE))], [[4, 'released'], [2]])
+})
+
+test('batchAt reports a batch as deleted only if the log has not failed during the deletion', async () => {
+  const { parts, log, reads } = await readable({ read: ({ offset }) => noRecords(offset === 2 ? 'moved' : 'end') })
+  assert.equal(await reads.batchAt(2), null)
+  parts.disk.failNext({ operation: 'write', code: 'EIO' })
+  parts.append(log)
+  await parts.time.settle()
+  await assert.rejects(reads.batchAt(2), /offline/)
+  assert.equal(await reads.batchAt(4), null)
+})
+
+const ABORTED = [{ producerId: 7, firstOffset: 6 }]
+
+for (const [what, localStart, offset, from, expected] of [
+  ['the log lists those among the records', null, 6, 6, ABORTED],
+  ['the log omits those after the records', null, 4, 4, []],
+  ['the log lists them if the read has continued there', 6, 6, 2, ABORTED],
+  ['the read is repeated if its segment has left the log', 8, 6, 6, null],
+] as const) {
+  test(`aborted transactions: ${what}`, async () => {
+    const { parts, log, reads } = await readable(localStart === null ? null : { isRemote: (at) => at < localStart })
+    const marker = { commit: false, producerId: 7, producerEpoch: 0, coordinatorEpoch: 0, timestampMs: 1 }
+    log.append(buildEndTransactionBatch(marker), 0, { leaderEpoch: 0, appendTimeMs: 1 })
+    await parts.finished(log.whenSynced())
+    const lease = await log.read({ ...ONE, offset, maxOffset: 9 })
+    const aborted = await reads.abortedTransactions(lease, from)
+    assert.deepEqual(aborted?.map(({ producerId, firstOffset }) => ({ producerId, firstOffset })) ?? null, expected)
+    assert.deepEqual(
+      reads.abortedTransactions({ ...lease, aborted: [] }, from),
+      [],
+      'a remote read brings its own list',
+    )
+  })
+}
+
+test('timestamps are looked up in the tiers if there are any', async () => {
+  const tiers = {}
+  const [local, tiered] = [await readable(), await readable(tiers)]
+  assert.ok(local.reads.timestamps === local.log && tiered.reads.timestamps === tiers)
+})
+
+test('failed reads are logged once a minute', async () => {
+  const { parts, reads } = await readable()
+  const counts = [5000, 59_999, 1].map((ms) => {
+    parts.time.advance(ms)
+    reads.failed(new Error('EIO'))
+    return parts.logger.lines.filter(({ fields }) => fields.event === 'partition.read-failed').length
+  })
+  assert.deepEqual(counts, [1, 1, 2])
+})

@@ -1,0 +1,314 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
+import { LogDirectory } from './log-directories.ts'
+import { isMovable, PartitionDirectories } from './partition-directories.ts'
+
+const IDS = { own: 'AAAAAAAAAAAAAAAAAAAABQ', other: 'AAAAAAAAAAAAAAAAAAAABg' }
+const FUTURE = `t-10.${'0'.repeat(31)}5-future`
+const T = { topicName: 't', index: 10 }
+const DELAY_MS = 60_000
+
+/** A partition directory: its topic id, and whether it is marked as moved or as created during a startup. */
+type Copy = `${keyof typeof IDS | 'no id' | 'corrupt'}${'' | ', moved' | ', early'}`
+
+interface Disks {
+  /** The partition directories at startup, by path. */
+  readonly copies?: { readonly [path: string]: Copy }
+  /** The log directory that the broker used last. By default it used both. */
+  readonly newer?: string
+  /** The log directories whose checkpoints show records of the partition. */
+  readonly remembering?: readonly string[]
+  readonly cordoned?: readonly string[]
+  readonly low?: readonly string[]
+}
+
+/** Starts a broker with the log directories /a and /b. */
+async function started({ copies = {}, newer, remembering = [], cordoned = [], low = [] }: Disks = {}) {
+  const parts = new LogFixture()
+  const { disk, syncs, removals, logger, time } = parts
+  const write = (path: string, text = '') => disk.replaceFile(path, Buffer.from(text))
+  for (const path of ['/a', '/b', ...Object.keys(copies)]) disk.makeDirectory(path)
+  for (const [path, copy] of Object.entries(copies)) {
+    const [owner, mark] = copy.split(', ')
+    const id = IDS[owner as keyof typeof IDS]
+    if (owner !== 'no id') write(`${path}/partition.metadata`, id ? `version: 0\ntopic_id: ${id}` : 'corrupt')
+    if (mark !== undefined) write(`${path}/${mark === 'moved' ? '.ottla_moved' : '.ottla_created_after_0'}`)
+  }
+  if (newer !== undefined) write(`${newer}/.ottla_generation`, '{"generation":3}')
+  disk.syncAll()
+  const random = seededRandom(1)
+  const [a, b] = ['/a', '/b'].map((path) => LogDirectory.open(disk, path, { random, syncs })) as [
+    LogDirectory,
+    LogDirectory,
+  ]
+  for (const { path, checkpoints } of [a, b])
+    if (remembering.includes(path)) checkpoints.highWatermarks.set('t', 10, 40)
+  const directories = new PartitionDirectories({
+    ...{ disk, syncs, removals, logger, random, directories: [a, b] },
+    deleteDelayMs: () => DELAY_MS,
+    isCordoned: ({ path }) => cordoned.includes(path),
+    isLow: ({ path }) => low.includes(path),
+  })
+  directories.scan()
+  await time.settle()
+  /** Returns the path of the chosen log directory, or the code of the error. */
+  const place = (partition = T, { mayStartEmpty = false } = {}) =>
+    parts.finished(directories.place(partition, { topicId: IDS.own, mayStartEmpty })).then(
+      ({ path }) => path,
+      ({ code }) => code,
+    )
+  const paths = () =>
+    ['/a', '/b'].flatMap((path) =>
+      disk
+        .list(path)
+        .flatMap(({ name, isDirectory }) => (isDirectory ? [`${path}/${name.replace(/\.[0-9a-f]{32}-/, '.#-')}`] : []))
+        .sort(),
+    )
+  const remembered = () =>
+    [a, b].filter(({ checkpoints }) => checkpoints.highWatermarks.get('t', 10) !== undefined).map(({ path }) => path)
+  /** The reasons in the log lines about stray directories. */
+  const strays = () =>
+    logger.lines.flatMap(({ message }) => /known topic|reassigned|reloaded|incomplete|older/.exec(message)?.[0] ?? [])
+  return { parts, disk, time, a, b, directories, place, paths, remembered, strays }
+}
+
+const [A, B] = ['/a/t-10', '/b/t-10'] as const
+const [STRAY_A, STRAY_B] = [`${A}.#-stray`, `${B}.#-stray`]
+const both = (inA: Copy, inB: Copy) => ({ copies: { [A]: inA, [B]: inB }, remembering: ['/a', '/b'] })
+
+const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: string[]][] = [
+  ['a partition stays with its files', { copies: { [B]: 'own' }, cordoned: ['/b'] }, '/b', [B]],
+  ['a directory without a topic id is used', { copies: { [B]: 'no id' } }, '/b', [B]],
+  ['a directory with a corrupt topic id is used', { copies: { [B]: 'corrupt' } }, '/b', [B]],
+  [
+    "another topic's directory is preserved",
+    { copies: { [A]: 'other' }, remembering: ['/a'] },
+    '/a',
+    [A, STRAY_A],
+    ['known topic'],
+  ],
+  [
+    'the topic id outweighs a newer directory of another topic',
+    { ...both('other', 'own'), newer: '/a' },
+    '/b',
+    [STRAY_A, B],
+    ['known topic'],
+  ],
+  [
+    'the topic id outweighs a newer directory without one',
+    { ...both('no id', 'own'), newer: '/a' },
+    '/b',
+    [STRAY_A, B],
+    ['older'],
+  ],
+  ['the newer of two copies is used', { ...both('own', 'own'), newer: '/b' }, '/b', [STRAY_A, B], ['older']],
+  [
+    'a move mark on the older copy deletes nothing',
+    { ...both('own', 'own, moved'), newer: '/a' },
+    '/a',
+    [A, STRAY_B],
+    ['older'],
+  ],
+  ['a copy that was created during a startup gives way', both('own, early', 'own'), '/b', [STRAY_A, B], ['older']],
+  ['two equally new copies are both left alone', both('own', 'own'), 'EEXIST', [A, B]],
+  ['two copies from a startup are both left alone', both('own, early', 'own, early'), 'EEXIST', [A, B]],
+  ['a committed move deletes the old copy', both('own', 'own, moved'), '/b', [`${A}.#-delete`, B]],
+  [
+    "a committed move does not delete another topic's directory",
+    both('other', 'own, moved'),
+    '/b',
+    [STRAY_A, B],
+    ['known topic'],
+  ],
+  [
+    'a committed move does not delete a directory without a topic id',
+    both('no id', 'own, moved'),
+    '/b',
+    [STRAY_A, B],
+    ['older'],
+  ],
+  ['a log that an operator has moved is used', { copies: { [B]: 'own' }, remembering: ['/a', '/b'] }, '/b', [B]],
+  ['a partition whose files are lost is not recreated', { remembering: ['/b'] }, 'ENOENT', []],
+  [
+    'a partition that was deleted before the restart is not lost',
+    { copies: { [`${A}.x-delete`]: 'own' }, remembering: ['/a'] },
+    '/a',
+    [A],
+  ],
+  [
+    'a deletion in another log directory does not explain a loss',
+    { copies: { [`${A}.x-delete`]: 'own' }, remembering: ['/b'] },
+    'ENOENT',
+    [],
+  ],
+  ['a new partition goes to the least used directory', { copies: { '/a/u-0': 'other' } }, '/b', ['/a/u-0', B]],
+  ['a new partition avoids a cordoned directory', { cordoned: ['/a'], low: ['/b'] }, '/b', [B]],
+  ['a new partition avoids a full directory', { low: ['/a'] }, '/b', [B]],
+  ['a new partition is placed even if all directories are cordoned', { cordoned: ['/a', '/b'] }, '/a', [A]],
+]
+
+for (const [rule, disks, placed, paths, strays = []] of PLACES) {
+  test(rule, async () => {
+    const broker = await started(disks)
+    assert.deepEqual([await broker.place(), broker.paths(), broker.strays()], [placed, paths, strays])
+    const isNew = !(`${placed}/t-10` in (disks.copies ?? {})) || disks.copies?.[`${placed}/t-10`] === 'other'
+    const kept = (disks.remembering ?? []).filter((path) => placed.startsWith('E') || (path === placed && !isNew))
+    assert.deepEqual(broker.remembered(), kept, 'only the log that is used keeps its checkpoints')
+    assert.equal(broker.disk.exists(`${placed}/t-10/.ottla_moved`), false)
+    await broker.time.run(DELAY_MS)
+    assert.deepEqual(
+      broker.paths(),
+      paths.filter((path) => !path.endsWith('-delete')),
+    )
+  })
+}
+
+for (const [checkpoint, offset, isLost] of [
+  ['highWatermarks', 1, true],
+  ['recoveryPoints', 1, true],
+  ['highWatermarks', 0, false],
+] as const) {
+  test(`a partition without files and with ${offset} in ${checkpoint} ${isLost ? 'is' : 'is not'} lost`, async () => {
+    const { parts, b, directories, place } = await started()
+    b.checkpoints[checkpoint].set('t', 10, offset)
+    assert.deepEqual([directories.has(T), directories.misses(T)], [false, isLost])
+    assert.equal(await place(T, { mayStartEmpty: true }), '/a')
+    assert.deepEqual(
+      [directories.has(T), directories.misses(T), parts.logger.lines.length],
+      [true, false, Number(isLost)],
+    )
+  })
+}
+
+test('a startup removes only deleted directories, and preserves every directory that no partition claims', async () => {
+  const others = ['/a/backup', '/a/u-1.x-stray', '/a/u-1-copy', '/a/u-delete-x']
+  const copies = {
+    [A]: 'own',
+    '/a/u-0': 'other',
+    '/a/v-delete-0': 'no id',
+    '/b/t-11': 'own',
+    '/b/u-0': 'other',
+    '/b/u-2.x-delete': 'own',
+    '/b/x-delete': 'own',
+  } as const
+  const broker = await started({ copies: { ...copies, ...Object.fromEntries(others.map((path) => [path, 'own'])) } })
+  const { parts, disk, b, directories } = broker
+  disk.replaceFile('/a/file-delete', Buffer.alloc(1))
+  b.checkpoints.highWatermarks.set('t', 11, 40)
+  await broker.place()
+  await parts.finished(directories.renameStrays((id) => id !== IDS.other))
+  await parts.finished(directories.renameStrays(() => assert.fail('nothing is left')))
+  await broker.time.run(DELAY_MS)
+  disk.crash()
+  const strays = ['/a/u-0', '/a/v-delete-0', '/b/t-11', '/b/u-0'].map((path) => `${path}.#-stray`)
+  assert.deepEqual(broker.paths(), [A, ...others, ...strays].sort())
+  assert.deepEqual(broker.strays().sort(), ['known topic', 'known topic', 'known topic', 'reassigned'])
+  assert.equal(b.checkpoints.highWatermarks.get('t', 11), undefined)
+})
+
+for (const [isStray, renamed, left, strays] of [
+  [false, `${B}.#-delete`, [], []],
+  [true, STRAY_B, [STRAY_B], ['reloaded']],
+] as const) {
+  test(`a removed replica becomes ${renamed}, and is ${isStray ? 'never deleted' : 'deleted after the delay'}`, async () => {
+    const { parts, time, directories, paths, remembered, ...broker } = await started({
+      copies: { [B]: 'own' },
+      remembering: ['/b'],
+    })
+    await parts.finished(
+      directories.remove(directories.find({ id: IDS.own, name: 't' }, [10]), { delayMs: DELAY_MS, isStray }),
+    )
+    await parts.finished(directories.renameStrays(() => true))
+    await time.run(DELAY_MS - 1)
+    assert.deepEqual(
+      [paths(), remembered(), broker.strays(), parts.logger.lines.length],
+      [[renamed], [], strays, strays.length],
+    )
+    await time.run(1)
+    assert.deepEqual(paths(), left)
+  })
+}
+
+for (const [copy, isFound] of [
+  ['own', true],
+  ['no id', true],
+  ['other', false],
+] as const) {
+  test(`the deletion of a topic ${isFound ? 'includes' : 'spares'} a directory with its name and the topic id "${copy}"`, async () => {
+    const { b, directories } = await started({ copies: { [B]: copy } })
+    assert.deepEqual(
+      directories.find({ id: IDS.own, name: 't' }, [9, 10]),
+      isFound ? [{ partition: T, directory: b, log: null }] : [],
+    )
+  })
+}
+
+for (const isWanted of [true, false]) {
+  test(`the copy of an interrupted move is ${isWanted ? 'resumed' : 'preserved as a stray'}`, async () => {
+    const { b, directories, paths, strays } = await started({
+      copies: { [`/b/${FUTURE}`]: 'own', [`/b/${FUTURE}.bak`]: 'own' },
+    })
+    const future = { ...T, topicId: IDS.own, directory: b, path: `/b/${FUTURE}` }
+    assert.deepEqual(
+      directories.takeFutures(() => isWanted),
+      isWanted ? [future] : [],
+    )
+    assert.deepEqual(
+      [paths(), strays()],
+      [[isWanted ? `${B}.#-future` : STRAY_B, `${B}.#-future.bak`].sort(), isWanted ? [] : ['incomplete']],
+    )
+  })
+}
+
+test('a move into a new log directory supersedes the old copy, and a cancelled move deletes only its own copy', async () => {
+  const { parts, disk, time, b, directories, place, paths } = await started({ copies: { [A]: 'own' }, newer: '/a' })
+  const create = () => directories.createFuture({ ...T, topicId: IDS.own }, b)
+  await parts.finished(directories.removeFuture(create()))
+  await time.run(1)
+  assert.deepEqual([paths(), directories.isUnchangedSinceStartup(T)], [[A], true])
+  const future = create()
+  disk.replaceFile(`${future.path}/partition.metadata`, disk.readFile(`${A}/partition.metadata`))
+  await parts.finished(directories.promote(future))
+  assert.deepEqual(
+    [await place(), paths(), directories.isUnchangedSinceStartup(T)],
+    ['/b', [`${A}.#-delete`, B], false],
+  )
+  assert.equal(await place({ topicName: 'u', index: 0 }), '/a', 'the old directory no longer counts')
+})
+
+test('the clean shutdown marker applies to a log only until this process has opened or replaced it', async () => {
+  for (const [copy, isUnchanged] of [
+    ['own', true],
+    ['other', false],
+  ] as const) {
+    const { directories, place } = await started({ copies: { [A]: copy } })
+    await place()
+    assert.equal(directories.isUnchangedSinceStartup(T), isUnchanged)
+    directories.opened(T)
+    assert.equal(directories.isUnchangedSinceStartup(T), false)
+  }
+})
+
+test('a new partition goes to its preferred directory, unless that is cordoned', async () => {
+  for (const [cordoned, placed] of [
+    [[], '/b'],
+    [['/b'], '/a'],
+  ] as const) {
+    const { b, directories, place } = await started({ cordoned, low: ['/b'] })
+    directories.prefer(T, b)
+    assert.equal(await place(), placed)
+  }
+})
+
+test('the suffix of a directory fits into 255 characters', async () => {
+  const named = (length: number) => ({ topicName: 'x'.repeat(length - 2), index: 0 })
+  assert.deepEqual([isMovable(named(215)), isMovable(named(216))], [true, false])
+  const { parts, disk, directories } = await started({ copies: { [`/a/${'x'.repeat(249)}-0`]: 'own' } })
+  await parts.finished(directories.renameStrays(() => false))
+  assert.deepEqual(
+    disk.list('/a').flatMap(({ name }) => (name.endsWith('-stray') ? [name.length] : [])),
+    [255],
+  )
+})
