@@ -106,3 +106,8 @@ test('a segment that is removed while tiering is enabled is not expected in the 
   await parts.finished(removing)
   assert.deepEqual(state(), [20, 20, true])
 })
+
+test('a broker with an object store saves the start of every partition, because tiering may be enabled later', async () => {
+  const { partition } = await PartitionFixture.open({ remoteStorage: { open: () => assert.fail() } })
+  assert.equal(partition.logStart.hasRemoteStart, true)
+})

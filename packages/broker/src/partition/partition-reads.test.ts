@@ -94,15 +94,26 @@ test('batchAt returns a copy, charges it, and releases the memory', async () => 
   assert.deepEqual([calls, offsetsOf(await reads.read(ONE))], [[4, 'released'], [2]])
 })
 
-test('batchAt reports a batch as deleted only if the log has not failed during the deletion', async () => {
-  const { parts, log, reads } = await readable({ read: ({ offset }) => noRecords(offset === 2 ? 'moved' : 'end') })
-  assert.equal(await reads.batchAt(2), null)
-  parts.disk.failNext({ operation: 'write', code: 'EIO' })
-  parts.append(log)
-  await parts.time.settle()
-  await assert.rejects(reads.batchAt(2), /offline/)
-  assert.equal(await reads.batchAt(4), null)
-})
+for (const [kind, fails, outcome] of [
+  ['moved', false, 'fulfilled'],
+  ['moved', true, 'rejected'],
+  ['end', true, 'fulfilled'],
+] as const) {
+  test(`batchAt is ${outcome} if the read reports "${kind}" and the deletion of a segment ${fails ? 'fails' : 'succeeds'}`, async () => {
+    const { parts, log, reads } = await readable({ read: () => ({ ...noRecords(kind), served: () => assert.fail() }) })
+    const removal = parts.time.sleep(10).then(() => {
+      if (fails) parts.disk.failNext({ operation: 'write', code: 'EIO' })
+      parts.append(log)
+      return Promise.allSettled([log.whenWritten()])
+    })
+    Object.defineProperty(log.changes, 'removal', { value: removal })
+    const readTwice = Promise.allSettled([reads.batchAt(2), removal.then(() => reads.batchAt(2))])
+    const results = (await parts.finished(readTwice)).map((one) =>
+      one.status === 'fulfilled' ? one.value : one.reason.message,
+    )
+    assert.deepEqual(results, Array(2).fill(outcome === 'fulfilled' ? null : 'The log is offline'))
+  })
+}
 
 const ABORTED = [{ producerId: 7, firstOffset: 6 }]
 

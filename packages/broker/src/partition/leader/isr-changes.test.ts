@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Probes } from '@ottla/base/probes'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
@@ -144,4 +145,34 @@ test('limits the number of partitions per request, and sends the remainder in th
     w.requestedIndexes().map(({ length }) => length),
     [5000, 1],
   )
+})
+
+test('a simulated timeout still delivers the request later, after its retry', async () => {
+  const time = new FakeTime()
+  const faults = new Set(['isr.request-timed-out'])
+  const arrivals: boolean[] = []
+  const alterPartitions = async ({ partitions }: AlterPartitions) => {
+    arrivals.push(partitions[0]!.isRepeated === true)
+    return [WRITTEN]
+  }
+  const probes = { buggify: (name: string) => faults.delete(name) } as unknown as Probes
+  const changes = new IsrChanges({
+    brokerId: 1,
+    session: LIVE_SESSION,
+    timers: time,
+    logger: new MemoryLogger(),
+    controller: { alterPartitions },
+    probes,
+  })
+  const proposal = { partitionEpoch: 7, isr: [] }
+  changes.propose({
+    topicId: TOPIC_ID,
+    index: 0,
+    leaderEpoch: 4,
+    proposal,
+    isCurrent: () => true,
+    withdraw: assert.fail,
+  })
+  await time.run(2000)
+  assert.deepEqual(arrivals, [true, false])
 })

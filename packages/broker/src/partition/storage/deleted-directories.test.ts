@@ -1,8 +1,12 @@
 /** Tests that deleted partitions free their disk space, despite disk errors or manual changes to one of their directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
+import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { idOf, PartitionsFixture } from '../../testing/partitions-fixture.ts'
+import { DeletedDirectories } from './deleted-directories.ts'
+import { LogDirectory } from './log-directories.ts'
 import { RETRY_MS_MIN } from './offline-logs.ts'
 
 const DELETE_DELAY_MS = 60_000
@@ -267,3 +271,49 @@ test('closes and preserves the logs of partitions that a reloaded topic lacks', 
   await one.time.run(2 * DELETE_DELAY_MS)
   assert.deepEqual(one.names(), ['t-0', 't-1.#-stray'])
 })
+
+type Then = 'nothing' | 'the name is reused' | 'the name is needed' | 'the broker stops'
+
+/** `failures` is the number of renames that fail. The names are those after the removal, and after one and two delays. */
+const REMOVALS: [isStray: boolean, failures: number, Then, names: string[]][] = [
+  [false, 0, 'nothing', ['renamed', '', '']],
+  [false, 0, 'the name is needed', ['renamed', '', '']],
+  [false, 1, 'nothing', ['t-0', '', '']],
+  [false, 2, 'nothing', ['t-0', 't-0', '']],
+  [false, 1, 'the name is reused', ['t-0', 't-0', 't-0']],
+  [false, 1, 'the name is needed', ['renamed', '', '']],
+  [false, 2, 'the broker stops', ['t-0', 't-0', 't-0']],
+  [true, 0, 'nothing', ['renamed', 'renamed', 'renamed']],
+  [true, 1, 'nothing', ['t-0', 'renamed', 'renamed']],
+  [true, 1, 'the name is needed', ['renamed', 'renamed', 'renamed']],
+]
+
+for (const [isStray, failures, then, expected] of REMOVALS) {
+  test(`a ${isStray ? 'stray' : 'deleted'} directory after ${failures} failed renames, and then ${then}`, async () => {
+    const parts = new LogFixture()
+    const { disk, time, syncs, removals, logger } = parts
+    const directory = LogDirectory.open(disk, '/data', { random: seededRandom(1), syncs })
+    const log = await parts.finished(parts.open())
+    parts.append(log)
+    const isUsed = () => then === 'the name is reused' || then === 'the name is needed'
+    const deleted = new DeletedDirectories({ disk, removals, logger, isUsed })
+    for (let count = 0; count < failures; count++)
+      disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
+    const removed = deleted.remove(
+      [{ directory, name: 't-0', renamedTo: '/data/renamed', isStray, log }],
+      DELETE_DELAY_MS,
+    )
+    await parts.finished(deleted.left(directory, 't-0'))
+    assert.deepEqual([deleted.holds(directory, 't-0'), disk.exists('/data/t-0')], [failures > 0, failures > 0])
+    assert.deepEqual([log.isUsable, log.syncedOffset], [false, isStray ? 1 : 0], 'only preserved records are fsynced')
+    await parts.finished(removed)
+    if (then === 'the name is needed') await parts.finished(deleted.vacate(directory, 't-0', DELETE_DELAY_MS))
+    if (then === 'the broker stops') await parts.finished(deleted.close())
+    const names = []
+    for (const ms of [DELETE_DELAY_MS - 1, 1, DELETE_DELAY_MS]) {
+      await time.run(ms)
+      names.push(['t-0', 'renamed'].filter((name) => disk.exists(`/data/${name}`)).join())
+    }
+    assert.deepEqual([names, time.pendingTimers, logger.lines.length], [expected, 0, failures])
+  })
+}
