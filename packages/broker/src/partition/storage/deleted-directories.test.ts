@@ -272,6 +272,19 @@ test('closes and preserves the logs of partitions that a reloaded topic lacks', 
   assert.deepEqual(one.names(), ['t-0', 't-1.#-stray'])
 })
 
+/** A log directory with the open log t-0, which has one record that is not fsynced. */
+async function withOpenLog(isNameUsed = false) {
+  const parts = new LogFixture()
+  const { disk, time, syncs, removals, logger } = parts
+  const directory = LogDirectory.open(disk, '/data', { random: seededRandom(1), syncs })
+  const log = await parts.finished(parts.open())
+  disk.syncAll()
+  parts.append(log)
+  const deleted = new DeletedDirectories({ disk, removals, logger, isUsed: () => isNameUsed })
+  const gone = { directory, name: 't-0', renamedTo: '/data/renamed', isStray: false, log }
+  return { parts, disk, time, logger, log, directory, deleted, gone }
+}
+
 type Then = 'nothing' | 'the name is reused' | 'the name is needed' | 'the broker stops'
 
 /** `failures` is the number of renames that fail. The names are those after the removal, and after one and two delays. */
@@ -290,19 +303,10 @@ const REMOVALS: [isStray: boolean, failures: number, Then, names: string[]][] = 
 
 for (const [isStray, failures, then, expected] of REMOVALS) {
   test(`a ${isStray ? 'stray' : 'deleted'} directory after ${failures} failed renames, and then ${then}`, async () => {
-    const parts = new LogFixture()
-    const { disk, time, syncs, removals, logger } = parts
-    const directory = LogDirectory.open(disk, '/data', { random: seededRandom(1), syncs })
-    const log = await parts.finished(parts.open())
-    parts.append(log)
-    const isUsed = () => then === 'the name is reused' || then === 'the name is needed'
-    const deleted = new DeletedDirectories({ disk, removals, logger, isUsed })
+    const { parts, disk, time, logger, log, directory, deleted, gone } = await withOpenLog(then.startsWith('the name'))
     for (let count = 0; count < failures; count++)
       disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
-    const removed = deleted.remove(
-      [{ directory, name: 't-0', renamedTo: '/data/renamed', isStray, log }],
-      DELETE_DELAY_MS,
-    )
+    const removed = deleted.remove([{ ...gone, isStray }], DELETE_DELAY_MS)
     await parts.finished(deleted.left(directory, 't-0'))
     assert.deepEqual([deleted.holds(directory, 't-0'), disk.exists('/data/t-0')], [failures > 0, failures > 0])
     assert.deepEqual([log.isUsable, log.syncedOffset], [false, isStray ? 1 : 0], 'only preserved records are fsynced')
@@ -317,3 +321,33 @@ for (const [isStray, failures, then, expected] of REMOVALS) {
     assert.deepEqual([names, time.pendingTimers, logger.lines.length], [expected, 0, failures])
   })
 }
+
+test('no file is removed, and the broker does not stop, before the new name is durable', async () => {
+  const { parts, disk, time, deleted, gone } = await withOpenLog()
+  disk.holdSyncs('/data')
+  void deleted.remove([gone], 0)
+  const closed = deleted.close().then(() => 'closed')
+  assert.equal(await parts.finished(Promise.race([closed, time.sleep(DELETE_DELAY_MS)])), undefined)
+  assert.equal(disk.exists('/data/renamed/00000000000000000000.log'), true)
+  disk.releaseSyncs()
+  assert.equal(await parts.finished(closed), 'closed')
+})
+
+test('a log that cannot be closed is logged once, and its directory is still removed', async () => {
+  const { disk, time, logger, log, deleted, gone } = await withOpenLog()
+  log.abandon = () => Promise.reject(new DiskError('Cannot close', 'EIO'))
+  disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
+  void deleted.remove([gone], DELETE_DELAY_MS)
+  await time.run(DELETE_DELAY_MS)
+  const events = logger.lines.map(({ fields }) => fields.event)
+  assert.deepEqual(
+    [disk.exists('/data/t-0'), events],
+    [false, ['log.close-failed', 'partition-directory.removal-failed']],
+  )
+})
+
+test('an error that does not come from the disk is not retried', async () => {
+  const { parts, disk, deleted, gone } = await withOpenLog()
+  disk.rename = () => assert.fail('a bug')
+  await assert.rejects(parts.finished(Promise.all([deleted.remove([gone], 0), deleted.close()])), /a bug/)
+})
