@@ -288,3 +288,25 @@ test('a partition that has changed during its read stays due', async () => {
   partitions.end(fetching, 200)
   assert.deepEqual([partition.waiters.count, partitions.isFetching], [0, false])
 })
+
+test('a partition that joins a running session is not caught up before it has been read', async () => {
+  const { begin, fetch } = await fixture()
+  const { partitions } = begin(0)
+  fetch(partitions, FOLLOWER)
+  partitions.addOrUpdate(requested(1))
+  assert.equal(partitions.get(requested(1))!.caughtUpMs, Number.NEGATIVE_INFINITY)
+})
+
+test('topics are distinguished by name or by id, also if a name equals an id', async () => {
+  const { fetch } = await fixture()
+  const partitions = new SessionPartitions()
+  const byId = { ...AT_40, topicName: '' }
+  partitions.list([AT_40, { ...AT_40, topicName: ZERO_UUID }, { ...byId, topicId: 'AAAAAAAAAAAAAAAAAAAABQ' }])
+  assert.equal(partitions.count, 3)
+  fetch(partitions)
+  partitions.list([byId])
+  assert.deepEqual(
+    partitions.due().map((one) => one.requested),
+    [byId],
+  )
+})

@@ -62,10 +62,15 @@ for (const [reason, offset, path, savedFrom, levels] of [
     const isWanted = () => true
     await saveLostRecords(replica, { offset, reason, isWanted })
     assert.deepEqual(saved, [{ topicId: 'T', topicName: 't', index: 2, offset: savedFrom, reason, isWanted }])
-    const lines = replica.logger.lines.map(({ level, fields }) => [level, fields.offset])
+    const lines = replica.logger.lines.map(({ level, message, fields }) => [
+      level,
+      message.startsWith('Backed up'),
+      fields.event,
+      fields.offset,
+    ])
     assert.deepEqual(
       lines,
-      levels.map((level) => [level, savedFrom]),
+      levels.map((level) => [level, true, 'replica.truncated-records-saved', savedFrom]),
     )
   })
 }

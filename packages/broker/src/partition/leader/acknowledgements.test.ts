@@ -263,3 +263,38 @@ test('a promise waiter has a promise only if it must wait, which settles with th
     { status: 'rejected', reason: new RangeError() },
   ])
 })
+
+test('one fsync is started for each event loop iteration, and none for a duplicate that is already fsynced', async (t) => {
+  const { parts, log, acknowledgements, request, append } = await leaderLog()
+  const { mock } = t.mock.method(log, 'startSync')
+  acknowledgements.duplicate(request(-1), { lastOffset: 3, highWatermark: 0 })
+  const counts = [mock.callCount()]
+  for (let iteration = 0; iteration < 2; iteration++) {
+    for (let batch = 0; batch < 3; batch++) append(-1)
+    counts.push(mock.callCount())
+    await parts.time.settle()
+  }
+  acknowledgements.written()
+  assert.deepEqual(counts, [0, 1, 2])
+})
+
+test('a duplicate of a batch from an earlier leader holds back everything that is not fsynced', async () => {
+  const parts = new LogFixture()
+  const log = await parts.finished(parts.open())
+  parts.append(log, { count: 2 })
+  const acknowledgements = new Acknowledgements({ log, clock: parts.time, timers: parts.time })
+  acknowledgements.duplicate(
+    { acks: -1, timeoutMs: 1000, waiter: new PromiseWaiter() },
+    { lastOffset: 1, highWatermark: 0 },
+  )
+  assert.equal(acknowledgements.firstUnsyncedAcksAll, 0)
+})
+
+test('a queue that has become empty accepts new waiters', () => {
+  const { waiters, outcomes, wait } = fixture()
+  for (const offset of [5, 6]) {
+    wait(`${offset}`, offset, 1000)
+    waiters.passed(offset)
+  }
+  assert.deepEqual(outcomes, ['5 passed', '6 passed'])
+})

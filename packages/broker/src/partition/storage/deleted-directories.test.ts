@@ -351,3 +351,27 @@ test('an error that does not come from the disk is not retried', async () => {
   disk.rename = () => assert.fail('a bug')
   await assert.rejects(parts.finished(Promise.all([deleted.remove([gone], 0), deleted.close()])), /a bug/)
 })
+
+test('a log is closed at once, and its files remain for as long as the fsync of the new name fails', async () => {
+  const { disk, time, log, directory, deleted, gone } = await withOpenLog()
+  let failures = 2
+  directory.syncNames = async () => {
+    if (failures-- > 0) throw new DiskError('Cannot fsync', 'EIO')
+  }
+  void deleted.remove([gone], DELETE_DELAY_MS)
+  assert.equal(log.isUsable, false)
+  await time.run(2 * DELETE_DELAY_MS - 1)
+  assert.equal(disk.exists('/data/renamed'), true)
+  await time.run(1)
+  assert.equal(disk.exists('/data/renamed'), false)
+})
+
+test('a name is free only when the latest of its removals has ended', async () => {
+  const { parts, time, log, directory, deleted, gone } = await withOpenLog()
+  log[Symbol.asyncDispose] = () => time.sleep(2000)
+  const earlier = deleted.remove([{ ...gone, isStray: true, log: null }], DELETE_DELAY_MS)
+  void deleted.remove([{ ...gone, isStray: true }], DELETE_DELAY_MS)
+  await parts.finished(earlier)
+  const left = deleted.left(directory, 't-0').then(() => 'free')
+  assert.equal(await parts.finished(Promise.race([left, time.sleep(1000)])), undefined)
+})
