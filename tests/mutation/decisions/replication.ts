@@ -19,6 +19,10 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       'followersConfirmSince',
       'lowWatermark',
     ],
+    equivalent: [
+      ['syncedOffset < end → syncedOffset <= end', 'An equal offset leaves the minimum unchanged.'],
+      ['ids.length === 0 → false', 'A new empty map acts like the shared one.'],
+    ],
   },
   {
     path: `${PARTITION}/leader/acknowledgements.ts`,
@@ -51,6 +55,30 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/leader/leader-appends.ts`,
     decides: ['acknowledged', 'fenced'],
     functions: ['append', 'appendMarker', 'forgottenTransaction', 'markerError'],
+    equivalent: [
+      ['producerId >= 0 → true', 'A batch without a producer id has no transaction and no rejected predecessor.'],
+      ['producerId >= 0 → true', 'A batch without a producer id has no transaction and no rejected predecessor.'],
+      [
+        'request.guard !== undefined → true',
+        'A batch without a guard gets here only within its own open transaction, or if none is open.',
+      ],
+      [
+        "ended?.kind === 'rejected' → false",
+        'This marker is rejected only if the log has failed, and then the batch gets the same error.',
+      ],
+      [
+        '\'rejected\' → ""',
+        'This marker is rejected only if the log has failed, and then the batch gets the same error.',
+      ],
+      ['baseOffset === this.#leader.epochStartOffset → true', 'Only a probe depends on it.'],
+      ['baseOffset === this.#leader.epochStartOffset → false', 'Only a probe depends on it.'],
+      [
+        'baseOffset === this.#leader.epochStartOffset → baseOffset !== this.#leader.epochStartOffset',
+        'Only a probe depends on it.',
+      ],
+      ['\'valid\' → ""', 'Nothing reads the kind of this batch.'],
+      ['\'abort\' → ""', 'Every outcome other than a commit is written as an abort.'],
+    ],
   },
   {
     path: `${PARTITION}/leader/transaction-guards.ts`,
@@ -102,11 +130,50 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/leader/leader-role.ts`,
     decides: ['acknowledged', 'elected', 'truncated', 'fenced'],
     functions: ['observeFollower', 'dropLaggingFollowers', 'needsReset', 'wasLeaderAt', 'isTrusted'],
+    equivalent: [
+      [
+        'next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync → false',
+        'Without the shortcut the high watermark is the same, and at most a needless recheck is scheduled.',
+      ],
+      [
+        'next <= this.#highWatermark.offset || !this.#term.isAnyOutOfSync → next <= this.#highWatermark.offset && !this.#term.isAnyOutOfSync',
+        'Without the shortcut the high watermark is the same, and at most a needless recheck is scheduled.',
+      ],
+      [
+        'next <= this.#highWatermark.offset → false',
+        'Without the shortcut the high watermark is the same, and at most a needless recheck is scheduled.',
+      ],
+      [
+        'next <= this.#highWatermark.offset → next < this.#highWatermark.offset',
+        'Without the shortcut the high watermark is the same, and at most a needless recheck is scheduled.',
+      ],
+      ['isSameTerm() → true', '`advance` uses only the current leader epoch, so a needless call commits nothing more.'],
+    ],
   },
   {
     path: `${PARTITION}/follower/follower-role.ts`,
     decides: ['truncated', 'deleted', 'acknowledged'],
     functions: ['truncateToShared', 'resetTo', 'appendFetched', 'fetchPosition'],
+    equivalent: [
+      ['fetchOffset > 0 → true', 'Offset −1 has no epoch either.'],
+      ['fetchOffset > 0 → fetchOffset >= 0', 'Offset −1 has no epoch either.'],
+      [
+        'firstOpenOffset < fetchOffset → firstOpenOffset <= fetchOffset',
+        'A transaction begins with a record, which is below the log end offset.',
+      ],
+      ['records.length > 0 → true', 'Only a probe depends on it.'],
+      ['records.length > 0 → false', 'Only a probe depends on it.'],
+      ['records.length > 0 → records.length >= 0', 'Only a probe depends on it.'],
+      ['records.length > 0 → records.length <= 0', 'Only a probe depends on it.'],
+      ['pendingHistory !== null → true', 'Without a download, nothing was awaited since the caller checked the role.'],
+      ['saving !== null → true', 'The role is checked after the needless `await`.'],
+      ['target > 0 → true', 'A reset to offset 0 and a truncation to offset 0 leave the same empty log.'],
+      ['target > 0 → target >= 0', 'A reset to offset 0 and a truncation to offset 0 leave the same empty log.'],
+      [
+        'at < buffer.length → at <= buffer.length',
+        'The end of the buffer counts as an incomplete batch, which ends the loop too.',
+      ],
+    ],
   },
   {
     path: `${PARTITION}/storage/partition-directories.ts`,

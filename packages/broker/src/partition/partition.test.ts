@@ -789,7 +789,7 @@ for (const [topicName, usableBytes, outcome] of [
   ['__consumer_offsets', 1599, 'appended'],
 ] as const) {
   test(`with a disk reserve of 1600 bytes and ${usableBytes} free, a batch for ${topicName} is ${outcome}`, async () => {
-    const disk = { totalBytes: 100_000, usableBytes }
+    const disk: { totalBytes: number; usableBytes: number } = { totalBytes: 100_000, usableBytes }
     const reserve = new DiskReserve(
       { path: '/data', space: () => disk },
       { configuredBytes: () => 1600, logger: new LogFixture().logger },

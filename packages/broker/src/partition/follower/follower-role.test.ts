@@ -566,6 +566,7 @@ test("a follower without disk space drops the records, but applies the leader's 
 const whole = (batch: Buffer) => batch
 const cut = (batch: Buffer) => batch.subarray(0, -1)
 const tooShort = (batch: Buffer) => batch.fill(0, 8, 12)
+const oldFormat = (batch: Buffer) => batch.fill(1, 16, 17)
 const flipped = (batch: Buffer) => batch.fill(0xee, batch.length - 1)
 
 for (const [what, baseOffset, damage, leaderStart, outcome] of [
@@ -575,6 +576,8 @@ for (const [what, baseOffset, damage, leaderStart, outcome] of [
   ['follows records that the leader has deleted', 30, whole, 30, '10–32'],
   ['is incomplete', 29, cut, 30, '10–30'],
   ['has an impossible length', 29, tooShort, 30, 'CORRUPT_MESSAGE'],
+  ['has an old format', 29, oldFormat, 30, 'CORRUPT_MESSAGE'],
+  ['has an old format and follows the log', 30, oldFormat, 0, 'CORRUPT_MESSAGE'],
   ['has a wrong checksum', 29, flipped, 30, 'CORRUPT_MESSAGE'],
 ] as const) {
   test(`the log 10–30 and a fetched batch that ${what}: ${outcome}`, async () => {
@@ -583,15 +586,8 @@ for (const [what, baseOffset, damage, leaderStart, outcome] of [
       role.appendFetched([damage(fetched(baseOffset, 2, 5))], { highWatermark: 16, logStartOffset: leaderStart }),
     )
     if (outcome === 'CORRUPT_MESSAGE') await assert.rejects(appending, { error: outcome })
-    assert.equal(
-      await after(
-        appending.then(
-          () => {},
-          () => {},
-        ),
-      ),
-      outcome === 'CORRUPT_MESSAGE' ? '10–30' : outcome,
-    )
+    else await appending
+    assert.equal(await after(role.settled()), outcome === 'CORRUPT_MESSAGE' ? '10–30' : outcome)
   })
 }
 
@@ -672,3 +668,19 @@ for (const [own, leaders, save, expected] of [
     )
   })
 }
+
+test('a log without leader epochs reports none, and is not taken for an empty log', async () => {
+  const { log, role } = await from10To30({ isStartUnknown: true })
+  log.leaderEpochs.truncateFromEnd(0)
+  assert.deepEqual(role.fetchPosition, { fetchOffset: 30, lastFetchedEpoch: -1, logStartOffset: 0, cleanOffset: -1 })
+  assert.equal((await fixture()).role.fetchPosition.lastFetchedEpoch, -1)
+})
+
+test('uncommitted records of epoch 0 need no backup if the leader reports no recovered epoch', async () => {
+  const { parts, log, host, role, append } = await fixture()
+  for (const from of [0, 2, 4]) await append(from, 2, 0)
+  host.truncatedRecords.save = () => assert.fail()
+  await parts.finished(role.truncateToShared({ epoch: 0, endOffset: 4 }))
+  await parts.finished(role.resetTo({ startOffset: 0, endOffset: 2 }))
+  assert.equal(log.logEndOffset, 2)
+})

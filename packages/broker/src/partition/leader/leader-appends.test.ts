@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import type { Probes, WithProbes } from '@ottla/base/probes'
 import type { ErrorName } from '@ottla/protocol'
 import { batchLeaderEpoch, buildEndTransactionBatch, Scratch } from '@ottla/protocol/records'
 import { LogFixture, NOW_MS, readBatches, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -21,7 +23,11 @@ const summary = (result: AppendOutcome) =>
   result.kind === 'appended' ? result.baseOffset : result.kind === 'rejected' ? result.error : result.kind
 
 /** The leader of epoch 4, whose log has two records. `events` lists what the appends report. */
-async function leading(rules: Partial<LeaderRules> = {}, diskless: DisklessRecords | null = null) {
+async function leading(
+  rules: Partial<LeaderRules> = {},
+  diskless: DisklessRecords | null = null,
+  cluster: WithProbes = {},
+) {
   const parts = new LogFixture({ settings: { segmentBytes: 10_000 } })
   const log = await parts.finished(parts.open())
   parts.append(log, { count: 2 })
@@ -38,7 +44,7 @@ async function leading(rules: Partial<LeaderRules> = {}, diskless: DisklessRecor
   }
   const appends = new LeaderAppends(leader, {
     log,
-    cluster: {},
+    cluster,
     clock: parts.time,
     scratch: new Scratch(),
     diskless,
@@ -232,4 +238,38 @@ test('a diskless batch is rejected while merges or uploads are too far behind', 
     const { append } = await leading({}, objectStore(state).records)
     assert.equal(summary(append({})), 'KAFKA_STORAGE_ERROR')
   }
+})
+
+test("a coordinator's batch needs no sequence", async () => {
+  const { append } = await leading()
+  assert.equal(summary(append({ ...IN_TRANSACTION, baseSequence: -1 }, { acks: 'internal', ...UNVERIFIED })), 2)
+})
+
+const throwing = (error: Error) => () => {
+  throw error
+}
+
+for (const [failure, property, descriptor] of [
+  ['the write within the append has failed', 'isOffline', { value: true }],
+  ['a new segment cannot be created', 'append', { value: throwing(new DiskError('No space', 'ENOSPC')) }],
+  ['the producer state cannot be read', 'producers', { get: throwing(new DiskError('Bad sector', 'EIO')) }],
+] as const) {
+  test(`neither a batch nor a marker is acknowledged if ${failure}`, async () => {
+    const { log, events, append, mark } = await leading()
+    Object.defineProperty(log, property, descriptor)
+    assert.deepEqual([[append(OF_7), mark()].map(summary), events], [Array(2).fill('KAFKA_STORAGE_ERROR'), []])
+  })
+}
+
+test('a bug is not reported as a storage error', async () => {
+  const { leader, append } = await leading()
+  leader.appended = throwing(new RangeError())
+  assert.throws(() => append({}), RangeError)
+})
+
+test('a simulated rejection still appends the marker, and applies only to acks=all', async () => {
+  const probes = { buggify: () => true, reach: () => {} } as unknown as Probes
+  const { events, mark } = await leading({}, null, { probes })
+  assert.deepEqual([mark(), mark({}, 'internal')].map(summary), ['INVALID_PRODUCER_EPOCH', 3])
+  assert.deepEqual(events, ['acks=-1 from 2', 'acks=internal from 3'])
 })

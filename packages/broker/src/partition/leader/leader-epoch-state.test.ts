@@ -440,3 +440,13 @@ for (const [replicas, isr, isAlone, isAnyOutOfSync] of [
     )
   })
 }
+
+test('an ISR change leaves the progress of the remaining members, of which the most recently caught up is preferred', () => {
+  const leader = term([1, 2, 3, 9])
+  fetched(leader, 2, 100, 150, 2000)
+  fetched(leader, 3, 100, 150, 2500)
+  leader.update(set([1, 2, 3], 1), 2600)
+  for (const id of [2, 3]) fetched(leader, id, 150, 200, 3000)
+  assert.equal(leader.proposeWithoutLagging({ leaderEndOffset: 200, nowMs: 4000, lagMaxMs: 2000 }), null)
+  assert.deepEqual(leader.followersWith(150), [3, 2])
+})

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import type { PartitionImage } from '@ottla/metadata'
 import { PartitionFixture } from '../../testing/partition-fixture.ts'
 import type { CopiedRange } from '../storage/removed-tombstones.ts'
@@ -359,4 +360,38 @@ test('a follower need not reset its log if its own retention has emptied it, or 
     positions.map((position) => needsReset(role, position)),
     [false, false, true],
   )
+})
+
+test('a recovering leader commits nothing, because the takeover may still discard its records', async () => {
+  const { partition, fetch } = await leading()
+  Object.defineProperty(partition, 'isRecovering', { value: true })
+  fetch(2, 10)
+  assert.equal(partition.highWatermark, 0)
+})
+
+test('a fetch without progress does not wake the followers, which would otherwise fetch in a busy loop', async () => {
+  const { partition, fetch } = await leading()
+  fetch(2, 4)
+  partition.waiters.add({ isFollower: true, wake: () => assert.fail() })
+  assert.equal(fetch(2, 4), true)
+})
+
+test('a sole replica needs no write callback for acks=all, and a new epoch fsyncs neither a synced nor a failed log', async (t) => {
+  const { one, partition, publish } = await leading(ALONE)
+  const [writes, syncs] = [t.mock.method(partition.log, 'reportWrite'), t.mock.method(partition.log, 'startSync')]
+  publish({ leaderEpoch: 5 })
+  one.parts.disk.failNext({ operation: 'write', code: 'EIO' })
+  one.produce(-1)
+  await one.settle()
+  publish({ leaderEpoch: 6 })
+  assert.deepEqual([partition.isOffline, writes.mock.callCount(), syncs.mock.callCount()], [true, 0, 1])
+})
+
+test('a follower keeps its log if the leader cannot read its own transactions', async () => {
+  const { partition, role } = await leading()
+  partition.removedTombstones.removedBelow(5)
+  partition.log.producers.firstOpenOffsetAt = () => {
+    throw new DiskError('Bad sector', 'EIO')
+  }
+  assert.equal(needsReset(role, { fetchOffset: 10, firstOpenOffset: 0 }), false)
 })
