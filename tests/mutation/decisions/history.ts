@@ -25,6 +25,13 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${HISTORY}/metadata-copy.ts`,
     decides: ['fenced', 'deleted'],
     functions: ['byAge', 'findCopy', '#continueWith', '#rewrite'],
+    equivalent: [
+      ["outcome !== 'abandoned' → true", 'Another directory is tried after an abandoned write, and its outcome counts'],
+      [`'abandoned' → ""`, 'The same comparison'],
+      [`'abandoned' → ""`, 'The result of `#adopt` for the same comparison'],
+      [`'stalled' → ""`, 'Any value that differs from the other two states has the same effect'],
+      [`'failing' → ""`, 'Any value that differs from the other two states has the same effect'],
+    ],
   },
   {
     path: `${HISTORY}/recovery-plan.ts`,

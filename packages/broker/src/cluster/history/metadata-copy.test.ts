@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { MemoryDisk } from '@ottla/base/disk'
+import { taskFields } from '@ottla/base/logging'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import {
@@ -14,9 +15,9 @@ import {
   NO_HISTORY,
 } from '@ottla/metadata'
 import { MemoryStore } from '@ottla/metadata/memory'
-import { copyAfter, HOLD, NO_COPY } from '../../testing/metadata-copies.ts'
+import { copyAfter, HOLD } from '../../testing/metadata-copies.ts'
 import { readCopies } from './copy-files.ts'
-import { byAge, type Copy, findCopy, HistoryBroken, MetadataCopy } from './metadata-copy.ts'
+import { byAge, type Copy, copyOf, findCopy, HistoryBroken, MetadataCopy } from './metadata-copy.ts'
 
 const DIRECTORIES = ['/a', '/b']
 
@@ -106,7 +107,12 @@ test('the newest copy of this cluster is found in any directory, regardless of s
   await restart(one, copyAfter('a a a'), ['/a'])
   for (const commits of ['a', 'a a']) await restart(one, copyAfter(commits), ['/b'])
   const counterOf = (clusterId: string) => findCopy(one.disk, { directories: DIRECTORIES, clusterId })?.history.counter
-  assert.deepEqual([counterOf('ours'), counterOf('theirs'), NO_COPY.clusterId], [3, undefined, ''])
+  assert.deepEqual([counterOf('ours'), counterOf('theirs')], [3, undefined])
+})
+
+test('an empty store belongs to no cluster', () => {
+  const snapshot = { revision: 1, entries: [] }
+  assert.deepEqual(copyOf(snapshot), { clusterId: '', history: NO_HISTORY, snapshot })
 })
 
 test('nothing is written for sessions, or before the history begins', async () => {
@@ -178,11 +184,19 @@ test('each file is closed, and disposal waits for an abandoned write', async (t)
   for (const { result } of open.mock.calls) assert.throws(() => result!.size())
 })
 
+test('a stalled write is awaited in the last directory, if the others have failed', async () => {
+  const { disk, logger, append, found } = fixture({ syncMs: 6_000 })
+  disk.failNext({ operation: 'write', path: '/a/.ottla_metadata_0', code: 'EIO' })
+  await append()
+  assert.equal(found()!.path, '/b/.ottla_metadata_0')
+  assert.deepEqual(logger.lines.at(-1)!.fields, { event: 'metadata-copy.written', ...taskFields('metadata-copy') })
+})
+
 test('a stalled write is awaited if the only other directory still has an abandoned write', async () => {
   const { disk, timers, copy, next, append } = fixture()
   disk.holdSyncs('/a')
   await append()
-  disk.holdSyncs('/')
+  disk.holdSyncs()
   const stored = copy.append(2, next())
   await timers.run(60_000)
   disk.releaseSyncs()
