@@ -27,6 +27,7 @@ function logOf(rows: readonly (readonly [bytes: number, ageMs: number | null])[]
 function decision(log: RetainedLog, rules: Partial<RetentionRules> = {}): string {
   const result = decideRetention(log, { ...RULES, ...rules }, NOW_MS)
   if (result.kind === 'unknown time') return `unknown ${result.segment}`
+  assert.equal(result.kind, 'decided')
   let from = log.segments[0]!.baseOffset
   const gone = result.deletions.map(({ reason, endOffset }) => {
     const count = (endOffset - from) / 10
@@ -162,6 +163,7 @@ test('a closing time replaces only a future timestamp, and only if it is earlier
     ['one millisecond ahead', [NOW_MS + 1, NOW_MS], NOW_MS - 9, [NOW_MS - 9, NOW_MS]],
     ['the present, beside a future segment', [NOW_MS, NOW_MS + 1], NOW_MS - 9, [NOW_MS, NOW_MS + 1]],
     ['not read yet, beside a future segment', [null, NOW_MS + 1], NOW_MS - 9, [null, NOW_MS + 1]],
+    ['all segments are ahead', [NOW_MS + 1, NOW_MS + 2], NOW_MS - 9, [NOW_MS - 9, NOW_MS + 2]],
     ['closed even later', [NOW_MS + 1, NOW_MS], NOW_MS + 2, [NOW_MS + 1, NOW_MS]],
   ]
   for (const [name, timesMs, createdMs, expected] of rows) {
@@ -200,4 +202,14 @@ test('a future timestamp blocks retention only in the oldest sealed segment of a
 test('a segment below the log start offset is retained while it ends beyond the high watermark', () => {
   const log = logOf([[5, 0], [5, 0], [5, 0]], { logStartOffset: 20, highWatermark: 19 }) // biome-ignore format: a table
   assert.equal(decision(log, EVER), 'start offset 1, from 20')
+})
+
+test('segments without a future timestamp are not copied', () => {
+  const segments = [NOW_MS - 1, null, NOW_MS].map((retentionTimeMs, at) => ({
+    baseOffset: at * 10,
+    bytes: 5,
+    createdMs: NOW_MS - 9,
+    retentionTimeMs,
+  }))
+  assert.equal(datedByClosing(segments, NOW_MS), segments)
 })

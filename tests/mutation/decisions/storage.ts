@@ -5,7 +5,17 @@ const STORAGE = 'packages/storage/src'
 const MAINTENANCE = 'packages/broker/src/partition/maintenance'
 
 export const DECIDING_FILES: readonly DecidingFile[] = [
-  { path: `${STORAGE}/retention.ts`, decides: ['deleted'], functions: ['decideRetention', 'datedByClosing'] },
+  {
+    path: `${STORAGE}/retention.ts`,
+    decides: ['deleted'],
+    functions: ['decideRetention', 'datedByClosing'],
+    equivalent: [
+      ['oldestMs !== null → true', 'null is not greater than the current time.'],
+      ['retentionTimeMs !== null → true', 'null is not greater than the current time.'],
+      ['closedMs < retentionTimeMs → closedMs <= retentionTimeMs', 'Equal times give an equal segment.'],
+      ['endOffset <= log.highWatermark → true', 'The result is only asserted.'],
+    ],
+  },
   {
     path: `${STORAGE}/log-changes.ts`,
     decides: ['deleted', 'truncated'],
@@ -22,6 +32,28 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${STORAGE}/files/leader-epochs.ts`,
     decides: ['truncated'],
     functions: ['endOffsetFor', 'assign', 'truncateFromEnd', 'truncateFromStart', 'isSavedBelow'],
+    equivalent: [
+      ['this.#saved !== this.#entries → true', 'It only saves comparing or copying equal entries.'],
+      ['this.#saved === this.#entries → false', 'It only saves comparing or copying equal entries.'],
+      ['entries.length === this.#entries.length → false', 'It only saves comparing or copying equal entries.'],
+      [
+        'first === 0 && entries[0]!.startOffset === logStartOffset → false',
+        'It only saves comparing or copying equal entries.',
+      ],
+      ['first === 0 → first !== 0', 'It only saves comparing or copying equal entries.'],
+      ['epoch < 0 → false', 'The latest epoch is at least −1, so the next two conditions reject a negative epoch.'],
+      [
+        'startOffset >= this.latestStartOffset → startOffset > this.latestStartOffset',
+        'The entry is replaced by an equal one.',
+      ],
+      ['entry.epoch < epoch → true', 'No entry has a later epoch, and one with the same epoch begins later.'],
+      [
+        'entry.epoch < epoch → entry.epoch <= epoch',
+        'No entry has a later epoch, and one with the same epoch begins later.',
+      ],
+      ['error instanceof CheckpointError → true', 'Parsing throws no other error.'],
+      ['first === 0 → true', 'Start offsets increase, so only the first entry can be found then.'],
+    ],
   },
   {
     path: `${STORAGE}/producers/producer-state.ts`,
@@ -33,9 +65,15 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${STORAGE}/compaction/cleaned-transactions.ts`,
     decides: ['deleted'],
     functions: ['onBatchRead', 'onControlBatchRead'],
+    equivalent: [['default: return unreachable(control) → default:', 'The types allow no other kind.']],
   },
   { path: `${STORAGE}/compaction/removed-tombstones.ts`, decides: ['deleted'], functions: ['removes'] },
-  { path: `${STORAGE}/compaction/retained-batch.ts`, decides: ['deleted'], functions: ['retained'] },
+  { path: `${STORAGE}/compaction/retained-batch.ts`, decides: ['deleted'], functions: ['retained'],
+equivalent: [
+["false → true", "The field is cleared before each batch."],
+["this.#runs.at(-1) === record.startAt → false", "It only saves copying the same bytes."],
+["parts.length === 1 → false", "It only saves copying the same bytes."],
+] },
   {
     path: `${STORAGE}/recovery/log-end.ts`,
     decides: ['truncated'],

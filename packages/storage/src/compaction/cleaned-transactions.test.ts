@@ -47,6 +47,8 @@ const ROWS: Row[] = [
   ['an abort spares the transactions before and after it', [aborted(12, 13)], [data(10), commit(11), data(12), abort(13), data(14), commit(15)], 'keep keep drop keep keep keep', [12]],
   ['an index is ordered by markers, not by first offsets', [aborted(11, 12, 8), aborted(10, 13)], [data(10), data(11, 8), abort(12, 8), abort(13)], 'drop drop keep keep', [11, 10]],
   ['a stale index entry spares later batches', [aborted(10, 11)], [data(12), commit(13)], 'keep keep', []],
+  ['an abort marker ends its transaction even if the index has a later end', [aborted(10, 19)], [abort(12), data(13), commit(14)], 'drop keep keep', []],
+  ['an index entry includes its last offset', [aborted(10, 11)], [data(11)], 'drop', []],
   ['an emptied marker is obsolete', [], [data(10), emptiedBatch(commit(11))], 'keep drop', []],
   ['other control batches are retained', [], [buildMirrorEndBatch({ topicId: 'vPeOCWypqUOSepEvx0cbog', timestampMs: NOW_MS })], 'keep', []],
 ]

@@ -8,6 +8,8 @@ import {
   emptiedBatch,
   hasDeleteHorizon,
   RecordFormatError,
+  RecordCursor,
+  BATCH_OVERHEAD,
   readBatchHeader,
   readRecords,
 } from '@ottla/protocol/records'
@@ -83,6 +85,7 @@ const ROWS: [name: string, batch: Buffer, situation: Situation, expected: Outcom
   ['a tombstone gets no horizon while a part of its batch is unmapped', batchOf('a= b=1'), { mappedOffset: 40 }, 'unchanged'],
   ['a clean tombstone without a horizon gets one', batchOf('a= b=1'), CLEAN, keeps([40, 41], HORIZON_MS)],
   ['a tombstone with an append time gets a horizon', batchOf('a= b=1', { logAppendTimeMs: NOW_MS - 7 }), {}, keeps([40, 41], HORIZON_MS)],
+  ['a tombstone after a removed record gets a horizon', batchOf('a=1 b= c=1 d=1'), { newest: { a: 50, c: 51 } }, keeps([41, 43], HORIZON_MS)],
   ['a long record keeps its bytes beside a horizon', batchOf(`a= b=${'x'.repeat(57)} c=${'y'.repeat(200)}`), {}, keeps([40, 41, 42], HORIZON_MS)],
   ['a horizon is at most the largest safe integer', batchOf('a= b= c='), { deleteRetentionMs: 2 ** 63 }, keeps([40, 41, 42], Number.MAX_SAFE_INTEGER)],
   ['a clean tombstone is retained before its horizon', withHorizon(batchOf('a= b=1', { firstMs: NOW_MS + 1 })), CLEAN, 'unchanged'],
@@ -135,4 +138,16 @@ test('a malformed batch fails the compaction instead of losing records', () => {
   assert.throws(changed(COUNT_AT, 3), /ends before the last record/)
   assert.throws(changed(COUNT_AT, 1), RecordFormatError.at(1, 'bytes-left'))
   assert.throws(changed(CODEC_AT, 7), /unknown codec/)
+})
+
+test('a record behind a horizon has no attributes, and its timestamp delta leads to the append time', () => {
+  const batch = compactionOf({}).retained(batchOf('a=', { logAppendTimeMs: NOW_MS - 7 }))!
+  const record = new RecordCursor(batch, BATCH_OVERHEAD, batch.length)
+  assert.deepEqual([record.next(), batch[BATCH_OVERHEAD + 1], HORIZON_MS + record.timestampDelta], [true, 0, NOW_MS - 7])
+})
+
+test('an empty batch that still names a codec is not decompressed', () => {
+  const CODEC_AT = 22
+  for (const codec of [1, 2, 3, 4])
+    assert.equal(compactionOf({}).retained(emptiedBatch(batchOf('a=1')).fill(codec, CODEC_AT, CODEC_AT + 1)), null)
 })

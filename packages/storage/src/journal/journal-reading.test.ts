@@ -21,11 +21,13 @@ const corrupt = (number: number) => group(number).fill(0, 90, 91)
 
 /** Returns the group numbers. A `!` marks a group that follows damage. `files` has the groups by file number. */
 async function read(files: Record<number, Buffer[]>, isUnreadable = (_path: string) => false): Promise<string> {
-  const disk = new ProcessDisk(new MemoryDisk(), { isUnreadable })
+  const memory = new MemoryDisk()
+  const disk = new ProcessDisk(memory, { isUnreadable })
   const names = Object.entries(files).map(([number, groups]) => {
     disk.replaceFile(`/${number}`, Buffer.concat(groups))
     return { path: `/${number}`, number: Number(number), key: KEY }
   })
+  memory.readOnly = true
   const groups = await Array.fromAsync(readGroups(disk, names))
   assert.equal(disk.openFiles, 0)
   return groups.map(({ number, followsDamage }) => `${followsDamage ? '!' : ''}${number}`).join(' ')
@@ -54,4 +56,13 @@ test('an unreadable file is an error, not an empty file', async () => {
     read({ 1: [group(5)], 2: [group(6)] }, (path) => path === '/2'),
     { code: 'EIO' },
   )
+})
+
+test('small groups share a read, and a corrupt size causes no large read', async () => {
+  const SIZE_AT = 24
+  let reads = 0
+  const count = () => ++reads < 0
+  const exact = group(7, { bytes: BLOCK_BYTES - HEADER_BYTES })
+  const files = { 1: [group(5), group(6).fill(1, SIZE_AT, SIZE_AT + 1), group(6).fill(0x21, SIZE_AT + 2, SIZE_AT + 3), exact] }
+  assert.deepEqual([await read(files, count), reads], ['5 !7', 1])
 })

@@ -90,24 +90,6 @@ test('a producer with future timestamps also expires, even after a restart', () 
   }
 })
 
-test('idle producers expire after only ten minutes if a partition has too many producers', () => {
-  const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
-  const [first, minuteMs] = [batch(0), 60_000]
-  const append = (producerId: number, nowMs: number) => {
-    first.writeBigInt64BE(BigInt(producerId), PRODUCER_ID_AT)
-    states.applied(first, 0, nowMs)
-  }
-  for (let producerId = 1; producerId <= 30_000; producerId++)
-    append(producerId, NOW_MS + Math.floor(producerId / 1000) * minuteMs)
-  // The 20,001st producer appended its batch after 20 minutes.
-  assert.equal(states.count, 1 + 30_000 - 10_999)
-  assert.equal(states.isInTransaction(0), true)
-  assert.deepEqual(
-    [10_999, 11_000].map((id) => states.remembersBatchesOf(id)),
-    [false, true],
-  )
-})
-
 test('a snapshot matches Kafka’s layout byte for byte', () => {
   const states = statesAfter(batch(1, { count: 3, baseOffset: 5, transactional: true }))
   const bytes = states.toSnapshot()
@@ -342,4 +324,22 @@ test('a snapshot stores −1 for a producer without batches, and its entry count
   bytes.writeUInt32BE(crc32c(bytes, 6), 2)
   assert.equal(statesAfter().loadSnapshot(bytes), false)
   assert.equal(restoredFrom(statesAfter()).count, 0)
+})
+
+test('idle producers expire after only ten minutes if a partition has too many producers', () => {
+  const states = statesAfter(batch(0, { producerId: 0, transactional: true }))
+  const [first, minuteMs] = [batch(0), 60_000]
+  const append = (producerId: number, nowMs: number) => {
+    first.writeBigInt64BE(BigInt(producerId), PRODUCER_ID_AT)
+    states.applied(first, 0, nowMs)
+  }
+  for (let producerId = 1; producerId <= 30_000; producerId++)
+    append(producerId, NOW_MS + Math.floor(producerId / 1000) * minuteMs)
+  // The 20,001st producer appended its batch after 20 minutes.
+  assert.equal(states.count, 1 + 30_000 - 10_999)
+  assert.equal(states.isInTransaction(0), true)
+  assert.deepEqual(
+    [10_999, 11_000].map((id) => states.remembersBatchesOf(id)),
+    [false, true],
+  )
 })

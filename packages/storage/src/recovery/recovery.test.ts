@@ -3,10 +3,64 @@ import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
 import { SyncQueue } from '@ottla/base/disk'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
-import { batchBaseOffset } from '@ottla/protocol/records'
+import { batchBaseOffset, batchesIn } from '@ottla/protocol/records'
 import { fileName } from '../files/file-names.ts'
+import type { LogOptions } from '../log-opening.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from '../testing/log-fixture.ts'
 import { ProcessDisk } from '../testing/process-disk.ts'
+import { batchesAt, type Files, SegmentFiles } from '../testing/segment-files.ts'
+
+const joined = (...parts: Buffer[]) => Buffer.concat(parts)
+const corruptAt = (offset: number) => batchesAt(offset).fill(0xff, 70)
+const TORN = batchesAt(14).subarray(0, -1)
+const TWO = { '10.log': batchesAt(10, 11), '12.log': batchesAt(12, 13) }
+const GAP = { '10.log': batchesAt(10, 11), '15.log': batchesAt(15, 16) }
+const CORRUPT = { '10.log': joined(batchesAt(10), corruptAt(11)), '12.log': batchesAt(12, 13) }
+const AFTER_ONE = batchesAt(10).length
+
+// `expected` has the offset range, and then the offsets of the batches in each segment and `.damaged` file.
+// biome-ignore format: a table
+const ROWS: [name: string, files: Files, options: Partial<LogOptions>, expected: string][] = [
+  ['an intact log is retained', TWO, {}, '10-14 10.log:10,11 12.log:12,13'],
+  ['an intact log is retained after a clean shutdown', TWO, { cleanShutdown: true, recoveryPoint: 14 }, '10-14 10.log:10,11 12.log:12,13'],
+  ['a torn write is truncated', { '10.log': joined(batchesAt(10), TORN) }, { recoveryPoint: 11 }, '10-11 10.log:10'],
+  ['a torn write is truncated despite a clean shutdown', { '10.log': joined(batchesAt(10), TORN) }, { cleanShutdown: true, recoveryPoint: 11 }, '10-11 10.log:10'],
+  ['a torn write ends the log even if the next segment is adjacent', { ...TWO, '10.log': joined(batchesAt(10, 11), TORN) }, {}, '10-12 10.log:10,11 12-at-0.damaged:12,13'],
+  ['a repeated offset ends the log', { '10.log': batchesAt(10, 10) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:10 10.log:10`],
+  ['a misplaced batch ends the log', { '10.log': batchesAt(10, 19, 12) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:19,12 10.log:10`],
+  ['a gap within a segment is retained', { '10.log': batchesAt(10, 15, 16) }, {}, '10-17 10.log:10,15,16'],
+  ['a gap between segments ends the log', GAP, { recoveryPoint: 12 }, '10-12 10.log:10,11 15-at-0.damaged:15,16'],
+  ['a gap up to the recovery point is retained', GAP, { recoveryPoint: 15 }, '10-17 10.log:10,11 15.log:15,16'],
+  ['a gap in the compacted section is retained', GAP, { compactedOffset: 15 }, '10-17 10.log:10,11 15.log:15,16'],
+  ['an overlapping segment ends the log', { ...TWO, '10.log': batchesAt(10, 11, 12) }, {}, '10-13 10.log:10,11,12 12-at-0.damaged:12,13'],
+  ['a wrong checksum at the recovery point ends the log', CORRUPT, { recoveryPoint: 11 }, '10-11 10.log:10 12-at-0.damaged:12,13'],
+  ['a sole replica retains an fsynced batch with a wrong checksum', CORRUPT, { recoveryPoint: 12 }, '10-14 10.log:10,11 12.log:12,13'],
+  ['a replicated log ends at an fsynced batch with a wrong checksum', CORRUPT, { recoveryPoint: 12, isReplicated: true }, `10-11 10-at-${AFTER_ONE}.damaged:11 10.log:10 12-at-0.damaged:12,13`],
+  ['a log that ends below its recovery point is verified completely', CORRUPT, { recoveryPoint: 15 }, `10-11 10-at-${AFTER_ONE}.damaged:11 10.log:10 12-at-0.damaged:12,13`],
+  ['a clean log that ends below its recovery point is verified completely', CORRUPT, { recoveryPoint: 15, cleanShutdown: true }, `10-11 10-at-${AFTER_ONE}.damaged:11 10.log:10 12-at-0.damaged:12,13`],
+  ['a segment that contains the log start offset is retained', TWO, { logStartOffset: 11 }, '11-14 10.log:10,11 12.log:12,13'],
+  ['a segment that ends at the log start offset is deleted', TWO, { logStartOffset: 12 }, '12-14 12.log:12,13'],
+  ['a log that ends at its start offset keeps its last segment', TWO, { logStartOffset: 14 }, '14-14 12.log:12,13'],
+  ['a log that ends below its start offset restarts there', TWO, { logStartOffset: 15 }, '15-15 15.log:'],
+  ['a log without segments restarts at its start offset', { 'partition.metadata': joined() }, { logStartOffset: 7, recoveryPoint: 9 }, '7-7 7.log:'],
+  ['an empty first segment is deleted after a clean shutdown', { '0.log': joined(), ...TWO }, { cleanShutdown: true }, '10-14 10.log:10,11 12.log:12,13'],
+  ['an empty first segment ends the log after a crash', { '0.log': joined(), '12.log': batchesAt(12) }, {}, '0-0 0.log: 12-at-0.damaged:12'],
+  ['the segments after a lost one are moved aside', GAP, { lostSegment: 12, recoveryPoint: 17 }, '10-12 10.log:10,11 15-at-0.damaged:15,16'],
+  ['all segments are moved aside if the first one is lost', TWO, { lostSegment: 0, recoveryPoint: 14 }, '0-0 0.log: 10-at-0.damaged:10,11 12-at-0.damaged:12,13'],
+]
+
+for (const [name, files, options, expected] of ROWS) {
+  test(name, async () => {
+    const fixture = new SegmentFiles(files)
+    const log = await fixture.finished(fixture.open(options))
+    log.verify()
+    fixture.disk.crash()
+    const contents = Object.entries(fixture.files)
+      .filter(([file]) => /\.(log|damaged)$/.test(file))
+      .map(([file, bytes]) => `${file}:${Array.from(batchesIn(bytes), (batch) => batchBaseOffset(batch, 0))}`)
+    assert.equal([`${log.logStartOffset}-${log.logEndOffset}`, ...contents].join(' '), expected)
+  })
+}
 
 test('rebuilds the possibly stale index of a segment that ends at the recovery point', async () => {
   const fixture = new LogFixture({ settings: { indexIntervalBytes: 100, segmentBytes: 10_000 } })

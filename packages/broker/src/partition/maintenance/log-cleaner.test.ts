@@ -450,3 +450,26 @@ test('reads producer state only for logs with a sealed segment, and yields to th
   assert.ok(reads.every((path) => path.includes('long')))
   await fixture.stop()
 })
+
+test('a log is compacted only with confirmed settings that still ask for it', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, isConfirmed: boolean, policy: string, records: number][] = [
+    ['the settings are confirmed', true, 'compact', 1],
+    ['the metadata store is unreachable', false, 'compact', 6],
+    ['the confirmation disables compaction', true, 'delete', 6],
+  ]
+  for (const [name, isConfirmed, policy, records] of rows) {
+    const one = new Fixture()
+    const confirm = async () => {
+      await one.time.sleep(10)
+      one.publish([topic('a', { 'cleanup.policy': policy })])
+      return isConfirmed
+    }
+    one.cluster = { ...one.cluster, confirm }
+    await one.open([topic('a', {})])
+    await one.write('a', times(6, 'k='))
+    await one.round()
+    assert.equal((await one.keys('a')).length, records, name)
+    await one.stop()
+  }
+})

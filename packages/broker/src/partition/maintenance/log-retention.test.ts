@@ -513,3 +513,54 @@ test('the acknowledged log start offset and the records above it survive a crash
     assert.equal(epoch, 0, 'the leader epoch of the log start offset is known')
   })
 })
+
+test('the limits apply only with confirmed settings, and DeleteRecords applies regardless', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, isConfirmed: boolean, changed: Record<string, string>, segments: number[]][] = [
+    ['the settings are confirmed', true, {}, [3]],
+    ['the metadata store is unreachable', false, {}, [1, 2, 3]],
+    ['the confirmation brings a higher limit', true, { 'retention.ms': '-1' }, [1, 2, 3]],
+  ]
+  for (const [name, isConfirmed, changed, segments] of rows) {
+    const one = new PartitionsFixture()
+    const confirm = async () => {
+      await one.time.sleep(10)
+      one.publish([{ id: 'T', configs: { ...ONE_HOUR, ...changed } }])
+      return isConfirmed
+    }
+    one.cluster = { ...one.cluster, confirm }
+    await one.open([{ id: 'T', configs: ONE_HOUR }])
+    await fill(one, 3, { ageMs: 2 * 3_600_000 })
+    await fill(one, 1)
+    await one.until(one.partitions.deleteRecords(one.find('T'), 1))
+    one.partitions.keepRetention(one.config)
+    await one.time.run(40_000)
+    assert.deepEqual(
+      one.find('T').log.retainedSegments.map(({ baseOffset }) => baseOffset),
+      segments,
+      name,
+    )
+  }
+})
+
+test('a stop or a truncation ends the deletions that were already decided', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, interrupt: (one: PartitionsFixture) => unknown, logStartOffset: number][] = [
+    ['nothing interrupts', () => {}, 4],
+    ['retention stops', (one) => one.partitions.retention.stop(), 1],
+    ['the log is truncated', (one) => one.find('T').log.changes.truncateTo(5), 1],
+  ]
+  for (const [name, interrupt, logStartOffset] of rows) {
+    const one = new PartitionsFixture({ syncDelayMs: () => 10 })
+    await one.open([{ id: 'T', configs: ONE_HOUR }])
+    await fill(one, 4, { ageMs: 2 * 3_600_000 })
+    await fill(one, 2)
+    const { log } = one.find('T')
+    one.partitions.keepRetention(one.config)
+    await one.time.run(30_005)
+    assert.notEqual(log.changes.removal, null, name)
+    interrupt(one)
+    await one.time.run(1000)
+    assert.equal(log.logStartOffset, logStartOffset, name)
+  }
+})
