@@ -68,19 +68,31 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     equivalent: [['default: return unreachable(control) → default:', 'The types allow no other kind.']],
   },
   { path: `${STORAGE}/compaction/removed-tombstones.ts`, decides: ['deleted'], functions: ['removes'] },
-  { path: `${STORAGE}/compaction/retained-batch.ts`, decides: ['deleted'], functions: ['retained'],
-equivalent: [
-["false → true", "The field is cleared before each batch."],
-["this.#runs.at(-1) === record.startAt → false", "It only saves copying the same bytes."],
-["parts.length === 1 → false", "It only saves copying the same bytes."],
-] },
+  {
+    path: `${STORAGE}/compaction/retained-batch.ts`,
+    decides: ['deleted'],
+    functions: ['retained'],
+    equivalent: [
+      ['false → true', 'The field is cleared before each batch.'],
+      ['this.#runs.at(-1) === record.startAt → false', 'It only saves copying the same bytes.'],
+      ['parts.length === 1 → false', 'It only saves copying the same bytes.'],
+    ],
+  },
   {
     path: `${STORAGE}/recovery/log-end.ts`,
     decides: ['truncated'],
     functions: ['isNextSegment', 'isNextBatch', 'isMisplaced'],
   },
   { path: `${STORAGE}/recovery/corrupt-headers.ts`, decides: ['truncated'], functions: ['add', 'finish'] },
-  { path: `${STORAGE}/recovery/damaged-files.ts`, decides: ['deleted'], functions: ['keepEnd', 'keepSegment'] },
+  {
+    path: `${STORAGE}/recovery/damaged-files.ts`,
+    decides: ['deleted'],
+    functions: ['keepEnd', 'keepSegment'],
+    equivalent: [
+      ['span.to - span.from → span.to + span.from', 'Only a field of a log line differs.'],
+      ['position < to → position <= to', 'The additional read is empty, and ends the loop.'],
+    ],
+  },
   {
     path: `${STORAGE}/recovery/interrupted-operations.ts`,
     decides: ['deleted'],
@@ -102,7 +114,20 @@ equivalent: [
     decides: ['deleted'],
     functions: ['removeUnneeded', 'directoriesOfLog'],
   },
-  { path: `${STORAGE}/journal/journal-reading.ts`, decides: ['truncated'], functions: ['readGroups'] },
+  {
+    path: `${STORAGE}/journal/journal-reading.ts`,
+    decides: ['truncated'],
+    functions: ['readGroups'],
+    equivalent: [
+      ['position < size → position <= size', 'The additional read is empty.'],
+      ['groupBytes > ahead.length → groupBytes >= ahead.length', 'The same bytes are read again.'],
+    ],
+  },
+  {
+    path: `${STORAGE}/journal/journal.ts`,
+    decides: ['acknowledged', 'deleted'],
+    functions: ['#commit', '#runCheckpoint'],
+  },
   { path: `${STORAGE}/journal/journal-recovery.ts`, decides: ['deleted'], functions: ['restore', '#replayFiles'] },
   {
     path: `${STORAGE}/journal/restore-named-log.ts`,

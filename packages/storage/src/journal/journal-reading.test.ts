@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { mock, test } from 'node:test'
 import { MemoryDisk } from '@ottla/base/disk'
 import { ProcessDisk } from '../testing/process-disk.ts'
 import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
@@ -21,15 +21,18 @@ const corrupt = (number: number) => group(number).fill(0, 90, 91)
 
 /** Returns the group numbers. A `!` marks a group that follows damage. `files` has the groups by file number. */
 async function read(files: Record<number, Buffer[]>, isUnreadable = (_path: string) => false): Promise<string> {
-  const memory = new MemoryDisk()
-  const disk = new ProcessDisk(memory, { isUnreadable })
+  const disk = new ProcessDisk(new MemoryDisk(), { isUnreadable })
   const names = Object.entries(files).map(([number, groups]) => {
     disk.replaceFile(`/${number}`, Buffer.concat(groups))
     return { path: `/${number}`, number: Number(number), key: KEY }
   })
-  memory.readOnly = true
+  const open = mock.method(disk, 'open')
   const groups = await Array.fromAsync(readGroups(disk, names))
   assert.equal(disk.openFiles, 0)
+  assert.ok(
+    open.mock.calls.every((call) => call.arguments[1]?.readOnly),
+    'a read-only disk can be inspected',
+  )
   return groups.map(({ number, followsDamage }) => `${followsDamage ? '!' : ''}${number}`).join(' ')
 }
 
@@ -63,6 +66,8 @@ test('small groups share a read, and a corrupt size causes no large read', async
   let reads = 0
   const count = () => ++reads < 0
   const exact = group(7, { bytes: BLOCK_BYTES - HEADER_BYTES })
-  const files = { 1: [group(5), group(6).fill(1, SIZE_AT, SIZE_AT + 1), group(6).fill(0x21, SIZE_AT + 2, SIZE_AT + 3), exact] }
+  const files = {
+    1: [group(5), group(6).fill(1, SIZE_AT, SIZE_AT + 1), group(6).fill(0x21, SIZE_AT + 2, SIZE_AT + 3), exact],
+  }
   assert.deepEqual([await read(files, count), reads], ['5 !7', 1])
 })

@@ -23,6 +23,41 @@ async function endOf(fixture: JournalFixture, name: string): Promise<number> {
   return (await fixture.open(name)).logEndOffset
 }
 
+test('a log opens only after its replay, and its last segment counts as durable only if every entry has matched', async () => {
+  const bytes = testBatch().length
+  const foreign = testBatch({ baseOffset: 1, valueBytes: 99 })
+  type Row = [
+    name: string,
+    change: (fixture: JournalFixture) => unknown,
+    restored: number | null | string,
+    files: string[],
+  ]
+  // biome-ignore format: a table
+  const rows: Row[] = [
+    ['the entries match', () => {}, 0, []],
+    ['the log was deleted', ({ disk }) => disk.removeTree('/data/t-0'), null, []],
+    ['the log has diverged', ({ disk }) => disk.open(FIRST).write(foreign, bytes), null, []],
+    ['earlier batches are missing', ({ disk }) => disk.open(FIRST).truncate(0), null, ['damaged']],
+    ['the segment cannot be written', ({ disk }) => disk.failNext({ operation: 'write', path: FIRST, code: 'ENOSPC' }), 'ENOSPC', ['journal']],
+    ['the segment cannot be fsynced', ({ disk }) => disk.failNext({ operation: 'sync', path: FIRST, code: 'EIO' }), 'EIO', ['journal']],
+  ]
+  for (const [name, change, restored, files] of rows) {
+    const { fixture, logs } = await journaled(2)
+    fixture.losePower(logs)
+    await change(fixture)
+    await fixture.start()
+    const restore = (log: string) => fixture.until(fixture.journal.restore(`/data/${log}`)).catch(({ code }) => code)
+    const kinds = fixture.files.map((path) => (path.endsWith('.damaged') ? 'damaged' : 'journal'))
+    assert.deepEqual([await restore('t-0'), kinds], [restored, files], name)
+    assert.deepEqual([await restore('t-1'), await restore('t-1')], [0, null], name)
+    if (typeof restored !== 'string') continue
+    await fixture.time.run(300)
+    assert.equal(await restore('t-0'), restored, 'a failed replay is not retried during its backoff')
+    await fixture.time.run(100)
+    assert.deepEqual([await restore('t-0'), await endOf(fixture, 't-0')], [0, 4], name)
+  }
+})
+
 test('an unreadable journal is retained, and its logs stay offline until the journal is readable', async () => {
   const { fixture, logs } = await journaled(2)
   fixture.losePower(logs)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Segment } from '../segment/segment.ts'
+import { ProcessDisk } from '../testing/process-disk.ts'
 import { batchesAt, type Files, SegmentFiles } from '../testing/segment-files.ts'
 import { DamagedFiles } from './damaged-files.ts'
 
@@ -17,9 +18,10 @@ async function after(
   keep: (damaged: DamagedFiles, segment: Segment) => Promise<void>,
 ) {
   const fixture = new SegmentFiles(files)
-  await fixture.finished(
-    keep(new DamagedFiles({ ...fixture.options, recoveryPoint }), Segment.existing(fixture.logFiles, 10)),
-  )
+  const disk = new ProcessDisk(fixture.disk)
+  const segment = Segment.existing(fixture.logFiles, 10)
+  await fixture.finished(keep(new DamagedFiles({ ...fixture.options, disk, recoveryPoint }), segment))
+  assert.deepEqual([disk.openFiles, segment.isPinned], [0, false])
   fixture.disk.crash()
   return [fixture.files, fixture.events]
 }
@@ -63,4 +65,11 @@ test('a copy overwrites no earlier copy, and has only the bytes of the segment',
     damaged.keepEnd(segment, { from: VALID.length, to: segment.bytes + 9 }, 11),
   )
   assert.deepEqual(found, { ...files, [`${COPY}.2.damaged`]: TORN })
+})
+
+test('a copy ends with the given range', async () => {
+  const files = { '10.log': Buffer.concat([VALID, TORN, HOLE]) }
+  const span = { from: VALID.length, to: VALID.length + TORN.length }
+  const [found] = await after(files, 12, (damaged, segment) => damaged.keepEnd(segment, span, 11))
+  assert.deepEqual(found, { ...files, [`${COPY}.damaged`]: TORN })
 })
