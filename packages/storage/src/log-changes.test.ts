@@ -1,15 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DiskError } from '@ottla/base/disk'
-import { segmentOffsetsIn } from './files/file-names.ts'
+import { batchRecordCount } from '@ottla/protocol/records'
+import { fileName, fileNamesIn, offsetInName, segmentOffsetsIn } from './files/file-names.ts'
 import type { Log } from './log.ts'
 import { LogOfflineError } from './log-errors.ts'
-import { DIRECTORY, LogFixture } from './testing/log-fixture.ts'
+import type { LogOptions } from './log-opening.ts'
+import { DEFAULT_LOG_SETTINGS } from './settings.ts'
+import { compacted } from './testing/compaction-fixture.ts'
+import { DIRECTORY, LogFixture, readBatches } from './testing/log-fixture.ts'
 
 /** Segments 0, 4 and 8 with two batches of two records each. The batch at offset n has leader epoch n + 1, and its own producer. */
-async function threeSegments() {
+async function threeSegments(options: Partial<LogOptions> = {}) {
   const fixture = new LogFixture({ syncMs: () => 1 })
-  const log = await fixture.finished(fixture.open())
+  const log = await fixture.finished(fixture.open(options))
   for (let offset = 0; offset < 12; offset += 2) {
     if (offset === 4 || offset === 8) log.roll()
     fixture.append(log, { count: 2, leaderEpoch: offset + 1, producerId: offset, producerEpoch: 0, baseSequence: 0 })
@@ -132,4 +136,100 @@ test('no segment may be deleted during a truncation', async () => {
   await fixture.finished(changes.ended())
   await fixture.finished(restart)
   assert.deepEqual([...state(), log.leaderEpochs.epochAt(29)], [false, true, null, 20])
+})
+
+const snapshotsOf = ({ disk }: LogFixture) =>
+  fileNamesIn(disk, DIRECTORY).flatMap((name) => offsetInName(name, '.snapshot') ?? [])
+
+test('a truncation removes the producer snapshots beyond the new end', async () => {
+  const { fixture, log } = await threeSegments()
+  assert.deepEqual(snapshotsOf(fixture), [4, 8])
+  await fixture.finished(log.changes.truncateTo(6))
+  assert.deepEqual(snapshotsOf(fixture), [4])
+})
+
+test('a tiered log retains the epochs of deleted segments, whose records are in the object store', async () => {
+  const { fixture, log } = await threeSegments({ settings: { ...DEFAULT_LOG_SETTINGS, isTiered: true } })
+  await fixture.finished(log.changes.removeOldest(4))
+  assert.deepEqual([log.logStartOffset, log.leaderEpochs.epochAt(0)], [4, 1])
+})
+
+test('a segment that cannot be renamed stays in the log, which stays online', async () => {
+  const { fixture, log } = await threeSegments()
+  fixture.disk.failNext({ operation: 'rename', code: 'EIO', path: `${DIRECTORY}/${fileName(0, '.log')}` })
+  await assert.rejects(fixture.finished(log.changes.removeOldest(4)), DiskError)
+  assert.deepEqual([stateOf(log), log.isUsable], [UNCHANGED, true])
+})
+
+test('a log on a full disk retains a segment whose successor is not durable', async () => {
+  const { fixture, log } = await threeSegments()
+  for (let count = 0; count < 2; count++) await fixture.finished(log.changes.removeOldest(8))
+  log.roll()
+  fixture.disk.failNext({ operation: 'write', code: 'ENOSPC' })
+  fixture.append(log, { leaderEpoch: 11 })
+  await assert.rejects(fixture.finished(log.whenSynced()), LogOfflineError)
+  assert.deepEqual([await fixture.finished(log.changes.removeOldest(12)), log.logStartOffset], [null, 8])
+})
+
+test('a failed log accepts no change', async () => {
+  const { fixture, log, lowered } = await threeSegments()
+  log.takeOffline(new Error('failed'))
+  assert.throws(() => log.changes.advanceLogStartOffset(4), LogOfflineError)
+  await assert.rejects(fixture.finished(log.changes.truncateTo(6)), LogOfflineError)
+  await assert.rejects(fixture.finished(log.changes.truncateFullyAndStartAt(30)), LogOfflineError)
+  assert.deepEqual([stateOf(log), lowered], [UNCHANGED, []])
+})
+
+test('a truncation changes no file while a deletion is not durable, and stops if the log fails meanwhile', async () => {
+  const { fixture, log } = await threeSegments()
+  fixture.disk.holdSyncs(DIRECTORY)
+  const changes = Promise.allSettled([log.changes.removeOldest(4), log.changes.truncateTo(6)])
+  await fixture.time.run(50)
+  log.takeOffline(new Error('failed'))
+  fixture.disk.releaseSyncs()
+  const [, truncation] = await fixture.finished(changes)
+  assert.deepEqual([truncation.status, segmentOffsetsIn(fileNamesIn(fixture.disk, DIRECTORY))], ['rejected', [4, 8]])
+})
+
+test('a restart discards an epoch that a leader change adds meanwhile', async () => {
+  const { fixture, log } = await threeSegments()
+  const restart = log.changes.truncateFullyAndStartAt(30)
+  await fixture.time.untilTrue(() => fixture.disk.exists(`${DIRECTORY}/${fileName(30, '.log')}`), 100)
+  log.leaderEpochs.assign(13, 12)
+  await fixture.finished(restart)
+  assert.deepEqual(log.leaderEpochs.entries, [])
+})
+
+test('a cleaned segment replaces its sources only in a log that is still open and has not been truncated', async () => {
+  // The records have no keys, so compaction removes all but those of the active segment.
+  // biome-ignore format: a table
+  const rows: [name: string, meanwhile: (log: Log) => unknown, segments: number[], isCompacted: boolean][] = [
+    ['nothing happens', () => {}, [0, 8], true],
+    ['the log is truncated', (log) => log.changes.truncateTo(6), [0, 4], false],
+    ['the log fails', (log) => log.takeOffline(new Error('failed')), [0, 4, 8], false],
+    ['the log is closing', (log) => void log[Symbol.asyncDispose](), [0, 4, 8], false],
+  ]
+  for (const [name, meanwhile, segments, isCompacted] of rows) {
+    const { fixture, log } = await threeSegments()
+    const replace = log.changes.replaceCompacted.bind(log.changes)
+    log.changes.replaceCompacted = async (cleaned, sources) => {
+      await meanwhile(log)
+      return replace(cleaned, sources)
+    }
+    const { kind } = await compacted(log, fixture)
+    const names = fileNamesIn(fixture.disk, DIRECTORY)
+    assert.deepEqual([segmentOffsetsIn(names), kind === 'compacted'], [segments, isCompacted], name)
+    if (segments.length === 2)
+      assert.deepEqual(
+        names.filter((one) => one.endsWith('.cleaned')),
+        [],
+        name,
+      )
+    if (!isCompacted) continue
+    const batches = await fixture.finished(readBatches(log))
+    assert.deepEqual(
+      [batches.map((batch) => batchRecordCount(batch, 0)), snapshotsOf(fixture).at(-1)],
+      [[0, 0, 0, 0, 2, 2], 8],
+    )
+  }
 })

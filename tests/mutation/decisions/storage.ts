@@ -20,6 +20,16 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${STORAGE}/log-changes.ts`,
     decides: ['deleted', 'truncated'],
     functions: ['canShrink', '#canDeleteOldest', 'truncateTo', 'truncateLog', 'restartLog'],
+    equivalent: [
+      ['\'remove\' → ""', 'Only the text of an error differs.'],
+      ['\'remove\' → ""', 'Only the text of an error differs.'],
+      ['\'replace\' → ""', 'Only the text of an error differs.'],
+      ['\'truncate\' → ""', 'Only the text of an error differs.'],
+      [
+        'offset <= state.logStartOffset → offset < state.logStartOffset',
+        'Setting the same start offset again changes nothing.',
+      ],
+    ],
     tests: ['log-changes.test.ts', 'log-restart.test.ts', 'log.test.ts'],
   },
   {
