@@ -198,6 +198,9 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/partition.ts`,
     decides: ['fenced', 'acknowledged'],
     functions: ['checkLeaderEpoch', 'isLeader', 'appendError', 'checkSpace', 'update'],
+    equivalent: [
+      ['claimed < this.#image.leaderEpoch → claimed <= this.#image.leaderEpoch', 'An equal epoch has returned before.'],
+    ],
   },
   { path: `${PARTITION}/partition-reads.ts`, decides: ['authorized'], functions: ['readableEnd', 'read', 'batchAt'] },
   {
@@ -208,6 +211,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   },
   {
     path: `${HANDLERS}/fetch/partition-read.ts`,
+    tests: ['partition-read.test.ts', 'fetch-compacted.test.ts'],
     decides: ['authorized', 'fenced', 'truncated', 'acknowledged'],
     functions: ['find', 'check', 'resultWithoutRead', 'divergence', 'isOutOfRange', 'confirmSynced', 'isIdle'],
   },

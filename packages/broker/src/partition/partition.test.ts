@@ -7,6 +7,7 @@ import { UNWRITTEN_BYTES_MAX } from '@ottla/storage/testing/internals.ts'
 import { DIRECTORY, LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER, PartitionFixture, type Produced } from '../testing/partition-fixture.ts'
+import { sequenceOf } from './leader/rejected-batches.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
 import { DiskReserve } from './storage/disk-reserve.ts'
 import { NEVER_FAILED } from './storage/leading-epochs.ts'
@@ -808,3 +809,107 @@ for (const [topicName, usableBytes, outcome] of [
     )
   })
 }
+
+test('a producer keeps waiting in a new epoch of the same leader, which commits at once what its new ISR has', async () => {
+  const one = await PartitionFixture.open({ image: REPLICATED })
+  const produced = one.produce(-1)
+  await one.settle()
+  assert.deepEqual(
+    [one.partition.lowWatermark, one.partition.isOutOfSpace, one.partition.isNearlyInSync(2)],
+    [-1, false, false],
+  )
+  one.partition.update(next(REPLICATED, { leaderEpoch: 5, isr: [1] }))
+  await one.settle()
+  assert.equal(produced.outcome, 'done')
+})
+
+test('a leader without a session fails its producers and wakes its readers once the followers have stopped fetching', async () => {
+  const session = { epoch: 1, isLive: false, isExpired: true }
+  const one = await PartitionFixture.open({ image: REPLICATED, cluster: { session } })
+  const produced = one.produce(-1, {}, 30_000)
+  let wakes = 0
+  one.partition.waiters.add({ wake: () => void wakes++ })
+  const states = []
+  for (const ms of [1000, 1]) {
+    await one.parts.time.run(ms)
+    one.partition.sessionExpired()
+    await one.settle()
+    states.push([produced.outcome, wakes])
+  }
+  assert.deepEqual(states, [
+    ['waiting', 0],
+    ['REQUEST_TIMED_OUT', 1],
+  ])
+})
+
+test('a follower lowers its checkpoints before a truncation, and has no low watermark', async () => {
+  const lowered: number[] = []
+  const { parts, partition } = await reopened({
+    image: FOLLOWING,
+    failedEpoch: 4,
+    cluster: { lowerCheckpoints: async (_, offset) => void lowered.push(offset) },
+  })
+  let changes = 0
+  partition.waiters.add({ wake: () => {}, changed: () => void changes++ })
+  await parts.finished(partition.followerRole.truncateToShared({ epoch: 3, endOffset: 8 }))
+  partition.update(next(FOLLOWING, { isr: [2] }))
+  partition.logStart.advance(4)
+  partition.sessionExpired()
+  assert.deepEqual([lowered, changes, partition.lowWatermark, partition.awaitsNewEpoch], [[8], 3, -1, false])
+})
+
+test("a tiered follower learns the partition's start from its leader, and restarts as a new replica if it has diverged below its log", async () => {
+  const { parts, partition } = await reopened({ image: FOLLOWING, rules: TIERED })
+  const role = partition.followerRole
+  assert.deepEqual([partition.knownStartOffset, role.fetchPosition.logStartOffset], [null, 0])
+  role.observeLeader({ highWatermark: 4, logStartOffset: 1 })
+  assert.deepEqual([partition.knownStartOffset, role.fetchPosition.logStartOffset], [1, 1])
+  await assert.rejects(parts.finished(role.resetTo({ startOffset: 50, endOffset: 60 })), /no object store/)
+  await parts.finished(role.truncateToShared({ epoch: 2, endOffset: 2 }))
+  assert.deepEqual([partition.logEndOffset, partition.knownStartOffset], [0, null])
+})
+
+test('the deletion gate decides whether a log may delete records', async () => {
+  const deletionGate = {
+    permits: async (directory: string, sinceMs: number) => directory === DIRECTORY && sinceMs === 500,
+  }
+  const { partition } = await PartitionFixture.open({ cluster: { deletionGate } })
+  assert.deepEqual([await partition.mayDelete(500), await partition.mayDelete(501)], [true, false])
+})
+
+test('a transaction that was open before a restart still holds back the last stable offset', async () => {
+  const before = await PartitionFixture.open()
+  before.produce(1)
+  before.parts.append(before.partition.log, { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional: true })
+  await before.parts.finished(before.partition[Symbol.asyncDispose]())
+  assert.equal(before.partition.isLeader, false)
+  const log = { ...before.parts.options, cleanShutdown: true, recoveryPoint: 2 }
+  const { partition } = await PartitionFixture.open({ ...{ log }, parts: before.parts })
+  assert.deepEqual([partition.highWatermark, partition.lastStableOffset], [2, 1])
+})
+
+for (const [what, rules, inspection, isTracked] of [
+  ['an ordinary topic', rulesOf({}), undefined, false],
+  ['a tiered topic', TIERED, undefined, true],
+  ['a topic with schema validation', rulesOf({ 'confluent.value.schema.validation': 'true' }), undefined, true],
+  ['a failed inspection', rulesOf({}), { kind: 'rejected', error: 'KAFKA_STORAGE_ERROR' }, true],
+] as const) {
+  test(`with ${what}, a rejected first batch ${isTracked ? 'blocks' : 'does not block'} its successors`, async () => {
+    const { partition } = await PartitionFixture.open({ rules })
+    const batch = (baseSequence: number) => testBatch({ producerId: 7, producerEpoch: 0, baseSequence })
+    partition.noteRejected(sequenceOf(batch(0), 0), 'KAFKA_STORAGE_ERROR', inspection as never)
+    assert.equal(partition.leaderRole!.appends.rejected.isOvertakenBy(batch(1), 0, partition.log.producers), isTracked)
+  })
+}
+
+test("a follower's failed log is reported once", async () => {
+  const reported: unknown[] = []
+  const { parts, partition } = await PartitionFixture.open({
+    image: FOLLOWING,
+    onOffline: (failed) => void reported.push(failed === partition),
+  })
+  parts.disk.failNext({ operation: 'write', code: 'EIO' })
+  parts.append(partition.log)
+  await parts.time.settle()
+  assert.deepEqual(reported, [true])
+})

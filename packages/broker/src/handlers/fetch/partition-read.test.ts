@@ -1,13 +1,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '@ottla/base/disk'
 import type { PartitionImage } from '@ottla/metadata'
 import { errorName, ZERO_UUID } from '@ottla/protocol'
 import { batchBaseOffset, batchesIn, buildEndTransactionBatch } from '@ottla/protocol/records'
+import { RemoteLogError } from '@ottla/storage'
 import { contextOf } from '../../testing/admin-fixture.ts'
 import { broker, FetchFixture, TOPIC_ID } from '../../testing/fetch-fixture.ts'
 import { type FetchPartition, type FetchReader, SessionPartitions } from '../fetch-session/session-partitions.ts'
 import {
   extendFetch,
+  groupByTopic,
+  hasRecords,
   isConfirmationDue,
   isFound,
   isIdle,
@@ -16,6 +20,7 @@ import {
   type PartitionFetch,
   type PartitionResult,
   readPartition,
+  withoutRecords,
 } from './partition-read.ts'
 
 const IMAGE = { index: 0, replicas: [1, 2, 3], isr: [1, 2], leader: 1, leaderEpoch: 5, partitionEpoch: 9 }
@@ -460,3 +465,93 @@ for (const [what, given, exists] of [
     assert.deepEqual([isUrgent(result), isFound(result)], [true, exists])
   })
 }
+
+for (const [what, given, listeners] of [
+  ['a consumer', {}, 1],
+  ['a follower with a quota', granting(1), 1],
+  ['a follower without a quota', granting(0), 0],
+] as const) {
+  test(`the session of ${what} ${listeners === 1 ? 'listens' : 'does not listen'} to the partition after the read`, async () => {
+    const { partition, target, read } = await prepared(given)
+    await read()
+    target.listen()
+    assert.equal(partition.waiters.count, listeners)
+  })
+}
+
+test('a follower does not wake its own fetch by committing records', async () => {
+  const { partition, fetch, target, read } = await prepared(AT_END)
+  fetch.request.session.partitions.begin({ wake: () => assert.fail() }, { reader: fetch.request, nowMs: 0 })
+  target.found(partition)
+  target.listen()
+  assert.deepEqual(outcomeOf(await read()), [])
+})
+
+test('only a follower that begins with an empty log counts as a copy of this log', async () => {
+  for (const [fetchOffset, isMissed] of [
+    [2, false],
+    [4, true],
+  ] as const) {
+    const { partition, read } = await prepared({ ...FOLLOWER, fetchOffset })
+    partition.removedTombstones.copiedFrom({ endOffset: 8, cleanOffset: 0 })
+    await read()
+    const position = { fetchOffset: 6, logStartOffset: 2, cleanOffset: 0 }
+    assert.equal(partition.removedTombstones.areMissedBy(FOLLOWER.follower, position), isMissed)
+  }
+})
+
+for (const [method, isAsync, error, version, outcome] of [
+  ['read', false, new DiskError('Bad sector', 'EIO'), 12, 'KAFKA_STORAGE_ERROR'],
+  ['read', true, new DiskError('Bad sector', 'EIO'), 5, NOT_LEADER],
+  ['abortedTransactions', false, new RemoteLogError('No bucket'), 12, 'REPLICA_NOT_AVAILABLE'],
+  ['abortedTransactions', true, new RemoteLogError('No bucket'), 12, 'REPLICA_NOT_AVAILABLE'],
+] as const) {
+  test(`if ${method} ${isAsync ? 'rejects' : 'throws'}, version ${version} gets ${outcome}, and the memory is released`, async () => {
+    const { fixture, partition, read } = await prepared({ readCommitted: true, version }, { isCached: false })
+    const fail = () => {
+      throw error
+    }
+    Object.assign(partition.reads, { [method]: isAsync ? () => Promise.reject(error) : fail })
+    assert.deepEqual([outcomeOf(await read()), fixture.share.usedBytes], [outcome, 0])
+  })
+}
+
+test('a read_committed consumer gets the aborted transactions that are known without a file read', async () => {
+  const { partition, read } = await prepared({ readCommitted: true })
+  const list = [{ producerId: 7, firstOffset: 4 }]
+  partition.reads.abortedTransactions = () => list as never
+  assert.deepEqual((await read()).response.abortedTransactions, list)
+})
+
+test('a result whose records were dropped still counts as having records', async () => {
+  const [full, empty] = [await (await prepared({})).read(), await (await prepared({ fetchOffset: 8 })).read()]
+  const results = [full, withoutRecords(full), empty, withoutRecords(empty)]
+  assert.deepEqual(
+    results.map((result) => [outcomeOf(result), hasRecords(result)]),
+    [
+      [[4, 6], true],
+      [[], true],
+      [[], false],
+      [[], false],
+    ],
+  )
+})
+
+test('responses are grouped by topic name or id, in the order of the request', async () => {
+  const { target, read } = await prepared({})
+  const { response } = await read()
+  for (const key of ['topicName', 'topicId']) {
+    const requests = ['a', 'b', 'a'].map((name, partition) => ({
+      ...target.requested,
+      topicName: '',
+      [key]: name,
+      partition,
+    }))
+    const responses = requests.map(({ partition }) => ({ ...response, partitionIndex: partition }))
+    const groups = groupByTopic(SessionPartitions.ofOneFetch(requests).listed, responses)
+    assert.deepEqual(
+      groups.map(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex)),
+      [[0, 2], [1]],
+    )
+  }
+})

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { type LogSummary, type RememberedLog, stampOf } from '@ottla/storage'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { LogDirectory } from './log-directories.ts'
 import { isMovable, PartitionDirectories } from './partition-directories.ts'
@@ -312,3 +314,116 @@ test('the suffix of a directory fits into 255 characters', async () => {
     [255],
   )
 })
+
+test('a directory that cannot be read is still assumed to hold its partition, and its topic id is left alone', async () => {
+  for (const method of ['exists', 'readFile'] as const) {
+    const { disk, place, paths } = await started({ copies: { [B]: 'own' } })
+    const act = disk[method].bind(disk)
+    const failing = (path: string) => {
+      if (path.startsWith(B)) throw new DiskError('Bad sector', 'EIO')
+      return act(path)
+    }
+    Object.assign(disk, { [method]: failing })
+    assert.deepEqual([await place(), paths()], ['EIO', [B]], method)
+  }
+})
+
+test('a partition is found in a directory that has appeared since the startup', async () => {
+  const { disk, place } = await started()
+  disk.makeDirectory('/a/t-10')
+  assert.deepEqual([await place(), await place({ topicName: 'u', index: 0 })], ['/a', '/b'])
+})
+
+for (const renameFails of [false, true]) {
+  test(`a recreated topic does not inherit or lose a directory whose rename ${renameFails ? 'has failed' : 'is pending'}`, async () => {
+    const { parts, disk, time, a, directories, place, paths } = await started({ copies: { [A]: 'no id' } })
+    disk.replaceFile(`${A}/old`, Buffer.alloc(1))
+    if (renameFails) disk.failNext({ operation: 'rename', path: A, code: 'EIO' })
+    const removed = directories.remove([{ partition: T, directory: a, log: null }], {
+      delayMs: DELAY_MS,
+      isStray: false,
+    })
+    assert.equal(await place(), '/a')
+    await parts.finished(removed)
+    await time.run(2 * DELAY_MS)
+    assert.deepEqual([paths(), disk.exists(`${A}/old`)], [[A], false])
+  })
+}
+
+test('a failed rename is retried if no partition has reused the name', async () => {
+  const { parts, disk, time, a, directories, place, paths } = await started({ copies: { [A]: 'own' } })
+  await place()
+  disk.failNext({ operation: 'rename', path: A, code: 'EIO' })
+  void directories.remove([{ partition: T, directory: a, log: null }], { delayMs: DELAY_MS, isStray: false })
+  await time.run(DELAY_MS)
+  await parts.finished(directories.closed())
+  assert.deepEqual(paths(), [])
+})
+
+test('a stray directory that cannot be renamed stays, and a second copy of a removed replica is preserved', async () => {
+  const { parts, disk, a, directories, paths } = await started({
+    copies: { '/a/u-0': 'other', [A]: 'own', [B]: 'own' },
+  })
+  await parts.finished(
+    directories.remove([{ partition: T, directory: a, log: null }], { delayMs: DELAY_MS, isStray: false }),
+  )
+  disk.failNext({ operation: 'rename', path: '/a/u-0', code: 'EIO' })
+  await parts.finished(directories.renameStrays(() => true))
+  assert.deepEqual(paths(), [`${A}.#-delete`, '/a/u-0', STRAY_B])
+  assert.deepEqual(parts.logger.lines.map(({ level, fields }) => [level, fields.partition ?? fields.name]).sort(), [
+    ['error', 'u-0'],
+    ['warn', 't-10'],
+  ])
+})
+
+test('new partitions alternate between the log directories, and avoid a failed one', async () => {
+  const { a, place } = await started()
+  const next = (index: number) => place({ topicName: 'u', index })
+  assert.deepEqual([await next(0), await next(1)], ['/a', '/b'])
+  a.failed(new DiskError('Bad sector', 'EIO'))
+  assert.equal(await next(2), '/b')
+})
+
+test('names are recognized for any length of topic name, and only for directories', async () => {
+  const hex = `${'0'.repeat(31)}5`
+  const { disk, a, directories } = await started({
+    copies: { [`/a/orders-3.${hex}-delete`]: 'own', [`/b/orders-4.${hex}-future`]: 'own' },
+  })
+  a.checkpoints.highWatermarks.set('orders', 3, 40)
+  assert.equal(directories.misses({ topicName: 'orders', index: 3 }), false)
+  assert.deepEqual(
+    directories.takeFutures(() => true).map(({ topicName }) => topicName),
+    ['orders'],
+  )
+  disk.replaceFile('/a/notes-delete', Buffer.alloc(1))
+  const removed: string[] = []
+  disk.removeTree = async (path) => void removed.push(path)
+  directories.scan()
+  assert.deepEqual(removed, [])
+})
+
+for (const [what, copies, change, isSummarized, isClaimed] of [
+  ['unchanged files', { [A]: 'own' }, {}, true, true],
+  ['changed files', { [A]: 'own' }, { grows: true }, false, true],
+  ['the summary of another topic', { [A]: 'own' }, { topicId: IDS.other }, false, false],
+  ['a second copy', { [A]: 'own', [B]: 'own' }, {}, false, false],
+  ['a directory without a summary', { [B]: 'own' }, {}, false, false],
+  ['no directory', {}, {}, false, true],
+] as const) {
+  test(`the summary of a clean shutdown ${isSummarized ? 'applies' : 'does not apply'} with ${what}`, async () => {
+    const { parts, disk, a, directories, paths } = await started({ copies })
+    const summary = { segments: [{ baseOffset: 0, bytes: 1 }] } as unknown as LogSummary
+    const segment = `${A}/00000000000000000000.log`
+    if (A in copies) disk.replaceFile(segment, Buffer.alloc(1))
+    a.remembered = new Map([
+      ['t-10', { topicId: IDS.own, summary, stamp: stampOf(disk, A, summary), ...change } as RememberedLog],
+    ])
+    if ('grows' in change) disk.replaceFile(segment, Buffer.alloc(2))
+    assert.deepEqual(directories.cleanShutdownSummary(T, IDS.own), isSummarized ? { directory: a, summary } : null)
+    await parts.finished(directories.renameStrays(() => true))
+    assert.equal(
+      paths().some((path) => path.endsWith('-stray')),
+      !isClaimed,
+    )
+  })
+}
