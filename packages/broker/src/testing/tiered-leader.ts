@@ -5,7 +5,7 @@ import { type ObjectStore, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { systemTimers } from '@ottla/base/time'
 import type { ReadLease, ReadRequest } from '@ottla/storage'
-import { MANIFEST_NAME, ManifestObjects } from '@ottla/storage/remote'
+import { MANIFEST_NAME, type Manifest, ManifestObjects, parseObjectName } from '@ottla/storage/remote'
 import { LogFixture } from '@ottla/storage/testing/log-fixture.ts'
 import { FetchWaiters } from '../partition/leader/fetch-waiters.ts'
 import { RemoteLog } from '../partition/remote/remote-log.ts'
@@ -71,10 +71,20 @@ export async function leader(
   }
 }
 
-export async function manifestIn(store: ObjectStore) {
+function manifestsIn(store: ObjectStore): ManifestObjects {
   const keyOf = (name: string): string => `${PREFIX}${name}`
   const ports = { random: seededRandom('reader'), timers: systemTimers, segmentsPerPage: () => 2 }
-  return (await new ManifestObjects({ store, keyOf, ...ports }).read([]))!.manifest
+  return new ManifestObjects({ store, keyOf, ...ports })
+}
+
+export async function manifestIn(store: ObjectStore) {
+  return (await manifestsIn(store).read([]))!.manifest
+}
+
+/** Changes the stored manifest without a leader, as a rollback or an operator does. */
+export async function editManifest(store: ObjectStore, edit: (manifest: Manifest) => Partial<Manifest>): Promise<void> {
+  const { manifest, version } = (await manifestsIn(store).read([]))!
+  await manifestsIn(store).write({ ...manifest, ...edit(manifest) }, { ifMatch: version })
 }
 
 export async function namesIn(objects: ObjectStore): Promise<string[]> {
@@ -116,4 +126,33 @@ export function smallStore(bytesMax: number) {
     return await put(key, source, options)
   }
   return { objects, room }
+}
+
+/**
+ * Records the store's requests from now on, such as `put manifest` or `delete 0 1 page`, where a segment is named by its base offset.
+ * `intercept` runs before each request, and may fail it.
+ */
+export function recordRequests(objects: ObjectStore, intercept: (request: string) => unknown = () => {}): string[] {
+  const requests: string[] = []
+  const labelOf = (key: string): string => {
+    const parts = parseObjectName(key.slice(PREFIX.length))
+    return parts === null ? 'manifest' : parts.kind === 'chapter' ? 'page' : String(parts.firstOffset)
+  }
+  for (const method of ['get', 'put', 'list', 'delete'] as const) {
+    const send: (...parameters: never[]) => Promise<never> = objects[method].bind(objects) as never
+    objects[method] = async (...parameters: unknown[]) => {
+      const keys = method === 'list' ? [] : [parameters[0] as string].flat()
+      assert.ok(requests.push([method, ...keys.map(labelOf)].join(' ')) < 100, 'The requests must end')
+      await intercept(requests.at(-1)!)
+      return await send(...(parameters as never[]))
+    }
+  }
+  return requests
+}
+
+/** Returns an `intercept` that fails the next requests of one kind, one for each failure. */
+export function failing(kind: string, ...failures: ObjectStoreError['failure'][]): (request: string) => void {
+  return (request) => {
+    if (request.startsWith(kind) && failures.length > 0) throw new ObjectStoreError('Failed', failures.shift()!)
+  }
 }

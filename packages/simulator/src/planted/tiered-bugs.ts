@@ -7,7 +7,11 @@ const COMPLETENESS = 'broker/src/partition/leader/completeness.ts'
 const OWNERSHIP = 'broker/src/partition/remote/bucket-ownership.ts'
 const UPLOADER = 'broker/src/partition/remote/segment-uploader.ts'
 
-const COPY_AFTER_GAP: Edit = { file: UPLOADER, from: 'if (copied.startOffset <= endOffset) return', to: 'return' }
+const COPY_AFTER_GAP: Edit = {
+  file: 'storage/src/remote/manifest-successor.ts',
+  from: 'if (copied.startOffset <= endOffset) return',
+  to: 'return',
+}
 const DELETION_NOT_RECORDED: Edit = { file: UPLOADER, from: 'await this.#recordSkipped(naming.leaderEpoch)', to: '' }
 
 export const TIERED_BUGS: readonly PlantedBug[] = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bytesSource } from '@ottla/base/objects'
+import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { batchBaseOffset, batchLastOffset, batchRecordCount, checkCrc } from '@ottla/protocol/records'
 import { deletedKey, formatReference, isReference } from '../segment/diskless-reference.ts'
@@ -71,4 +71,28 @@ test('a full ledger has a format and size that earlier releases can read', async
   const { content } = await store.get(deletedKey('c', 1), { position: 0, bytesMax: 64 * 1024 })
   const { version, writers: stored } = JSON.parse(content.toString())
   assert.deepEqual([version, stored], [1, [...deleted]])
+})
+
+test('a ledger is written only if it changes, and never over that of another process', async (t) => {
+  const store = new MemoryObjectStore()
+  const deleted = new DeletedObjects({ store, clusterId: () => 'c' })
+  for (const number of [3, 6]) {
+    const results = await Promise.allSettled([FIRST, SECOND].map((writer) => add(deleted, new Map([[writer, number]]))))
+    assert.deepEqual(
+      results.map(({ status }) => status),
+      ['fulfilled', 'rejected'],
+    )
+  }
+  const put = t.mock.method(store, 'put')
+  assert.deepEqual([await add(deleted, new Map([[FIRST, 5]])), put.mock.callCount()], [new Map([[FIRST, 6]]), 0])
+})
+
+test('a ledger of a later version lists nothing, and one that cannot be read is not replaced', async (t) => {
+  const store = new MemoryObjectStore()
+  const deleted = new DeletedObjects({ store, clusterId: () => 'c' })
+  const content = JSON.stringify({ version: 2, writers: [[FIRST, 5]] })
+  const version = await store.put(deletedKey('c', 1), bytesSource(Buffer.from(content)))
+  assert.deepEqual(await deleted.read(1), { deleted: new Map(), version })
+  t.mock.method(store, 'get', () => Promise.reject(new ObjectStoreError('Timed out', 'unavailable')))
+  await assert.rejects(add(deleted, new Map([[FIRST, 1]])), { failure: 'unavailable' })
 })

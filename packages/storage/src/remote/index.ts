@@ -6,12 +6,16 @@ export {
   ManifestError,
   type ManifestPage,
   manifestEndOffset,
-  outdatedFrom,
   parseManifest,
-  REBUILD_WRITE,
-  unfinishedUploads,
 } from './manifest.ts'
 export { MANIFEST_BYTES_MAX, ManifestObjects, type StoredManifest } from './manifest-objects.ts'
+export {
+  isSuccessor,
+  outdatedFrom,
+  REBUILD_WRITE,
+  unfinishedUploads,
+  withUploadedSegment,
+} from './manifest-successor.ts'
 export { CACHED_MS_MAX, CHUNK_BYTES, ObjectChunks } from './object-chunks.ts'
 export {
   latestWriter,

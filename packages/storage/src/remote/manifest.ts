@@ -24,7 +24,6 @@
  */
 import { assert } from '@ottla/base'
 import { crc32c } from '@ottla/protocol/records'
-import { type NameParts, parseObjectName, segmentInName, writerOf } from './object-names.ts'
 import { type RemoteSegment, segmentsFrom } from './remote-segments.ts'
 
 export interface ManifestPage {
@@ -65,34 +64,6 @@ export class ManifestError extends Error {
 /** The offset below which the manifest accounts for every record, as either uploaded or deleted. */
 export function manifestEndOffset({ segments, startOffset }: Pick<Manifest, 'segments' | 'startOffset'>): number {
   return segments.at(-1)?.endOffset ?? startOffset
-}
-
-/** The prefix of `write` in a manifest that `ottla bucket rebuild` has written. */
-export const REBUILD_WRITE = 'rebuild.'
-
-/**
- * Returns the first offset of the unlisted segment objects that prove that the manifest was rolled back, or null. A leader writes its epoch
- * to the manifest before it uploads, and lists each upload before it starts the next. So only one unlisted upload at the manifest's end can
- * be an interrupted one. A rebuild has already judged the objects up to its own epoch.
- */
-export function outdatedFrom(
-  manifest: Manifest,
-  { unlisted, startOffset = 0 }: { readonly unlisted: readonly string[]; readonly startOffset?: number },
-): number | null {
-  const endOffset = manifestEndOffset(manifest)
-  const isProof = ({ leaderEpoch, firstOffset }: NameParts): boolean => {
-    if (leaderEpoch !== manifest.leaderEpoch) return leaderEpoch > manifest.leaderEpoch
-    return firstOffset > Math.max(endOffset, startOffset) && !manifest.write.startsWith(REBUILD_WRITE)
-  }
-  const proof = unlisted.map((name) => parseObjectName(name)!).find(isProof)
-  return proof === undefined ? null : Math.min(proof.firstOffset, endOffset)
-}
-
-/** Returns the unlisted uploads of the manifest's writer that extend the manifest. Each was interrupted, or its entry was rolled back. */
-export function unfinishedUploads(manifest: Manifest, unlisted: readonly string[]): RemoteSegment[] {
-  if (manifest.write.startsWith(REBUILD_WRITE)) return []
-  const own = unlisted.flatMap((name) => (writerOf(name) === manifest.leaderEpoch ? (segmentInName(name) ?? []) : []))
-  return own.filter(({ endOffset }) => endOffset > manifestEndOffset(manifest))
 }
 
 /** Yields to the event loop between two slices. */

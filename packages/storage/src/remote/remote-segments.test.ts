@@ -6,6 +6,7 @@ import { objectName } from './object-names.ts'
 import {
   coveredEndOffset,
   epochsBelow,
+  epochsBetween,
   type RemoteSegment,
   segmentFrom,
   segmentsBelow,
@@ -34,6 +35,50 @@ test('remote segments after a gap are not treated as covering the offsets before
   const segments = [segment(5, 10, []), segment(10, 20, []), segment(25, 30, [])]
   const covered = [0, 5, 12, 22, 25, 40].map((offset) => coveredEndOffset(segments, offset))
   assert.deepEqual(covered, [0, 20, 20, 22, 30, 40])
+})
+
+const at = (epoch: number, startOffset: number): EpochStart => ({ epoch, startOffset })
+const [FIRST, SECOND] = [segment(10, 20, [at(2, 10), at(3, 15)]), segment(20, 30, [at(3, 20), at(5, 25)])]
+
+for (const [rule, segments, epochs, logEndOffset, expected] of [
+  ['a longer log shares all offsets', [FIRST, SECOND], [at(2, 0), at(3, 15), at(5, 25)], 40, 30],
+  ['a shorter log shares its own', [FIRST, SECOND], [at(2, 0), at(3, 15)], 22, 22],
+  ['a log that continues an epoch shares up to its end', [FIRST, SECOND], [at(2, 0)], 40, 15],
+  ['an epoch without records hides none', [FIRST, SECOND], [at(2, 0), at(5, 40)], 40, 15],
+  [
+    'an epoch that ends where it starts in the segments is not shared',
+    [FIRST, SECOND],
+    [at(1, 0), at(3, 12), at(4, 15)],
+    40,
+    10,
+  ],
+  ['epochs before all of the log are shared', [FIRST, SECOND], [at(6, 27)], 40, 27],
+  ['a log below the segments shares nothing of them', [FIRST], [at(2, 0)], 5, 10],
+  ['no segments share nothing', [], [at(2, 0)], 5, 0],
+  ['a segment without epochs is shared up to the log end', [segment(10, 20, [])], [at(2, 0)], 15, 15],
+  ['a segment without epochs is shared up to its end', [segment(10, 20, [])], [at(2, 0)], 25, 20],
+  ['a segment without epochs at the log end hides no divergence', [FIRST, segment(20, 30, [])], [at(2, 0)], 20, 15],
+] as const) {
+  test(rule, () => assert.equal(sharedEndOffset(segments, { epochs, logEndOffset }), expected))
+}
+
+test('a truncated segment loses its later epochs and its producer state', () => {
+  const cut = { ...SECOND, endOffset: 25, epochs: [at(3, 20)], sizes: { ...SIZES, producers: 0 } }
+  const lists = [10, 20, 25, 30].map((offset) => segmentsBelow([FIRST, SECOND], offset))
+  assert.deepEqual(lists, [[], [FIRST], [FIRST, cut], [FIRST, SECOND]])
+})
+
+test('a trimmed segment starts with the epoch of its first live record', () => {
+  const cut = { ...FIRST, startOffset: 19, epochs: [at(3, 19)] }
+  const lists = [5, 19, 20, 30].map((offset) => segmentsFrom([FIRST, SECOND], offset))
+  assert.deepEqual(lists, [[FIRST, SECOND], [cut, SECOND], [SECOND], []])
+})
+
+test('the epochs of a range exclude one that starts at its end', () => {
+  const epochs = [at(2, 10), at(3, 15), at(5, 25)]
+  assert.deepEqual(epochsBetween(epochs, { startOffset: 15, endOffset: 25 }), [at(3, 15)])
+  assert.deepEqual(epochsBetween(epochs, { startOffset: 5, endOffset: 15 }), [at(2, 10)])
+  assert.deepEqual(epochsBelow([FIRST, SECOND], 25), epochs.slice(0, 2))
 })
 
 /** The leader epoch of each record, indexed by offset. */

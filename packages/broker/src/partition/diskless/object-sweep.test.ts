@@ -20,6 +20,7 @@ const ROUND_MS_MAX = 60_000
 /** The fixture has two diskless partitions and one ordinary partition. The test sets the offsets that their leaders report. */
 async function fixture() {
   const [time, logger] = [new FakeTime(), new MemoryLogger()]
+  time.stall(10 * ROUND_MS_MAX)
   const store = new MemoryObjectStore({ clock: time })
   const configs = new Map([['diskless.enable', 'true']])
   const partitions = [0, 1].map((index) => ({ index, replicas: [10], isr: [10] }))
@@ -32,7 +33,7 @@ async function fixture() {
   const ends: (number | null)[] = [0, 0]
   const starts: (number | null)[] = [0, 0]
   const writer = { id: WRITER, completedNumber: 0, stillReferenced: (() => []) as ObjectWriter['stillReferenced'] }
-  const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true }
+  const now = { asked: (): unknown => undefined, hasWriter: true, isLive: true, isRegistered: true, isController: true }
   const queryLeaders: QueryLeaders = async (topicPartitions, which) => {
     assert.ok(topicPartitions.every(({ topicId }) => topicId === 'diskless'))
     const offsets = which === 'log end' ? [...ends] : [...starts]
@@ -48,7 +49,7 @@ async function fixture() {
       brokerId: OWN,
       writer: () => (now.hasWriter ? writer : null),
       image: () => image,
-      isController: () => true,
+      isController: () => now.isController,
       session: { isLive: () => now.isLive, confirm: async () => now.isLive && now.isRegistered },
       queryLeaders: queryLeaders,
       roundMsMax: () => ROUND_MS_MAX,
@@ -75,6 +76,107 @@ async function fixture() {
 }
 
 const OBJECT = (number: number): string => `${OWN}/${WRITER}/000000000${number}`
+
+type World = Awaited<ReturnType<typeof fixture>>
+
+const [REMOVED, THREE_DAYS_MS] = [7, 259_200_000]
+const nothing = (): void => {}
+
+/**
+ * This process, its predecessor and a removed broker have each written one object, three days ago. Partition 0 is merged during the round,
+ * which therefore takes two runs. The last column lists the writers whose object is left.
+ */
+const ROUNDS: [rule: string, before: (w: World) => unknown, during: (w: World) => unknown, left: string][] = [
+  ['deletes all unreferenced objects', nothing, nothing, ''],
+  ['keeps other objects until they are three days old', (w) => w.time.jumpWall(-1), nothing, 'previous removed'],
+  ['leaves removed brokers to the controller', (w) => (w.now.isController = false), nothing, 'removed'],
+  ['keeps the objects of a broker that registers again', nothing, (w) => w.brokers.set(REMOVED, {}), 'removed'],
+  [
+    'ignores a broker that is removed during it',
+    (w) => w.brokers.set(REMOVED, {}),
+    (w) => w.brokers.delete(REMOVED),
+    'removed',
+  ],
+  [
+    'does not begin before the image is confirmed',
+    (w) => (w.now.isRegistered = false),
+    (w) => {
+      w.now.isRegistered = true
+      w.ends[0] = 20
+    },
+    'own previous removed',
+  ],
+  ['ends if the process is replaced', nothing, (w) => (w.now.isRegistered = false), 'own previous removed'],
+  ['ends if the metadata is reloaded', nothing, (w) => (w.writer.id = OTHER), 'own previous removed'],
+  [
+    'begins again after a lost session',
+    nothing,
+    async (w) => {
+      w.now.isLive = false
+      await w.sweep.run()
+      w.now.isLive = true
+      w.ends[0] = 20
+    },
+    'own previous removed',
+  ],
+  ['waits for the last record', nothing, (w) => (w.starts[0] = 9), 'own previous removed'],
+  ['waits for a leader that does not report its start', nothing, (w) => (w.starts[0] = null), 'own previous removed'],
+  ['waits for an empty log whose start is unknown', (w) => (w.starts[1] = null), nothing, 'own previous removed'],
+  ['waits for a log whose end is unknown', (w) => (w.ends[1] = null), nothing, 'own previous removed'],
+  ['keeps the first end offset if the leader is lost', nothing, (w) => (w.ends[0] = null), ''],
+  [
+    'keeps other objects if it is overdue',
+    (w) => (w.ends[1] = 5),
+    (w) => w.time.stall(ROUND_MS_MAX),
+    'previous removed',
+  ],
+  ['is not overdue earlier', (w) => (w.ends[1] = 5), (w) => w.time.stall(ROUND_MS_MAX - 1), 'own previous removed'],
+]
+
+for (const [rule, before, during, expected] of ROUNDS) {
+  test(`a round ${rule}`, async () => {
+    const w = await fixture()
+    const writers = { own: { id: WRITER }, previous: { id: PREVIOUS }, removed: { id: OTHER, brokerId: REMOVED } }
+    for (const one of Object.values(writers)) await w.put(0, one)
+    w.writer.completedNumber = 1
+    w.time.stall(THREE_DAYS_MS)
+    w.ends[0] = 10
+    await before(w)
+    assert.equal(await w.sweep.run(), false)
+    w.starts[0] = 10
+    await during(w)
+    await w.sweep.run()
+    const keys = String(await w.left())
+    assert.equal(
+      Object.entries(writers)
+        .flatMap(([name, { id }]) => (keys.includes(id) ? name : []))
+        .join(' '),
+      expected,
+    )
+  })
+}
+
+test('a round without candidates needs neither a confirmation nor the leaders', async () => {
+  const w = await fixture()
+  Object.assign(w.now, { isRegistered: false, asked: assert.fail })
+  assert.equal(await w.sweep.run(), true)
+})
+
+test('deletes nothing before the ledger lists it, unless the store is full', async (t) => {
+  const w = await fixture()
+  for (const number of [0, 1, 2]) await w.put(number)
+  w.writer.completedNumber = 3
+  const failures = ['denied', 'full', 'full', 'unavailable'] as ObjectStoreError['failure'][]
+  t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('No', failures.shift()!)))
+  for (const [failure, left] of [
+    ['denied', 3],
+    ['full', 1],
+    ['unavailable', 1],
+  ] as const) {
+    await assert.rejects(w.sweep.run(), { failure })
+    assert.equal((await w.left()).length, left)
+  }
+})
 
 test('deletes objects once every diskless log’s start offset reaches the end offset recorded at the start of the sweep', async () => {
   const w = await fixture()

@@ -16,6 +16,7 @@
  * A follower may still have references to deleted objects. It then reads the merged segments (diskless-log.ts).
  */
 
+import { assert } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { hasFailed } from '@ottla/base/objects'
 import type { WithProbes } from '@ottla/base/probes'
@@ -261,6 +262,7 @@ export class ObjectSweep {
   /** Resolves to the quarantined writers. */
   async #sweep({ brokerId, own, others }: Candidates, round: Round): Promise<readonly FoundWriter[]> {
     const { deleted, image, probes, clock, writer } = this.#options
+    assert(others.length === 0 || round.waiting.size === 0, 'An overdue round must delete only its own objects')
     // A removed broker may have registered again.
     if (brokerId !== this.#options.brokerId && image().brokers.has(brokerId)) return []
     const mergedBelow = (key: string): number =>

@@ -6,7 +6,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { type History, type MetadataImage, NO_HISTORY } from '@ottla/metadata'
 import { readOwner, writeOwner } from '@ottla/storage/remote'
-import { BucketOwnership, NotOwnerError } from './bucket-ownership.ts'
+import { BucketOwnership, NotOwnerError, processIdOf } from './bucket-ownership.ts'
 
 /** The metadata of one cluster. The first registered process is its controller. */
 interface Metadata {
@@ -51,6 +51,183 @@ function fixture() {
   }
   return { store, logger, state, start, run }
 }
+
+const TERM = 'T'.repeat(22)
+const PROCESSES = ['me', 'peer']
+
+interface Check {
+  /** The stored object. The image is at counter 17. */
+  readonly found?: { readonly counter: number; readonly members: readonly string[] }
+  readonly isController?: boolean
+  /** The request after which the session is no longer live. */
+  readonly sessionEndsAt?: 'read' | 'advance'
+  /** The counter that the image has after a confirmation. */
+  readonly confirmedCounter?: number
+  readonly writeFailures?: readonly ObjectStoreError['failure'][]
+  readonly intervalMs?: number
+}
+
+/** Returns the process `me`, which records its requests in `steps`. */
+async function observed({ found, isController = false, intervalMs = 30_000, ...given }: Check) {
+  const [store, time, steps] = [new MemoryObjectStore(), new FakeTime(), [] as string[]]
+  await time.run(5000)
+  const now = { counter: 17, isLive: true, failures: [...(given.writeFailures ?? [])] }
+  const request = async (step: string): Promise<void> => {
+    assert.ok(steps.push(step) < 20)
+    await store.list('')
+    if (step === given.sessionEndsAt) now.isLive = false
+  }
+  if (found !== undefined) {
+    const position = { timeline: 0, term: TERM, counter: found.counter }
+    const owner = { write: 'w', durationMs: 90_000, members: found.members.map(processIdOf), position }
+    await writeOwner(store, { clusterId: 'c', owner, before: null })
+  }
+  const brokers = new Map(PROCESSES.map((incarnation, id) => [id, { incarnation }]))
+  const terms = [{ id: TERM, timeline: 0, first: 3 }]
+  const ownership = new BucketOwnership({
+    ...{ clock: time, logger: new MemoryLogger(), incarnation: 'me', intervalMs: () => intervalMs },
+    store: {
+      get: (key, range) => request('read').then(() => store.get(key, range)),
+      put: async (...put) => {
+        await request('write')
+        if (now.failures.length > 0) throw new ObjectStoreError('No', now.failures.shift()!)
+        return await store.put(...put)
+      },
+    },
+    image: () => ({ clusterId: 'c', brokers, history: { terms, counter: now.counter } }) as unknown as MetadataImage,
+    session: {
+      isLive: () => now.isLive,
+      confirm: async () => {
+        await request('confirm')
+        now.counter = given.confirmedCounter ?? now.counter
+        return now.isLive
+      },
+    },
+    isController: () => isController,
+    advanceHistory: () => request('advance').then(() => now.counter++),
+  })
+  const standing = () => (ownership.isOwner ? 'owner' : ownership.isForeign ? 'foreign' : 'waiting')
+  return { ownership, standing, steps, store, time, now }
+}
+
+const listing = (...members: string[]) => ({ found: { counter: 16, members } })
+const [LISTED, UNLISTED] = [listing('me', 'peer'), listing('peer')]
+const RENEWING = { ...LISTED, isController: true }
+const AHEAD = { found: { counter: 18, members: PROCESSES } }
+const RACES = ['precondition-failed', 'precondition-failed'] as const
+
+/** The last column is the counter in the owner object afterwards. */
+const CHECKS: [rule: string, Check, steps: string, standing: string, counter: number | undefined][] = [
+  ['the first process creates the object', {}, 'read write', 'owner', 17],
+  ['a listed broker only reads', LISTED, 'read', 'owner', 16],
+  ['an unlisted broker adds itself, and does not advance the history', UNLISTED, 'read write', 'owner', 17],
+  ['a listed broker leaves the other members to the controller', listing('me'), 'read', 'owner', 16],
+  ['the controller advances the history before it renews', RENEWING, 'read advance write', 'owner', 18],
+  ['the controller adds a member without advancing', { ...RENEWING, ...listing('me') }, 'read write', 'owner', 17],
+  ['a process without a session creates no object', { sessionEndsAt: 'read' }, 'read', 'waiting', undefined],
+  ['a process without a session does not add itself', { ...UNLISTED, sessionEndsAt: 'read' }, 'read', 'waiting', 16],
+  [
+    'a controller that loses its session does not renew',
+    { ...RENEWING, sessionEndsAt: 'advance' },
+    'read advance',
+    'owner',
+    16,
+  ],
+  ['an image that only lags catches up', { ...AHEAD, confirmedCounter: 18 }, 'read confirm', 'owner', 18],
+  [
+    'a confirmed image that lacks the position is a copy',
+    { ...AHEAD, isController: true },
+    'read confirm',
+    'foreign',
+    18,
+  ],
+  ['an unconfirmed image proves nothing', { ...AHEAD, sessionEndsAt: 'read' }, 'read confirm', 'waiting', 18],
+  ['a lost race is repeated', { ...UNLISTED, writeFailures: RACES.slice(1) }, 'read write read write', 'owner', 17],
+  ['a second lost race ends the check', { ...UNLISTED, writeFailures: RACES }, 'read write read write', 'waiting', 16],
+  [
+    'a full store has an owner, who can free space',
+    { ...UNLISTED, writeFailures: ['full'] },
+    'read write',
+    'owner',
+    16,
+  ],
+  ['a failed write makes no owner', { ...UNLISTED, writeFailures: ['denied'] }, 'read write denied', 'waiting', 16],
+  [
+    'a failed renewal leaves an owner',
+    { ...RENEWING, writeFailures: ['denied'] },
+    'read advance write denied',
+    'owner',
+    16,
+  ],
+]
+
+for (const [rule, given, ...expected] of CHECKS) {
+  test(rule, async () => {
+    const { ownership, standing, steps, store } = await observed(given)
+    await ownership.refreshIfDue().catch((error: ObjectStoreError) => steps.push(error.failure))
+    assert.deepEqual([steps.join(' '), standing(), (await readOwner(store, 'c'))?.position?.counter], expected)
+  })
+}
+
+for (const [who, given, dueMs] of [
+  ['an owner', { ...LISTED, intervalMs: 5000 }, 4500],
+  ['an owner with a long task interval', { ...LISTED, intervalMs: 600_000 }, 29_500],
+  ['an owner with a short task interval', { ...LISTED, intervalMs: 10 }, 500],
+  ['an owner that finds a member missing', listing('me'), 29_500],
+  ['a controller', RENEWING, 29_500],
+  ['a controller that could not add a member', { ...RENEWING, ...listing('me'), writeFailures: ['full'] }, 500],
+  ['a process that is no owner', AHEAD, 500],
+] satisfies [string, Check, number][]) {
+  test(`${who} checks again after ${dueMs} ms`, async () => {
+    const { ownership, steps, time } = await observed(given)
+    const reads: number[] = []
+    for (const elapsedMs of [0, dueMs - 1, 1]) {
+      time.stall(elapsedMs)
+      await ownership.refreshIfDue()
+      reads.push(steps.filter((step) => step === 'read').length)
+    }
+    assert.deepEqual(reads, [1, 1, 2])
+  })
+}
+
+test('each write is unique, lists the registered processes, and lasts for three renewals', async () => {
+  const { ownership, store, time } = await observed({ ...listing('me', 'gone'), isController: true, intervalMs: 5000 })
+  const members = PROCESSES.map(processIdOf)
+  for (const count of [1, 2]) {
+    time.stall(5000)
+    await ownership.refreshIfDue()
+    const { version: _, position: __, ...lease } = (await readOwner(store, 'c'))!
+    assert.deepEqual(lease, { write: `${members[0]}.${count}`, durationMs: 15_000, members })
+  }
+  assert.match(members[0]!, /^[\w-]{22}$/)
+})
+
+test('requests share the first check, and later ones use its result', async () => {
+  const { ownership, steps, time } = await observed(LISTED)
+  const first = [ownership.assertOwner(), ownership.assertOwner()]
+  time.stall(30_000)
+  await ownership.refreshIfDue()
+  assert.ok(!ownership.isOwner, 'The timer does not wait for a running check')
+  await Promise.all(first)
+  await ownership.assertOwner()
+  assert.deepEqual(steps, ['read'])
+})
+
+test('a waiting process is denied all requests but those that may wait', async () => {
+  const { ownership } = await observed({ sessionEndsAt: 'read' })
+  await assert.rejects(ownership.assertOwner(), { failure: 'denied' })
+  await ownership.assertOwner({ mayBeWaiting: true })
+})
+
+test('a copy stays foreign without a session, and names the command that claims the bucket', async () => {
+  const { ownership, time, now } = await observed(AHEAD)
+  await ownership.refreshIfDue()
+  now.isLive = false
+  time.stall(1000)
+  await ownership.refreshIfDue()
+  const message = new RegExp(`"ottla bucket claim STORE --cluster c --position 0:${TERM}:17"`)
+  await assert.rejects(ownership.assertOwner({ mayBeWaiting: true }), { failure: 'denied', message })
+})
 
 for (const level of [4, 5]) {
   test(`at level ${level}, a new process joins within seconds, and only the controller renews the object`, async () => {
@@ -139,4 +316,22 @@ test('a corrupt object expires, and a full store does not block the deletions th
   state.isFull = true
   const only = start(started(['only']))
   assert.deepEqual([await run(80, [only]), await run(20, [only])], [[false], [true]])
+})
+
+test('below level 5, three renewals that omit a process prove a clone, but only while its session is live', async () => {
+  const { start, run } = fixture()
+  const [original, copied] = [start(started(['original'], null)), started(['copy'], null)]
+  const copy = start(copied)
+  const isForeign: boolean[] = []
+  for (const [seconds, isReachable] of [
+    [100, false],
+    [80, true],
+    [1, true],
+  ] as const) {
+    copied.isReachable = isReachable
+    await run(seconds, [original, copy])
+    isForeign.push(copy.isForeign)
+  }
+  assert.deepEqual(isForeign, [false, false, true])
+  assert.throws(() => copy.assertNotForeign(), /--cluster c"/)
 })

@@ -4,7 +4,7 @@ import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { TopicImage } from '@ottla/metadata'
-import { DESCRIPTOR_NAME, formatDescriptor } from '@ottla/storage/remote'
+import { DESCRIPTOR_NAME, formatDescriptor, ORIGIN_NAME } from '@ottla/storage/remote'
 import { DeletedTopicSweep } from './deleted-topics.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -15,14 +15,18 @@ async function fixture(folders: readonly string[]) {
   const objects = new MemoryObjectStore()
   for (const folder of folders) await objects.put(`cluster/${folder}/0/manifest.ndjson`, bytesSource(Buffer.from('x')))
   const logger = new MemoryLogger()
+  const created = new Set([idOf('new')])
+  const list = objects.list.bind(objects)
+  let listings = 0
+  objects.list = (...request) => (++listings < 200 ? list(...request) : assert.fail('The listings must end'))
   const now = { ms: 0, isReloaded: false, tierId: '', configs: new Map([['remote.log.delete.on.disable', 'true']]) }
   let topicsById = new Map<string, TopicImage>()
   const deleted = new DeletedTopicSweep({
     store: objects,
-    clock: { monotonicMs: () => now.ms, wallMs: () => now.ms },
+    clock: { monotonicMs: () => 5000 + now.ms, wallMs: () => 1_700_000_000_000 },
     logger,
     image: () => ({ clusterId: 'cluster', topicsById }),
-    hasTopic: async (id) => id === idOf('new'),
+    hasTopic: async (id) => created.has(id),
   })
   const publish = (...names: string[]): boolean => {
     topicsById = new Map(
@@ -39,8 +43,8 @@ async function fixture(folders: readonly string[]) {
     return deleted.publish({ topicsById, isReloaded: now.isReloaded })
   }
   const left = async () => (await objects.list('')).map(({ key }) => key.split('/')[1]!.replaceAll('_', ''))
-  const sweep = () => deleted.sweep(() => false).then(left)
-  return { objects, logger, now, publish, left, sweep }
+  const sweep = (isOver = false) => deleted.sweep(() => isOver).then(left)
+  return { objects, created, logger, now, publish, left, sweep }
 }
 
 test('deletes the objects of a deleted topic immediately, and those of an unknown topic after three days', async () => {
@@ -135,4 +139,62 @@ test('a folder marker that another tool has created does not block the deletion 
   publish()
   await sweep()
   assert.deepEqual(await list(''), [])
+})
+
+test('a topic that is created or changed has not disappeared, and keeps its objects', async () => {
+  const { now, publish, sweep } = await fixture([idOf('t')])
+  assert.deepEqual([publish(), publish('t'), publish('t')], [false, false, false])
+  now.isReloaded = true
+  assert.deepEqual([publish(), await sweep()], [true, ['t']])
+})
+
+test('the three days begin again after the topic has reappeared, and after its folder was deleted', async () => {
+  const { objects, created, now, sweep } = await fixture([idOf('t')])
+  const sweepAt = (days: number) => {
+    now.ms = days * DAY_MS
+    return sweep()
+  }
+  await sweepAt(0)
+  created.add(idOf('t'))
+  await sweepAt(1)
+  created.clear()
+  assert.deepEqual([await sweepAt(3), await sweepAt(5), await sweepAt(6)], [['t'], ['t'], []])
+  await objects.put(`cluster/${idOf('t')}/0/late`, bytesSource(Buffer.from('x')))
+  assert.deepEqual(await sweepAt(7), ['t'])
+})
+
+for (const [topic, expected] of [
+  ['unknown', ['t']],
+  ['deleted', []],
+] as const) {
+  test(`an attach that completes during the sweep ${expected.length ? 'keeps' : 'does not keep'} the folder of the ${topic} topic`, async () => {
+    const { objects, created, now, publish, sweep } = await fixture([idOf('t')])
+    await objects.put(`cluster/${idOf('t')}/${ORIGIN_NAME}`, bytesSource(Buffer.from('x')))
+    await sweep()
+    now.ms = 3 * DAY_MS
+    if (topic === 'deleted') for (const names of [['t'], []]) publish(...names)
+    const remove = objects.delete.bind(objects)
+    objects.delete = (keys) => remove(keys).then(() => void created.add(idOf('t')))
+    assert.deepEqual(await sweep(), expected)
+  })
+}
+
+test('an unreadable descriptor does not make the folder of an existing topic unknown', async () => {
+  const { objects, now, publish, sweep } = await fixture([idOf('current'), idOf('t')])
+  for (const folder of ['lost', 't'])
+    await objects.put(`cluster/${idOf(folder)}/${DESCRIPTOR_NAME}`, bytesSource(Buffer.from('{')))
+  now.tierId = 'current'
+  publish('t')
+  await sweep()
+  now.ms = 3 * DAY_MS
+  assert.deepEqual(await sweep(), ['current', 't', 't'])
+})
+
+test('a sweep ends when the store is unavailable, and when the controller resigns', async (t) => {
+  const { objects, publish, left, sweep } = await fixture(['a', 'b'].map(idOf))
+  publish('a', 'b')
+  publish()
+  t.mock.method(objects, 'delete', () => Promise.reject(new ObjectStoreError('Timed out', 'unavailable')), { times: 1 })
+  await assert.rejects(sweep(), { failure: 'unavailable' })
+  assert.deepEqual([await left(), await sweep(true)], [['a', 'b'], ['b']])
 })

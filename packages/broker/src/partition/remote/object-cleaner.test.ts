@@ -5,18 +5,129 @@ import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { CorruptLogError, RemoteLogError } from '@ottla/storage'
 import { MANIFEST_NAME, objectName, segmentsBelow, segmentsFrom } from '@ottla/storage/remote'
+import { plainName } from '@ottla/storage/testing/segment-notation.ts'
 import {
   appendOne,
   ENDLESS,
+  editManifest,
+  failing,
   leader,
   manifestIn,
   namesIn,
   PREFIX,
   RULES,
+  recordRequests,
   smallStore,
   uploaded,
 } from '../../testing/tiered-leader.ts'
+import { ObjectCleaner } from './object-cleaner.ts'
 import type { RemoteParts } from './remote-parts.ts'
+import type { TieredPartition } from './remote-records.ts'
+
+interface Case {
+  /** The number of uploaded segments, which have one offset each. From four on, the manifest has a page. */
+  readonly segments?: number
+  readonly partition?: Partial<TieredPartition>
+  /** Unlisted objects, which make a scan due. */
+  readonly orphans?: readonly string[]
+  /** The random part of the name that the uploader will reuse. */
+  readonly retried?: string
+  readonly hasTierIds?: boolean
+  readonly laterMs?: number
+  readonly fails?: Parameters<typeof failing>
+  readonly deposedAt?: string
+  readonly runs?: number
+}
+
+/** Cleans a partition that was clean before. Returns the writes, deletions and failures, and a `scan` for the listings. */
+async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [], ...given }: Case): Promise<string> {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments })
+  const cleaner = new ObjectCleaner(remote, { reserveRetry: () => retried ?? null })
+  const { partition } = remote
+  await run()
+  fixture.time.stall(5000)
+  await fixture.finished(cleaner.clean(2))
+  for (const name of orphans) await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
+  if (orphans.length > 0) cleaner.scheduleScan()
+  fixture.time.stall(given.laterMs ?? 0)
+  Object.assign(partition, given.partition)
+  Object.assign(remote.parts, { hasTierIds: () => hasTierIds })
+  const fail = failing(...(given.fails ?? ['none']))
+  const steps = recordRequests(objects, (request) => {
+    if (request === given.deposedAt) Object.assign(partition, { isLeader: false })
+    fail(request)
+  })
+  for (let count = 0; count < (given.runs ?? 1); count++) {
+    const cleaning = cleaner[partition.rules.remote === null ? 'deleteAll' : 'clean'](partition.leaderEpoch)
+    await fixture
+      .finished(cleaning)
+      .catch((error) => steps.push(error instanceof RemoteLogError ? 'deposed' : error.failure))
+  }
+  return steps
+    .filter((step) => !step.startsWith('get'))
+    .join(', ')
+    .replaceAll('list, list', 'scan')
+    .replaceAll(' manifest', '')
+}
+
+const startAt = (logStartOffset: number, lowWatermark = 3) => ({ partition: { logStartOffset, lowWatermark } })
+const UNTIERED = { logStartOffset: 1, rules: { ...RULES, remote: null, deletesRemote: true } }
+const page = (by: number) => plainName('chapter', { from: 0, by })
+
+const CASES: [rule: string, Case, expected: string][] = [
+  ['sends no request while nothing is due', { laterMs: 3_599_999 }, ''],
+  ['scans once an hour', { laterMs: 3_600_000, runs: 2 }, 'scan'],
+  ['scans in each leader epoch, after the takeover', { partition: { leaderEpoch: 3 } }, 'scan, put, scan'],
+  ['writes the manifest before it deletes', startAt(2), 'put, delete 0 1'],
+  ['keeps a page that lists a live segment', { segments: 4, ...startAt(1) }, 'put, delete 0'],
+  ['deletes a page with its last segment', { segments: 4, ...startAt(2) }, 'put, delete 0 1 page'],
+  ['does not delete if the write fails', { ...startAt(2), fails: ['put', 'denied'] }, 'put, denied'],
+  ['does not delete if it is deposed during the write', { ...startAt(2), deposedAt: 'put manifest' }, 'put, deposed'],
+  ['does nothing on a follower', { partition: { isLeader: false, leaderEpoch: 3 } }, 'deposed'],
+  [
+    'repeats a failed deletion',
+    { ...startAt(1), fails: ['delete', 'denied'], runs: 2 },
+    'put, delete 0, denied, scan, put, delete 0',
+  ],
+  [
+    'frees a full store up to the start offset',
+    { ...startAt(2), fails: ['put', 'full'] },
+    'put, delete 0 1, put, delete 0 1',
+  ],
+  [
+    'frees only what no electable replica needs',
+    { ...startAt(2, 1), fails: ['put', 'full', 'full'] },
+    'put, delete 0, put, full',
+  ],
+  ['deletes everything after tiering is disabled', { partition: UNTIERED }, 'put, delete 0 1 2, scan'],
+  [
+    'frees all of an abandoned folder',
+    { partition: UNTIERED, fails: ['put', 'full', 'full'] },
+    'put, delete 0 1 2, put, full',
+  ],
+  [
+    'frees only the start of a folder that may be reused',
+    { partition: UNTIERED, hasTierIds: false, fails: ['put', 'full', 'full'] },
+    'put, delete 0, put, full',
+  ],
+  [
+    'frees nothing if a takeover is denied',
+    { partition: { ...UNTIERED, leaderEpoch: 3 }, fails: ['put', 'denied'] },
+    'put, denied',
+  ],
+  ['fences the manifest before it deletes an orphan', { orphans: [page(2)] }, 'scan, put, delete page'],
+  ['keeps an orphan if the fence fails', { orphans: [page(2)], fails: ['put', 'full'] }, 'scan, put, full'],
+  ['keeps the objects of later leaders and of other tools', { orphans: [page(3), 'notes'] }, 'scan'],
+  ['keeps listed pages', { segments: 4, laterMs: 3_600_000 }, 'scan'],
+  ['keeps the object that an upload will reuse', { orphans: [page(2)], retried: '-a.' }, 'scan'],
+  ['deletes other orphans during an upload', { orphans: [page(2)], retried: 'other' }, 'scan, put, delete page'],
+  ['ends a scan when it is deposed', { orphans: [page(2)], deposedAt: 'list' }, 'list, deposed'],
+]
+
+for (const [rule, given, expected] of CASES) {
+  test(`a cleanup ${rule}`, async () => assert.equal(await cleanup(given), expected))
+}
 
 test('an unlisted object is deleted at an age of three days, even if the leader changes', async () => {
   const objects = new MemoryObjectStore()
@@ -127,7 +238,7 @@ for (const space of ['full', 'not full'] as const) {
     const { remote, run } = await leader(objects, { leaderEpoch: 1, segments: 7, segmentBytes: 200 })
     const { partition } = remote
     await run()
-    await remote.update((segments) => segments.slice(0, 2), remote.partition.leaderEpoch)
+    await editManifest(objects, (all) => ({ segments: all.segments.slice(0, 2) }))
     const { segments } = await manifestIn(objects)
     const startOffset = segments.at(-1)!.endOffset + 1
     if (space === 'full') room.bytesMax = 0

@@ -10,7 +10,8 @@
  */
 import { assert } from '@ottla/base'
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
-import { parseObjectName, type RemoteSegment, rejectedFrom, segmentInName, segmentsFrom } from '@ottla/storage/remote'
+import { parseObjectName, type RemoteSegment, segmentsFrom } from '@ottla/storage/remote'
+import { type OrphanFate, orphanFate, rejectedSegments } from './orphan-fate.ts'
 import { partitionFields } from './remote-errors.ts'
 import type { RemoteLog } from './remote-log.ts'
 
@@ -66,6 +67,8 @@ export class ObjectCleaner {
    */
   async deleteBelow(offset: number, leaderEpoch: number): Promise<void> {
     this.#remote.assertLeads(leaderEpoch)
+    const { logStartOffset, rules } = this.#remote.partition
+    assert(offset <= logStartOffset || rules.remote === null, 'Only records below the start offset may be deleted')
     if (!this.#remote.isKnown) await this.#freeSpace()
     const known = this.#remote.knownSegments ?? []
     if (known.length === 0 || known[0]!.startOffset >= offset) return
@@ -137,17 +140,15 @@ export class ObjectCleaner {
       orphans = orphans.concat(this.#unlisted(page, leaderEpoch))
     }
     if (unseen.size > 0) await this.#remote.takeOverAgain()
-    const quarantines = orphans.map(({ key }) => key).filter((name) => parseObjectName(name)!.kind === 'quarantine')
-    const rejected = new Set(orphans.map(({ key }) => key).filter((name) => isRejected(name, quarantines)))
-    const isDue = (object: ObjectEntry): boolean => this.#isDeleted(object.key) || this.#hasAged(object, rejected)
-    if (orphans.some(isDue)) {
+    const rejected = rejectedSegments(orphans.map(({ key }) => key))
+    const fateOf = (object: ObjectEntry): OrphanFate => this.#fateOf(object, rejected)
+    if (orphans.some((one) => fateOf(one) !== 'kept')) {
       probes?.reach('remote.orphans-listed')
       // Rewrite the manifest as a fence, so that no earlier write that is still in flight can add these objects to it.
       await this.#remote.update((segments) => segments, leaderEpoch)
-      const { due = [], kept = [] } = Object.groupBy(this.#unlisted(orphans, leaderEpoch), (one) =>
-        isDue(one) ? 'due' : 'kept',
-      )
-      await this.#deleteOrphans(due.map(({ key }) => key))
+      const { deleted = [], aged = [], kept = [] } = Object.groupBy(this.#unlisted(orphans, leaderEpoch), fateOf)
+      await this.#delete([...deleted, ...aged].map(({ key }) => key))
+      if (aged.length > 0) this.#logAged(aged)
       orphans = kept
     }
     const bytes = orphans.reduce((sum, { size }) => sum + size, 0)
@@ -155,30 +156,13 @@ export class ObjectCleaner {
     this.#scanned = { leaderEpoch, atMs: nowMs }
   }
 
-  async #deleteOrphans(names: readonly string[]): Promise<void> {
-    const aged = names.filter((name) => !this.#isDeleted(name))
-    await this.#delete(names)
-    if (aged.length === 0) return
+  #logAged(aged: readonly ObjectEntry[]): void {
     this.#remote.parts.logger.info('Deleted old objects that the manifest does not list', {
       event: 'tiering.quarantined-objects-deleted',
       ...partitionFields(this.#remote.partition),
       objects: aged.length,
-      firstOffset: parseObjectName(aged[0]!)!.firstOffset,
+      firstOffset: parseObjectName(aged[0]!.key)!.firstOffset,
     })
-  }
-
-  /**
-   * An object beyond the manifest's end stays, because a rolled-back manifest may have listed it. The segments that a `quarantine` object
-   * has rejected were once listed, so their age says nothing, and they stay too.
-   */
-  #hasAged({ key, modifiedMs }: ObjectEntry, rejected: ReadonlySet<string>): boolean {
-    const { parts, recordedEndOffset } = this.#remote
-    const { kind, firstOffset } = parseObjectName(key)!
-    const isBeyondEnd = (segmentInName(key)?.startOffset ?? firstOffset) >= recordedEndOffset
-    if (kind === 'quarantine' ? rejected.size > 0 : isBeyondEnd || rejected.has(key)) return false
-    return (
-      parts.clock.wallMs() - modifiedMs >= (parts.probes?.knob('remote.orphan-scan-interval-ms') ?? UNLISTED_MS_MAX)
-    )
   }
 
   #unlisted(page: readonly ObjectEntry[], leaderEpoch: number): readonly ObjectEntry[] {
@@ -196,23 +180,19 @@ export class ObjectCleaner {
     return page.filter(({ key }) => left.has(key) && (pending === null || !key.includes(pending)))
   }
 
-  /** Whether retention, DeleteRecords or disabled tiering has deleted the records of this object. A manifest page has no records. */
-  #isDeleted(name: string): boolean {
-    const { partition, parts, inheritedStartOffset } = this.#remote
-    const { remote, retention } = partition.rules
-    if (remote === null || parseObjectName(name)?.kind === 'chapter') return true
-    const segment = segmentInName(name)
-    if (segment === null || segment.endOffset > partition.logStartOffset) return false
-    const isExpired =
-      retention.retentionMs >= 0 && parts.clock.wallMs() - segment.retentionTimeMs > retention.retentionMs
-    // The inherited start offset may come from a rebuild, and so does not prove a deletion.
-    return isExpired || segment.endOffset > inheritedStartOffset
+  #fateOf(object: ObjectEntry, rejected: ReadonlySet<string>): OrphanFate {
+    const { partition, parts, inheritedStartOffset, recordedEndOffset } = this.#remote
+    return orphanFate(object, {
+      isTiered: partition.rules.remote !== null,
+      retentionMs: partition.rules.retention.retentionMs,
+      logStartOffset: partition.logStartOffset,
+      inheritedStartOffset,
+      recordedEndOffset,
+      rejected,
+      nowMs: parts.clock.wallMs(),
+      unlistedMsMax: parts.probes?.knob('remote.orphan-scan-interval-ms') ?? UNLISTED_MS_MAX,
+    })
   }
-}
-
-function isRejected(name: string, quarantines: readonly string[]): boolean {
-  const endOffset = segmentInName(name)?.endOffset ?? Infinity
-  return parseObjectName(name)!.kind === 'segment' && rejectedFrom(name, quarantines) < endOffset
 }
 
 /** An object is listed twice if a leader has truncated its entry, and a later leader has recovered the rest. */

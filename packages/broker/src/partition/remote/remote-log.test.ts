@@ -6,8 +6,297 @@ import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/obj
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { RemoteLogError } from '@ottla/storage'
-import { MANIFEST_NAME, objectName } from '@ottla/storage/remote'
-import { appendOne, leader, manifestIn, namesIn, PREFIX, uploaded } from '../../testing/tiered-leader.ts'
+import { MANIFEST_NAME, type Manifest, objectName } from '@ottla/storage/remote'
+import { namesOf, plainName, segmentsOf, textOf } from '@ottla/storage/testing/segment-notation.ts'
+import {
+  appendOne,
+  editManifest,
+  failing,
+  leader,
+  manifestIn,
+  namesIn,
+  PREFIX,
+  RULES,
+  recordRequests,
+  uploaded,
+} from '../../testing/tiered-leader.ts'
+import type { TieredPartition } from './remote-records.ts'
+
+interface Given {
+  /** The segments in the manifest, whose leader epoch is 4. Null if there is no manifest. */
+  readonly listed?: string | null
+  readonly manifest?: Partial<Manifest>
+  readonly unlisted?: readonly string[]
+  readonly localStart?: number
+  readonly partition?: Partial<TieredPartition>
+}
+
+const LISTED = '1-3 by 2 of 1, 3-5 by 4 of 1'
+const FOLLOWER = { isLeader: false, leaderEpoch: 4 }
+const UNTIERED = { rules: { ...RULES, remote: null } }
+
+/** A replica in leader epoch 5, whose log has the offsets 0 to 7 of epoch 1. */
+async function replica({ listed = LISTED, unlisted = [], localStart = 0, ...given }: Given = {}) {
+  const objects = new MemoryObjectStore()
+  if (listed !== null) {
+    await (await leader(objects, { leaderEpoch: 4, segments: -1 })).run()
+    await editManifest(objects, () => ({ segments: segmentsOf(listed, { maxTimestamp: 2 ** 41 }), ...given.manifest }))
+  }
+  for (const name of unlisted) await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
+  const { fixture, remote } = await leader(objects, { leaderEpoch: 5, segments: 7, segmentBytes: 1000 })
+  remote.partition.log.changes.advanceLogStartOffset(localStart)
+  Object.assign(remote.partition, { logStartOffset: 1, knownStartOffset: 1 }, given.partition)
+  fixture.time.stall(5000)
+  const settled = (promise: Promise<unknown>) =>
+    fixture.finished(promise).catch((error) => error.failure ?? error.problem ?? error.constructor.name)
+  return { objects, fixture, remote, settled }
+}
+
+for (const [rule, given, expected] of [
+  ['the end of the manifest', { localStart: 2 }, 5],
+  ['the first gap after its start', { listed: '1-3 by 4 of 1, 4-5 by 4 of 1' }, 3],
+  ['its start, if the manifest starts later', { listed: '2-5 by 4 of 1', partition: FOLLOWER }, 1],
+  ['the end of the manifest, if that precedes the start', { localStart: 6, partition: FOLLOWER }, 5],
+  ['its own start, if the start offset is unknown', { partition: { ...FOLLOWER, knownStartOffset: null } }, 0],
+  ['the start offset, without a manifest', { listed: null, localStart: 2, partition: FOLLOWER }, 1],
+  ['the start of its divergent tail', { listed: '1-3 by 2 of 1, 3-5 by 4', partition: FOLLOWER }, 3],
+  ['nothing, until its leader has written the manifest', { partition: { isLeader: false } }, 'RemoteLogError'],
+] satisfies [string, Given, unknown][]) {
+  test(`a replica may delete its segments up to ${rule}`, async () => {
+    const { remote, settled } = await replica(given)
+    assert.equal(await settled(remote.copiedEndOffset()), expected)
+  })
+}
+
+const empty = (startOffset: number) => ({ listed: '', manifest: { startOffset }, localStart: 4 })
+const UNKNOWN_START = { ...empty(2), partition: { knownStartOffset: null, logStartOffset: 4 } }
+
+for (const [rule, given, expected] of [
+  ['the first segment', { listed: '2-5 by 4 of 1' }, [2, 2]],
+  ['an empty manifest', empty(2), [2, 1]],
+  ['the log, if nothing shows earlier records', UNKNOWN_START, [4, 4]],
+  ['the manifest, if it starts after the log', { ...UNKNOWN_START, ...empty(6) }, [6, 4]],
+  [
+    'the manifest, if an object extends to the log',
+    { ...UNKNOWN_START, unlisted: namesOf('0-1 by 3, 2-4 by 3') },
+    [2, 4],
+  ],
+  [
+    'the manifest, if an object may extend to the log',
+    { ...UNKNOWN_START, unlisted: [plainName('segment', { from: 3, by: 3 })] },
+    [2, 4],
+  ],
+  ['the log, if no object spans its start', { ...UNKNOWN_START, unlisted: namesOf('2-3 by 3, 4-6 by 3') }, [4, 4]],
+] satisfies [string, Given, [learned: number, inherited: number]][]) {
+  test(`a new leader takes the start offset from ${rule}`, async (t) => {
+    const { remote, settled } = await replica(given)
+    const learn = t.mock.method(remote.partition.logStart, 'remoteStartsAt')
+    await settled(remote.segments())
+    assert.deepEqual([learn.mock.calls[0]?.arguments[0], remote.inheritedStartOffset], expected)
+  })
+}
+
+const TIMEOUTS = ['unavailable', 'unavailable', 'unavailable'] as const
+const TAKEOVERS: [rule: string, Given & { fails?: Parameters<typeof failing>; deposedAt?: string }, string][] = [
+  ['writes its epoch before it commits and serves', {}, 'put, commit 1-5, serve: known'],
+  [
+    'commits the start of an empty manifest',
+    { listed: '', manifest: { startOffset: 3 } },
+    'put, commit 3-3, serve: known',
+  ],
+  ['creates a manifest before its first upload', { listed: null }, 'put, commit 0-0, serve: known'],
+  ['creates none for a topic that is no longer tiered', { listed: null, partition: UNTIERED }, ': known'],
+  [
+    'ignores a conflict in a topic that is no longer tiered',
+    { listed: '1-5 by 0', partition: { ...UNTIERED, isRecovering: false } },
+    'put: known',
+  ],
+  ['commits nothing if it was not recovering', { partition: { isRecovering: false } }, 'put: known'],
+  ['tries three times', { fails: ['put', ...TIMEOUTS.slice(1)] }, 'put, put, put, commit 1-5, serve: known'],
+  ['keeps recovering after the third failure', { fails: ['put', ...TIMEOUTS] }, 'put, put, put, unavailable: found'],
+  ['serves in a full store', { fails: ['put', 'full'] }, 'put, commit 1-5, serve, full: found'],
+  ['serves without a write if there is a gap', { localStart: 6 }, 'commit 1-5, serve, GapError: found'],
+  ['has no gap if the log starts at the end of the manifest', { localStart: 5 }, 'put, commit 1-5, serve: known'],
+  ['stops at an outdated manifest', { unlisted: namesOf('6-7 by 4') }, 'outdated: unknown'],
+  ['yields to a manifest of its own epoch', { manifest: { leaderEpoch: 5 } }, 'RemoteLogError: unknown'],
+  ['does not write if it is deposed during the listing', { deposedAt: 'list' }, 'RemoteLogError: unknown'],
+  ['does not commit if it is deposed during the write', { deposedAt: 'put manifest' }, 'put, RemoteLogError: found'],
+  [
+    'does not commit if it is deposed during a rejected write',
+    { deposedAt: 'put manifest', fails: ['put', 'full'] },
+    'put, RemoteLogError: found',
+  ],
+  [
+    'does not serve if it is deposed during the commit',
+    { deposedAt: 'commit' },
+    'put, commit 1-5, RemoteLogError: known',
+  ],
+]
+
+for (const [rule, given, expected] of TAKEOVERS) {
+  test(`a recovering leader ${rule}`, async () => {
+    const { objects, remote, settled, fixture } = await replica({
+      ...given,
+      partition: { isRecovering: true, ...given.partition },
+    })
+    const fail = failing(...(given.fails ?? ['none']))
+    const intercept = (request: string): void => {
+      if (request === given.deposedAt) Object.assign(remote.partition, { isLeader: false })
+      fail(request)
+    }
+    const steps = recordRequests(objects, intercept)
+    Object.assign(remote.partition, {
+      commitUploaded: async ({ startOffset, endOffset }) => {
+        await fixture.time.sleep(1)
+        steps.push(`commit ${startOffset}-${endOffset}`)
+        intercept('commit')
+      },
+      endRecovery: () => void steps.push('serve'),
+    } satisfies Partial<TieredPartition>)
+    const result = await settled(remote.segments())
+    const effects = [...steps.filter((step) => !/^(get|list)/.test(step)), ...(Array.isArray(result) ? [] : [result])]
+    const state = remote.isKnown ? 'known' : remote.foundSegments === null ? 'unknown' : 'found'
+    assert.equal(`${effects.join(', ').replaceAll(' manifest', '')}: ${state}`, expected)
+  })
+}
+
+test('a leader that has claimed its epoch yields to another writer of that epoch, but not to its own rolled-back write', async () => {
+  for (const [edit, expected] of [
+    [{}, undefined],
+    [{ write: 'twin.1' }, 'RemoteLogError'],
+    [{ write: 'earlier.1', leaderEpoch: 4 }, undefined],
+  ] as const) {
+    const { objects, remote, settled } = await replica()
+    await settled(remote.segments())
+    await editManifest(objects, () => edit)
+    assert.equal(await settled(remote.update((segments) => segments, 5)), expected)
+  }
+})
+
+test('of two leaders that find no manifest, the earlier does not overwrite the later', async () => {
+  const { objects, remote, settled } = await replica({ listed: null })
+  const rivals = [await leader(objects, { leaderEpoch: 6, segments: -1 })]
+  recordRequests(objects, (request) => request === 'put manifest' && rivals.pop()?.run())
+  assert.deepEqual([await settled(remote.segments()), (await manifestIn(objects)).leaderEpoch], ['RemoteLogError', 6])
+})
+
+test('a leader does not stop at an upload that was listed after it read the manifest', async () => {
+  const { objects, remote, settled } = await replica({ unlisted: namesOf('6-7 by 4') })
+  recordRequests(objects, (request) => request === 'list' && editManifest(objects, () => ({})))
+  assert.equal(await settled(remote.segments()), 'RemoteLogError')
+})
+
+for (const [rule, given, expected] of [
+  ['advances to the start offset', { listed: '', manifest: { startOffset: 0 } }, 1],
+  ['never retreats', { listed: '', manifest: { startOffset: 3 } }, 3],
+  ['is cleared once tiering is disabled', { listed: '', manifest: { startOffset: 3 }, partition: UNTIERED }, 0],
+] satisfies [string, Given, number][]) {
+  test(`the start offset of an empty manifest ${rule}`, async () => {
+    const { objects, remote, settled } = await replica(given)
+    await settled(remote.update((segments) => segments, 5))
+    assert.equal((await manifestIn(objects)).startOffset, expected)
+  })
+}
+
+test('an update is tried three times, and is not repeated if only its response was lost', async () => {
+  const { objects, remote, settled } = await replica()
+  await settled(remote.segments())
+  const put = objects.put.bind(objects)
+  objects.put = (...request) => put(...request).then(() => Promise.reject(new ObjectStoreError('Lost', 'unavailable')))
+  const requests = recordRequests(objects, failing('put', ...TIMEOUTS))
+  const update = () => settled(remote.update((segments) => segments.slice(1), 5))
+  assert.deepEqual([await update(), await update()], ['unavailable', undefined])
+  assert.equal(requests.filter((request) => request === 'put manifest').length, 4)
+  assert.equal(textOf(remote.knownSegments!), '3-5 by 4')
+})
+
+test('an update that would remove the last segment is a bug, and is not written', async () => {
+  const { objects, remote, fixture } = await replica()
+  await assert.rejects(fixture.finished(remote.update((all) => all.slice(0, 1), 5)), /only grow at its end/)
+  assert.equal((await manifestIn(objects)).segments.length, 2)
+})
+
+test('an update of an earlier epoch sends no request, and one that is deposed during its takeover changes nothing', async () => {
+  const { objects, remote, settled } = await replica({ partition: { isRecovering: true } })
+  const requests = recordRequests(objects)
+  assert.deepEqual([await settled(remote.update(() => [], 4)), requests], ['RemoteLogError', []])
+  Object.assign(remote.partition, { endRecovery: () => remote.close() })
+  assert.equal(await settled(remote.update(() => [], 5)), 'RemoteLogError')
+  assert.equal((await manifestIn(objects)).segments.length, 2)
+})
+
+test('a replica leads only in its epoch, as the leader, with a usable log, and until it is closed', async () => {
+  const changes = [{}, { leaderEpoch: 6 }, { isLeader: false }, { log: { isUsable: false } }]
+  const leads: boolean[] = []
+  for (const change of changes)
+    leads.push((await replica({ partition: change as Partial<TieredPartition> })).remote.leads(5))
+  assert.deepEqual(leads, [true, false, false, false])
+})
+
+for (const [who, partition, expected] of [
+  ['follower', FOLLOWER, [1, 1, 2]],
+  ['leader', {}, [1, 1, 1]],
+] as const) {
+  test(`a ${who} reads the manifest ${expected[2] === 2 ? 'again when its copy is too old' : 'once'}`, async () => {
+    const { objects, fixture, remote, settled } = await replica({ partition })
+    const requests = recordRequests(objects)
+    const reads: number[] = []
+    for (const elapsedMs of [0, 100, 1]) {
+      fixture.time.stall(elapsedMs)
+      await settled(Promise.all([remote.segments({ ageMsMax: 100 }), remote.readable({ ageMsMax: 100 })]))
+      reads.push(requests.filter((request) => request === 'get manifest').length)
+    }
+    remote.forgetManifest()
+    assert.deepEqual([reads, remote.isKnown], [expected, false])
+  })
+}
+
+test('requests trigger at most one takeover a second in each epoch', async () => {
+  const { objects, fixture, remote } = await replica({ partition: { isRecovering: true } })
+  const requests = recordRequests(objects, failing('get', ...TIMEOUTS, ...TIMEOUTS))
+  const counts: number[] = []
+  for (const [elapsedMs, leaderEpoch] of [
+    [0, 5],
+    [999, 5],
+    [1, 5],
+    [0, 6],
+  ] as const) {
+    fixture.time.stall(elapsedMs)
+    Object.assign(remote.partition, { leaderEpoch })
+    for (const _ of [1, 2]) remote.recover()
+    await fixture.time.run(0)
+    counts.push(requests.length)
+  }
+  assert.deepEqual(counts, [1, 1, 2, 3])
+})
+
+for (const [rule, given, fails, expected] of [
+  ['a full store', {}, ['put', 'full'], '1-3 by 2, 3-5 by 4'],
+  ['a gap', { localStart: 6 }, ['none'], '1-3 by 2, 3-5 by 4'],
+  ['an outdated manifest', { unlisted: namesOf('2-7 by 4, 6-7 by 4') }, ['none'], '1-3 by 2, 3-5 by 4'],
+  ['a conflict', { listed: '1-3 by 0' }, ['none'], ''],
+  ['an unavailable store', {}, ['put', ...TIMEOUTS], 'unavailable'],
+  ['an unreadable manifest', {}, ['get', 'denied'], 'denied'],
+] satisfies [string, Given, Parameters<typeof failing>, string][]) {
+  test(`after ${rule}, readers get ${expected || 'no segment'}`, async () => {
+    const { objects, remote, settled } = await replica(given)
+    recordRequests(objects, failing(...(fails as [string])))
+    assert.equal(await settled(remote.readable().then(textOf)), expected)
+  })
+}
+
+test("a follower's history ends with the segment below its offset, and needs that object", async () => {
+  const { objects, remote, settled } = await replica({ partition: FOLLOWER })
+  const [first] = (await manifestIn(objects)).segments
+  await objects.put(PREFIX + first!.name, bytesSource(Buffer.alloc(160)))
+  const history = { startOffset: 3, epochs: [{ epoch: 1, startOffset: 1 }], producers: Buffer.alloc(40) }
+  const found: unknown[] = []
+  for (const offset of [1, 2, 3, 6]) found.push(await settled(remote.historyBelow(offset)))
+  assert.deepEqual(found, [null, history, history, null])
+  await assert.rejects(remote.historyBelow(4), /is missing from the object store/)
+  recordRequests(objects, (request) => request === 'get 3' && editManifest(objects, () => ({ segments: [first!] })))
+  await assert.rejects(remote.historyBelow(4), /no longer lists offset 3/)
+})
 
 test('a deposed leader cannot modify the object store, even if it has already read the manifest', async () => {
   const objects = new MemoryObjectStore()
@@ -191,7 +480,7 @@ test('a takeover lists only the newest objects of a long partition, even after a
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 1, segments: 520 })
   while ((await run()) !== null);
-  await remote.update((all) => all.slice(0, -1), remote.partition.leaderEpoch)
+  await editManifest(objects, (all) => ({ segments: all.segments.slice(0, -1) }))
   const { segments } = await manifestIn(objects)
   const list = t.mock.method(objects, 'list')
   Object.assign(remote.partition, { leaderEpoch: 2 })

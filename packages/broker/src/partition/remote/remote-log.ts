@@ -5,11 +5,12 @@
  * The manifest lists the segments (packages/storage/src/remote/manifest.ts). Each leader takes it over by writing its own epoch, which
  * fences all earlier writers. takeover.ts decides whether it may. This class holds the resulting state, which ends with the leader epoch.
  */
-import { randomUuid } from '@ottla/base'
+import { assert, randomUuid } from '@ottla/base'
 import { hasFailed, type ObjectEntry, ObjectStoreError } from '@ottla/base/objects'
 import { RemoteLogError } from '@ottla/storage'
 import {
   coveredEndOffset,
+  isSuccessor,
   ManifestError,
   ManifestObjects,
   type ManifestPage,
@@ -41,6 +42,8 @@ interface View {
   readonly pages: readonly ManifestPage[]
   /** The start offset that a manifest without segments records. */
   readonly startOffset: number
+  /** The epoch of the manifest's writer. */
+  readonly leaderEpoch: number
   /** The version of the manifest object; null if there is none. */
   readonly version: string | null
 }
@@ -57,7 +60,7 @@ interface State {
   readonly sinceMs: number
 }
 
-const NO_MANIFEST: View = { segments: [], pages: [], startOffset: 0, version: null }
+const NO_MANIFEST: View = { segments: [], pages: [], startOffset: 0, leaderEpoch: -1, version: null }
 
 export class RemoteLog implements RemoteRecords {
   readonly partition: TieredPartition
@@ -370,6 +373,10 @@ export class RemoteLog implements RemoteRecords {
       // While tiering is disabled, the manifest makes no claim about the log.
       const startOffset = rules.remote === null ? 0 : Math.max(view.startOffset, logStartOffset)
       const changed = { ...view, startOffset, segments: change(view.segments) }
+      assert(
+        isSuccessor(view.segments, changed.segments),
+        'A manifest must only grow at its end and shrink at its start',
+      )
       if (await this.#write(changed, { leaderEpoch, isClaim: false, isLast: attempt === WRITE_ATTEMPTS_MAX })) return
       await this.verify(leaderEpoch)
     }
@@ -380,6 +387,7 @@ export class RemoteLog implements RemoteRecords {
     { version, ...content }: View,
     { leaderEpoch, isClaim, isLast }: { leaderEpoch: number; isClaim: boolean; isLast: boolean },
   ): Promise<boolean> {
+    assert(content.leaderEpoch <= leaderEpoch, 'A leader must not replace the manifest of a later leader')
     const write = `${this.#writerId}.${randomUuid(this.parts.random)}`
     const condition = version === null ? { onlyIfAbsent: true } : { ifMatch: version }
     const manifests = isClaim ? this.#claims : this.#manifests

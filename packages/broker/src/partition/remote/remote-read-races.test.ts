@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { buildEndTransactionBatch } from '@ottla/protocol/records'
 import { segmentsBelow } from '@ottla/storage/remote'
-import { leader } from '../../testing/tiered-leader.ts'
+import { editManifest, leader } from '../../testing/tiered-leader.ts'
 
 test('a read is directed to the local log if retention advances the log start offset while the manifest is being read', async () => {
   const { fixture, remote, read } = await leader(new MemoryObjectStore(), { leaderEpoch: 1, segments: 3 })
@@ -57,7 +57,7 @@ test('the maximum timestamp is recomputed after a rebuild discards the newest re
   }
   await append(first, [100, 500, 300, 900, 100])
   await first.run()
-  await first.remote.update((segments) => segmentsBelow(segments, 3), 3)
+  await editManifest(objects, ({ segments }) => ({ segments: segmentsBelow(segments, 3) }))
   await append(next, [100, 500, 300])
   await append(next, [200, 100, 100], 4)
   await next.run()

@@ -18,6 +18,7 @@ import {
   segmentInName,
   segmentName,
   segmentsFrom,
+  withUploadedSegment,
 } from '@ottla/storage/remote'
 import { historyAfter } from './log-restart.ts'
 import type { ObjectCleaner } from './object-cleaner.ts'
@@ -298,21 +299,6 @@ async function assertIntact(segment: Segment): Promise<void> {
   throw new CorruptLogError(
     `Cannot upload "${segment.file.path}": it is corrupt at position ${position}. If another replica is in sync, transfer leadership to that replica`,
   )
-}
-
-/**
- * Returns the segment list with the uploaded segment added. The result never has a gap, because a leader that has lost its disk uses the
- * start of the list as the partition's start offset.
- */
-function withUploadedSegment(
-  segments: readonly RemoteSegment[],
-  copied: RemoteSegment,
-  logStartOffset: number,
-): readonly RemoteSegment[] {
-  const endOffset = segments.at(-1)?.endOffset ?? logStartOffset
-  // Another write by this leader may already have listed a copy of the segment.
-  if (copied.startOffset <= endOffset) return [...segments, ...segmentsFrom([copied], endOffset)]
-  return copied.startOffset <= logStartOffset ? segmentsFrom([copied], logStartOffset) : segments
 }
 
 function backoffRuns(failures: number): number {

@@ -1,8 +1,16 @@
-/** Checks `planTakeover` against every short history of one partition, and against the cases beyond the fault model. */
+/** Checks `planTakeover` against a table of cases, and against every short history of one partition. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { epochsBetween, type Manifest, type RemoteSegment, segmentName } from '@ottla/storage/remote'
-import { type LogSummary, planTakeover, type TakeoverFacts } from './takeover.ts'
+import { namesOf, plainName, segmentsOf } from '@ottla/storage/testing/segment-notation.ts'
+import {
+  disputedRange,
+  isFiller,
+  type LogSummary,
+  planTakeover,
+  type TakeoverFacts,
+  type TakeoverPlan,
+} from './takeover.ts'
 
 const SIZES = { log: 1, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 1 }
 const STEPS_MAX = 8
@@ -40,6 +48,114 @@ function plan(records: Records, facts: Partial<TakeoverFacts>) {
   }
   return planTakeover({ leaderEpoch: 9, log: summaryOf(records), manifest: null, ...nothing, ...facts })
 }
+
+/** Parses a log such as `10-30 of 2, 30-45 of 4`: ranges of offsets with their leader epochs. */
+function logOf(text: string): LogSummary {
+  const ranges = segmentsOf(text.replaceAll('of', 'by'))
+  const epochs = ranges.flatMap((range) => range.epochs)
+  return { startOffset: ranges[0]!.startOffset, endOffset: ranges.at(-1)!.endOffset, epochs }
+}
+
+const listing = (segments: RemoteSegment[]): Manifest => ({ ...manifestOf([], 5), segments })
+const FILLER = { maxTimestamp: -1, sizes: { ...SIZES, producers: 0 } }
+const MANIFEST = listing(segmentsOf('10-20 by 3 of 2, 20-30 by 3 of 2, 30-40 by 5 of 4'))
+const FILLED = listing([...MANIFEST.segments.slice(0, 2), ...segmentsOf('30-40 by 5 of 4', FILLER)])
+const EMPTY = { ...listing([]), startOffset: 40 }
+const WHOLE = '10-30 of 2, 30-40 of 4'
+const UNFINISHED = { unlisted: namesOf('40-50 by 5 of 4'), mayLoseRecords: false }
+const KEEP = { kind: 'keep' } as const
+const restart = (sharedEndOffset: number) => ({ kind: 'restart', offset: 40, sharedEndOffset }) as const
+const stop = (problem: 'missing' | 'outdated' | 'conflict', offset: number) =>
+  ({ kind: 'stop', problem, offset }) as const
+
+const PLANS: [rule: string, log: string, Partial<TakeoverFacts>, TakeoverPlan][] = [
+  ['a log that ends with the manifest is kept', WHOLE, {}, KEEP],
+  ['a log that lacks the last record restarts', '10-30 of 2, 30-39 of 4', {}, restart(39)],
+  ['a longer log of an earlier leader restarts', '10-50 of 2', {}, restart(30)],
+  ['a log of a leader before the upload restarts', '10-30 of 2, 30-50 of 3', {}, restart(30)],
+  ['a log with records of the uploader in its range conflicts', '10-30 of 2, 30-31 of 5', {}, stop('conflict', 30)],
+  [
+    "a log with the uploader's records only before its range restarts",
+    '10-30 of 5',
+    { manifest: listing(segmentsOf('10-30 by 5, 30-40 by 5')) },
+    restart(30),
+  ],
+  ['a log of a leader after the upload conflicts', '10-25 of 2, 25-26 of 6', {}, stop('conflict', 25)],
+  ['an epoch without records is no conflict', '10-30 of 2, 30-30 of 6', {}, restart(30)],
+  ['a conflict below the manifest begins at the log end', '0-5 of 6', {}, stop('conflict', 5)],
+  ['the guessed epochs of a filler are no conflict', '10-30 of 2, 30-35 of 6', { manifest: FILLED }, restart(30)],
+  ['an empty dispute keeps a log that reaches the end', '10-40 of 2', { isDisputeEmpty: true }, KEEP],
+  ['an empty dispute does not keep a shorter log', '10-39 of 2', { isDisputeEmpty: true }, restart(30)],
+  [
+    'a reused epoch conflicts from the log start',
+    '15-30 of 2, 30-40 of 4',
+    { isEpochReused: true },
+    stop('conflict', 15),
+  ],
+  ['a log below an empty manifest restarts', '10-39 of 5', { manifest: EMPTY }, restart(39)],
+  ['a later log below an empty manifest conflicts', '10-39 of 6', { manifest: EMPTY }, stop('conflict', 39)],
+  [
+    'a log without epochs is never the later one',
+    '',
+    { manifest: { ...EMPTY, leaderEpoch: 0 }, log: { startOffset: 0, endOffset: 7, epochs: [] } },
+    restart(7),
+  ],
+  ['the first leader finds no manifest', WHOLE, { manifest: null, leaderEpoch: 0 }, KEEP],
+  ['the next epoch takes over', WHOLE, { leaderEpoch: 6 }, KEEP],
+  ['an earlier epoch is superseded', WHOLE, { leaderEpoch: 4, hasClaimed: true }, { kind: 'superseded', epoch: 5 }],
+  [
+    'a lost manifest begins at the first object',
+    WHOLE,
+    { manifest: null, unlisted: namesOf('20-30 by 3, 30-40 by 5') },
+    stop('missing', 20),
+  ],
+  ['an upload after a deletion is no rollback', WHOLE, { unlisted: namesOf('45-50 by 5'), startOffset: 45 }, KEEP],
+  ['a log with an unfinished upload is kept', '10-30 of 2, 30-50 of 4, 50-60 of 6', UNFINISHED, KEEP],
+  ['a log that lacks its last record stops', '10-30 of 2, 30-49 of 4', UNFINISHED, stop('outdated', 40)],
+  ['a log with another last record stops', '10-30 of 2, 30-49 of 4, 49-60 of 6', UNFINISHED, stop('outdated', 40)],
+  ['a log that starts after an unfinished upload is kept', '50-60 of 6', UNFINISHED, KEEP],
+  [
+    'a log must have all unfinished uploads',
+    '10-30 of 2, 30-50 of 4',
+    { ...UNFINISHED, unlisted: namesOf('40-50 by 5 of 4, 40-55 by 5 of 4') },
+    stop('outdated', 40),
+  ],
+  [
+    'a first upload without epochs matches a log without epochs',
+    '',
+    {
+      manifest: null,
+      unlisted: namesOf('0-5 by 1', { epochs: [] }),
+      log: { startOffset: 0, endOffset: 7, epochs: [] },
+    },
+    KEEP,
+  ],
+  [
+    'a first upload of an earlier release may have been interrupted',
+    WHOLE,
+    { manifest: null, unlisted: [plainName('segment', { from: 10, by: 3 })] },
+    KEEP,
+  ],
+]
+
+for (const [rule, log, facts, expected] of PLANS) {
+  test(rule, () =>
+    assert.deepEqual(plan([], { manifest: MANIFEST, ...(log && { log: logOf(log) }), ...facts }), expected),
+  )
+}
+
+test('offsets are disputed if the log reaches the end of the manifest with other epochs', () => {
+  const ranges = [WHOLE, '10-39 of 2', '10-40 of 2'].map((log) => disputedRange(logOf(log), MANIFEST))
+  assert.deepEqual(ranges, [null, null, { from: 30, to: 40 }])
+})
+
+test('a filler has no timestamp, no index and no producer state', () => {
+  const changes = [{}, { maxTimestamp: 0 }, { sizes: SIZES }, { sizes: { ...FILLER.sizes, offsetIndex: 8 } }]
+  assert.deepEqual(
+    changes.map((change) => isFiller({ ...MANIFEST.segments[0]!, ...FILLER, ...change })),
+    [true, false, false, false],
+  )
+})
 
 interface World {
   readonly logs: readonly [Records, Records]

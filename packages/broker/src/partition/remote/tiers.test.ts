@@ -1,0 +1,141 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
+import { noRecords, type ReadLease, type ReadRequest, RemoteLogError } from '@ottla/storage'
+import { NOW_MS } from '@ottla/storage/testing/log-fixture.ts'
+import { leader, RULES } from '../../testing/tiered-leader.ts'
+import type { RemoteReads, RemoteStorage } from './remote-records.ts'
+import { Tiers } from './tiers.ts'
+
+interface Given {
+  readonly saved: number | null
+  readonly localStart?: number
+  readonly isLeader?: boolean
+  readonly isDiskless?: boolean
+  /** Null if the broker has no object store. */
+  readonly reader?: Partial<RemoteReads> | null
+}
+
+/** The log has the offsets 0 to 5, and each has the next leader epoch and a timestamp that is 1 ms later. */
+async function open({ saved, localStart = 3, isLeader = true, isDiskless = false, reader = {} }: Given) {
+  const { fixture, remote } = await leader(new MemoryObjectStore(), { leaderEpoch: 9, segments: -1 })
+  const { log } = remote.partition
+  for (let at = 0; at < 6; at++) fixture.append(log, { leaderEpoch: at, timestampsMs: [NOW_MS + at] })
+  await fixture.finished(log.whenSynced())
+  log.changes.advanceLogStartOffset(localStart)
+  const calls: string[] = []
+  const copiedEndOffset = () => Promise.reject(calls.push('load the manifest'))
+  const records = { remote: { reader, copiedEndOffset }, diskless: null }
+  const storage = reader && ({ open: () => records } as unknown as RemoteStorage)
+  const reads = { failed: () => void calls.push('report') }
+  const partition = { ...remote.partition, isLeader, reads, rules: { ...RULES, isDiskless } }
+  return { tiers: new Tiers(partition, { storage, startOffset: saved }), log, calls, fixture }
+}
+
+const STARTS: [rule: string, saved: number | null, act: (tiers: Tiers) => void, start: number, known: number | null][] =
+  [
+    ['is the saved offset', 1, () => {}, 1, 1],
+    ['is that of the log while it is unknown', null, () => {}, 3, null],
+    ['never exceeds that of the log', 1, (tiers) => tiers.advanceStart(4), 3, 4],
+    ['advances', 1, (tiers) => tiers.advanceStart(2), 2, 2],
+    ['does not retreat', 2, (tiers) => tiers.advanceStart(1), 2, 2],
+    ['becomes known when it advances', null, (tiers) => tiers.advanceStart(1), 1, 1],
+    ['is learned if it is unknown', null, (tiers) => tiers.learnStart(2), 2, 2],
+    ['is not learned again', 1, (tiers) => tiers.learnStart(2), 1, 1],
+    ['survives a restart of the log at it', 3, (tiers) => tiers.restarted(), 3, 3],
+    ['is forgotten after a restart below it', 4, (tiers) => tiers.restarted(), 3, null],
+  ]
+
+for (const [rule, saved, act, ...expected] of STARTS) {
+  test(`the start offset ${rule}`, async () => {
+    const { tiers } = await open({ saved })
+    act(tiers)
+    const isLowered = saved !== null && expected[1] === null
+    const found = [tiers.startOffset, tiers.knownStartOffset, tiers.takeLowered(), tiers.takeLowered()]
+    assert.deepEqual(found, [...expected, isLowered, false])
+  })
+}
+
+test('the leader epochs of remote records are kept until the start offset passes them', async () => {
+  const { tiers, log } = await open({ saved: 0 })
+  tiers.advanceStart(2)
+  assert.deepEqual(log.leaderEpochs.entries[0], { epoch: 2, startOffset: 2 })
+})
+
+for (const [rule, given, ...expected] of [
+  ['a saved start offset is known', { saved: 0 }, false, []],
+  ['nothing precedes a log that starts at 0', { saved: null, localStart: 0 }, false, []],
+  ['a leader loads an unknown start offset', { saved: null }, true, ['load the manifest']],
+  ['a follower waits for its leader', { saved: null, isLeader: false }, true, []],
+  ['the start offset stays unknown without an object store', { saved: null, reader: null }, true, []],
+] satisfies [string, Given, boolean, string[]][]) {
+  test(rule, async () => {
+    const { tiers, calls } = await open(given)
+    assert.deepEqual([tiers.isStartUnknown, calls], expected)
+  })
+}
+
+const requestAt = (offset: number): ReadRequest => ({ offset, maxOffset: 6, maxBytes: 1, minOneBatch: true })
+const movedTo = (nextOffset: number): ReadLease => Object.assign(Object.create(noRecords('moved')), { nextOffset })
+
+for (const [rule, offset, remotely, expected] of [
+  ['below the log goes to the object store', 2, noRecords('pending'), 'pending'],
+  ['at the start of the log is local', 3, noRecords('pending'), 'records'],
+  ['continues where its records have moved', 2, movedTo(3), 'records'],
+  ['continues at the log end', 2, movedTo(6), 'end'],
+  ['does not continue beyond the log end', 2, movedTo(7), 'moved'],
+  ['does not continue at the same offset', 2, movedTo(2), 'moved'],
+  ['does not continue below the start offset', 0, noRecords('moved'), 'moved'],
+] as const) {
+  test(`a read ${rule}`, async () => {
+    for (const lease of [remotely, Promise.resolve(remotely)]) {
+      const leases = [lease]
+      const { tiers, fixture } = await open({ saved: 1, reader: { read: () => leases.pop()! } })
+      assert.equal((await fixture.finished(Promise.resolve(tiers.read(requestAt(offset))))).kind, expected)
+    }
+  })
+}
+
+test('a read whose segment was deleted locally is repeated at the start offset', async () => {
+  const leases = [noRecords('pending'), noRecords('moved')]
+  const { tiers } = await open({ saved: 1, reader: { read: () => leases.pop()! } })
+  assert.equal((await tiers.read(requestAt(1))).kind, 'pending')
+})
+
+test('without an object store, remote and diskless records are unreadable, and are not skipped', async () => {
+  const { tiers, calls, fixture } = await open({ saved: 1, isDiskless: true, reader: null })
+  for (const offset of [2, 3]) assert.throws(() => tiers.read(requestAt(offset)), RemoteLogError)
+  assert.throws(() => tiers.historyBelow(3), RemoteLogError)
+  await assert.rejects(fixture.finished(tiers.offsetForTimestamp(0)), RemoteLogError)
+  assert.deepEqual([calls.length, tiers.remote, tiers.diskless], [4, null, null])
+})
+
+for (const [rule, saved, remoteMs, first, newest] of [
+  ['prefers an earlier remote record', 1, NOW_MS + 4, 2, 5],
+  ['prefers the remote record with the same timestamp', 1, NOW_MS + 5, 2, 2],
+  ['continues in the log', 1, null, 4, 5],
+  ['skips an empty remote tier', 3, NOW_MS + 5, 4, 5],
+] as const) {
+  test(`a search by timestamp ${rule}`, async () => {
+    const find = async () => (remoteMs === null ? null : { offset: 2, timestamp: remoteMs })
+    const { tiers, fixture } = await open({ saved, reader: { offsetForTimestamp: find, maxTimestampOffset: find } })
+    const found = await fixture.finished(
+      Promise.all([tiers.offsetForTimestamp(NOW_MS + 4), tiers.maxTimestampOffset()]),
+    )
+    assert.deepEqual(
+      found.map((one) => one?.offset),
+      [first, newest],
+    )
+  })
+}
+
+test('a search is repeated if local retention deletes a segment meanwhile', async () => {
+  const results = [{ offset: 3, timestamp: NOW_MS + 3 }, null]
+  const offsetForTimestamp = async () => {
+    log.changes.advanceLogStartOffset(4)
+    assert.ok(results.length > 0)
+    return results.pop()!
+  }
+  const { tiers, log, fixture } = await open({ saved: 1, reader: { offsetForTimestamp } })
+  assert.equal((await fixture.finished(tiers.offsetForTimestamp(NOW_MS + 3)))?.offset, 3)
+})
