@@ -57,6 +57,11 @@ for (const [rule, given, expected] of [
     { stored: A, manifest: 'corrupt' },
     [`rebuild in epoch 3: ${A}`, '2 damaged bytes'],
   ],
+  [
+    'needs no copy of a corrupt manifest that is gone',
+    { stored: A, folder: { corruption: 'x' } },
+    [`rebuild in epoch 3: ${A}`],
+  ],
   ['fills a gap', { listed: BOTH, stored: B }, [`rebuild in epoch 5: ${BOTH}`]],
   ['keeps the start offset', { listed: '', manifest: { startOffset: 25 } }, ['rebuild in epoch 5: 25']],
   ['takes the epoch of the latest object that it has judged', rejected('30-40 by 8'), [`rebuild in epoch 8: ${BOTH}`]],

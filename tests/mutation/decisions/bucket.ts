@@ -17,6 +17,20 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${TIERING}/remote-retention.ts`,
     decides: ['deleted'],
     functions: ['applyRetention', 'rulesOf', 'allSegments'],
+    equivalent: [
+      [
+        'first.baseOffset < copiedEnd → first.baseOffset <= copiedEnd',
+        'A segment that starts at the offset is replaced by an equal one.',
+      ],
+      [
+        'offset <= baseOffset → false',
+        'At the base offset, the formula also yields all bytes, and no offset is lower.',
+      ],
+      [
+        'offset <= baseOffset → offset < baseOffset',
+        'At the base offset, the formula also yields all bytes, and no offset is lower.',
+      ],
+    ],
   },
   { path: `${TIERING}/orphan-fate.ts`, decides: ['deleted'], functions: ['orphanFate', 'rejectedSegments'] },
   {
@@ -49,6 +63,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${FORMATS}/manifest-successor.ts`,
     decides: ['deleted', 'fenced'],
     functions: ['isSuccessor', 'withUploadedSegment', 'outdatedFrom', 'unfinishedUploads'],
+    equivalent: [
+      [
+        'leaderEpoch > manifest.leaderEpoch → leaderEpoch >= manifest.leaderEpoch',
+        'The two epochs differ in this branch.',
+      ],
+    ],
   },
   {
     path: `${FORMATS}/remote-segments.ts`,
@@ -65,6 +85,17 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: 'packages/bucket/src/uploaded-history.ts',
     decides: ['truncated'],
     functions: ['uploadedHistory', 'startOffsetOf'],
+    equivalent: [
+      ['candidates.length === 0 → false', 'Without candidates, the general case also keeps the list and adds nothing.'],
+      [
+        'one.segment.startOffset >= best.segment.endOffset → false',
+        'This only ends the search early: a segment that starts at or after the end cuts nothing.',
+      ],
+      [
+        'one.segment.startOffset >= best.segment.endOffset → one.segment.startOffset > best.segment.endOffset',
+        'This only ends the search early: a segment that starts at or after the end cuts nothing.',
+      ],
+    ],
   },
   {
     path: 'packages/bucket/src/recovery.ts',
@@ -75,5 +106,13 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: 'packages/bucket/src/rebuild.ts',
     decides: ['truncated', 'fenced'],
     functions: ['needsRebuild', 'discardFrom', 'rebuildManifest'],
+    equivalent: [
+      [
+        'manifest === null || version === null → manifest === null && version === null',
+        'A folder without corruption has a manifest exactly if it has a version.',
+      ],
+      ['manifest === null → false', 'A folder without corruption has a manifest exactly if it has a version.'],
+      ['version === null → false', 'A folder without corruption has a manifest exactly if it has a version.'],
+    ],
   },
 ]

@@ -87,12 +87,13 @@ test('a ledger is written only if it changes, and never over that of another pro
   assert.deepEqual([await add(deleted, new Map([[FIRST, 5]])), put.mock.callCount()], [new Map([[FIRST, 6]]), 0])
 })
 
-test('a ledger of a later version lists nothing, and one that cannot be read is not replaced', async (t) => {
+test('a ledger of another format lists nothing, and one that cannot be read is not replaced', async (t) => {
   const store = new MemoryObjectStore()
   const deleted = new DeletedObjects({ store, clusterId: () => 'c' })
-  const content = JSON.stringify({ version: 2, writers: [[FIRST, 5]] })
-  const version = await store.put(deletedKey('c', 1), bytesSource(Buffer.from(content)))
-  assert.deepEqual(await deleted.read(1), { deleted: new Map(), version })
+  for (const content of [{ version: 2, writers: [[FIRST, 5]] }, { version: 1, writers: 5 }, null]) {
+    const version = await store.put(deletedKey('c', 1), bytesSource(Buffer.from(JSON.stringify(content))))
+    assert.deepEqual(await deleted.read(1), { deleted: new Map(), version })
+  }
   t.mock.method(store, 'get', () => Promise.reject(new ObjectStoreError('Timed out', 'unavailable')))
   await assert.rejects(add(deleted, new Map([[FIRST, 1]])), { failure: 'unavailable' })
 })

@@ -100,8 +100,7 @@ function parse(text: string): Ledger {
   try {
     const { version, writers } = JSON.parse(text) as LedgerDocument
     return new Map(version === VERSION ? writers : [])
-  } catch (error) {
-    if (error instanceof SyntaxError) return new Map()
-    throw error
+  } catch {
+    return new Map()
   }
 }

@@ -17,6 +17,7 @@ for (const [rule, content, expected] of [
   ['as expiring within 90 s', { ...LEASE, durationMs: 90_001 }, { ...LEASE, durationMs: 90_000, position: null }],
   ['without a duration as unreadable', { ...LEASE, durationMs: 0 }, UNREADABLE],
   ['without a list of members as unreadable', { ...LEASE, members: 'p' }, UNREADABLE],
+  ['with a field of another type as unreadable', { ...LEASE, write: { toString: 1 } }, UNREADABLE],
   ['that is null as unreadable', 'null', UNREADABLE],
   ['that is not JSON as unreadable', '{', UNREADABLE],
 ] as const) {

@@ -72,13 +72,13 @@ export function parsePosition(text: string): OwnerPosition | null {
 
 function parse(text: string): Owner {
   try {
-    const { write, durationMs, members, position } = JSON.parse(text) ?? {}
+    const { write, durationMs, members, position } = JSON.parse(text)
     if (durationMs > 0 && Array.isArray(members)) {
       const lease = { write: String(write), durationMs: Math.min(durationMs, DURATION_MS_MAX), members }
       return { ...lease, position: parsePosition(String(position)) }
     }
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error
+  } catch {
+    // The text is not JSON, or has other types.
   }
   return { write: '', durationMs: DURATION_MS_MAX, members: [], position: null }
 }

@@ -505,3 +505,46 @@ test('a round does not wait for a partition that is missing from restored metada
   w.partitions.pop()
   assert.equal(await w.sweep.run(), true)
 })
+
+test('a blocking partition counts between rounds, and the quarantine is counted only by whole rounds', async () => {
+  const w = await fixture()
+  await w.put(0, { id: PREVIOUS })
+  await w.sweep.run()
+  await w.put(0, { id: OTHER })
+  w.ends[1] = 5
+  await w.sweep.run()
+  w.time.stall(ROUND_MS_MAX)
+  await w.sweep.run()
+  assert.deepEqual(w.sweep.stats, { quarantinedObjects: 1, quarantinedBytes: 1, blockingPartitions: 1 })
+  w.starts[1] = 5
+  w.ends[0] = 5
+  await w.sweep.run()
+  assert.equal(w.sweep.stats.blockingPartitions, 0)
+  w.starts[0] = 5
+  for (const _ of [1, 2]) await w.sweep.run()
+  const logged = w.logger.lines.flatMap(({ fields }) => fields['prefix'] ?? [])
+  assert.deepEqual(logged, [`diskless/c/1/${PREVIOUS}/`, `diskless/c/1/${OTHER}/`])
+})
+
+test("the objects that this process retains do not protect another writer's with the same numbers", async () => {
+  const w = await fixture()
+  w.writer.stillReferenced = () => [{ from: 0, to: 1 }]
+  w.writer.completedNumber = 1
+  for (const id of [WRITER, PREVIOUS]) await w.put(0, { id })
+  w.time.stall(THREE_DAYS_MS)
+  await w.sweep.run()
+  assert.deepEqual(await w.left(), [OBJECT(0)])
+})
+
+test('a topic may be deleted while its leaders are queried', async () => {
+  for (const start of [0, 5]) {
+    const w = await fixture()
+    await w.put(0)
+    w.ends[1] = 5
+    await w.sweep.run()
+    w.time.stall(ROUND_MS_MAX)
+    w.starts[1] = start
+    w.now.asked = () => w.topicsById.delete('diskless')
+    assert.equal(await w.sweep.run(), true)
+  }
+})

@@ -23,7 +23,7 @@ interface Case {
 }
 
 /** Returns the effects in their order. The log has the offsets 0 to 5, and those from 4 on are newer than the uploaded records. */
-async function restart(given: Case): Promise<string[]> {
+async function restart(given: Case) {
   const { listedFrom = 1, sharedEndOffset = 3, logStartOffset = 0, producersWaiting = 0 } = given
   const objects = new MemoryObjectStore()
   const { fixture, remote } = await leader(objects, { leaderEpoch: 7, segments: 3, segmentBytes: 1000 })
@@ -61,7 +61,7 @@ async function restart(given: Case): Promise<string[]> {
   const restarting = restartLog(remote, { segments, offset: 20, sharedEndOffset }, 7)
   await fixture.finished(restarting).catch((error: Error) => steps.push(PROBLEM.exec(error.message)![0]))
   assert.equal(steps.shift(), 'recover')
-  return steps
+  return { steps, lines: fixture.logger.lines.filter(({ fields }) => fields['event'] === 'tiering.log-restarted') }
 }
 
 const PROBLEM = /no longer the leader|is missing|until its leader has backed up|producers are waiting|Timed out|Bug/
@@ -108,5 +108,12 @@ const CASES: [rule: string, Case, expected: string[]][] = [
 ]
 
 for (const [rule, given, expected] of CASES) {
-  test(`a log restart ${rule}`, async () => assert.deepEqual(await restart(given), expected))
+  test(`a log restart ${rule}`, async () => assert.deepEqual((await restart(given)).steps, expected))
 }
+
+test('a restart is logged as an error only if it discards records that may have been committed', async () => {
+  const logged: unknown[] = []
+  for (const given of [{}, { rules: UNCLEAN }, { sharedEndOffset: 6 }])
+    for (const { level, fields } of (await restart(given)).lines) logged.push(`${level} ${fields['savedTo']}`)
+  assert.deepEqual(logged, ['error /saved', 'warn /saved', 'warn undefined'])
+})

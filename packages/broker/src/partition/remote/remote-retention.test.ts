@@ -21,6 +21,8 @@ interface Case {
   readonly retentionBytes?: number
   /** Sets `retention.ms` so that the records below this offset have expired. */
   readonly expiredBelow?: number
+  /** The start of an uploaded segment whose timestamp is in the future. */
+  readonly futureAt?: number
   readonly localTimes?: 'unread' | 'changing'
   readonly isRecovering?: boolean
   readonly confirmation?: 'refused' | 'deposed' | 'retention raised'
@@ -61,7 +63,7 @@ async function retain(given: Case): Promise<string[]> {
     ...one,
     // The first object also has ten deleted records.
     baseOffset: one.startOffset === 10 ? 0 : one.startOffset,
-    retentionTimeMs: timeAt(one.endOffset - 1),
+    retentionTimeMs: one.startOffset === given.futureAt ? NOW_MS + 1 : timeAt(one.endOffset - 1),
     sizes: { ...one.sizes, log: 10 * (one.endOffset - (one.startOffset === 10 ? 0 : one.startOffset)) },
   }))
   const parts = {
@@ -102,6 +104,9 @@ const CASES: [rule: string, Case, expected: string[]][] = [
     startAt(10),
   ],
   ['ignores segments that are deleted already', { logStartOffset: 20, expiredBelow: 29 }, []],
+  ['ends at a future timestamp', { futureAt: 20, expiredBelow: 50 }, startAt(20)],
+  ['ignores that of a deleted segment', { futureAt: 10, logStartOffset: 20, expiredBelow: 30 }, startAt(30)],
+  ['ignores it before a gap too', { ...GAP, futureAt: 10, logStartOffset: 20, expiredBelow: 50 }, startAt(50)],
   ['does not expire a gap with the segment before it', { ...GAP, expiredBelow: 49 }, startAt(20)],
   ['keeps a gap at the start offset', { ...GAP, logStartOffset: 20, expiredBelow: 49 }, []],
   ['expires a gap with the segment after it', { ...GAP, logStartOffset: 20, expiredBelow: 50 }, startAt(50)],

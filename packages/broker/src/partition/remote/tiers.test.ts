@@ -1,11 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
-import { noRecords, type ReadLease, type ReadRequest, RemoteLogError } from '@ottla/storage'
-import { NOW_MS } from '@ottla/storage/testing/log-fixture.ts'
+import { formatReference, noRecords, type ReadLease, type ReadRequest, RemoteLogError } from '@ottla/storage'
+import { NOW_MS, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { leader, RULES } from '../../testing/tiered-leader.ts'
 import type { RemoteReads, RemoteStorage } from './remote-records.ts'
 import { Tiers } from './tiers.ts'
+
+const BATCH = testBatch({ count: 2, timestampsMs: [NOW_MS + 10, NOW_MS + 20] })
+BATCH.writeBigInt64BE(6n)
 
 interface Given {
   readonly saved: number | null
@@ -25,7 +28,7 @@ async function open({ saved, localStart = 3, isLeader = true, isDiskless = false
   log.changes.advanceLogStartOffset(localStart)
   const calls: string[] = []
   const copiedEndOffset = () => Promise.reject(calls.push('load the manifest'))
-  const records = { remote: { reader, copiedEndOffset }, diskless: null }
+  const records = { remote: { reader, copiedEndOffset }, diskless: { load: async () => BATCH } }
   const storage = reader && ({ open: () => records } as unknown as RemoteStorage)
   const reads = { failed: () => void calls.push('report') }
   const partition = { ...remote.partition, isLeader, reads, rules: { ...RULES, isDiskless } }
@@ -138,4 +141,21 @@ test('a search is repeated if local retention deletes a segment meanwhile', asyn
   }
   const { tiers, log, fixture } = await open({ saved: 1, reader: { offsetForTimestamp } })
   assert.equal((await fixture.finished(tiers.offsetForTimestamp(NOW_MS + 3)))?.offset, 3)
+})
+
+test('the newest record is remote if the log is empty', async () => {
+  const newest = { offset: 2, timestamp: 0 }
+  const { tiers, fixture } = await open({ saved: 1, localStart: 6, reader: { maxTimestampOffset: async () => newest } })
+  assert.deepEqual(await fixture.finished(tiers.maxTimestampOffset()), newest)
+})
+
+test('a search in a diskless partition loads the records of a reference', async () => {
+  const { tiers, log, fixture } = await open({ saved: 3, isDiskless: true })
+  const object = { writer: 'A'.repeat(22), brokerId: 1, number: 0, bytes: 1000 }
+  log.append(formatReference(BATCH, { object, position: 0, size: BATCH.length }), 0, {
+    leaderEpoch: 9,
+    appendTimeMs: NOW_MS,
+  })
+  await fixture.finished(log.whenSynced())
+  assert.equal((await fixture.finished(tiers.offsetForTimestamp(NOW_MS + 15)))?.offset, 7)
 })
