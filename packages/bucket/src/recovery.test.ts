@@ -87,6 +87,12 @@ const CASES: [rule: string, FolderCase, segments: string, range: string, lost?: 
     '10-25',
     '20-25',
   ],
+  [
+    'quarantined records do not return without a manifest',
+    { stored: `${A}, ${B}`, quarantines: [{ from: 25, by: 6 }] },
+    `${A}, 20-25 by 4`,
+    '10-25',
+  ],
   ['a truncation before the last upload does not', { stored: A, quarantines: [{ from: 25, by: 3 }] }, A, '10-20'],
   [
     'a truncation in epoch 1 counts without a manifest',

@@ -37,16 +37,39 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${TIERING}/object-cleaner.ts`,
     decides: ['deleted'],
     functions: ['deleteBelow', '#freeSpace', '#scanOrphans', '#unlisted'],
+    equivalent: [
+      [
+        'segments.filter(({ endOffset }) => endOffset <= offset) → segments',
+        'The segments that end later are those that the next line removes again.',
+      ],
+      ['endOffset <= offset → true', 'The segments that end later are those that the next line removes again.'],
+      ['aged.length > 0 → false', 'Only a log line differs.'],
+      ['this.#logAged(aged) → ;', 'Only a log line differs.'],
+      ["{ this.#remote.parts.logger.info('D…me(aged[0]!.key)!.firstOffset, }) } → {}", 'Only a log line differs.'],
+    ],
   },
   {
     path: `${TIERING}/deleted-topics.ts`,
     decides: ['deleted'],
     functions: ['publish', 'sweep', '#isRetained', '#isDue', '#deleteAll'],
+    equivalent: [
+      ['count += keys.length → count -= keys.length', 'Only a log line differs.'],
+      ['count === 0 → true', 'Only a log line differs.'],
+      ['count === 0 → false', 'Only a log line differs.'],
+      ['count === 0 → count !== 0', 'Only a log line differs.'],
+    ],
   },
   {
     path: `${TIERING}/remote-log.ts`,
     decides: ['fenced', 'deleted'],
     functions: ['#takeOver', '#agree', '#startOffsetOf', 'update', '#write', 'leads', 'copiedEndOffset'],
+    equivalent: [
+      ['view.version !== null → true', 'Only a probe differs.'],
+      ['view.version !== null → false', 'Only a probe differs.'],
+      ['view.version !== null → view.version === null', 'Only a probe differs.'],
+      ['\'unfenced\' → ""', 'The kind is only compared with the two other kinds.'],
+      ['\'unfenced\' → ""', 'The kind is only compared with the two other kinds.'],
+    ],
   },
   {
     path: `${TIERING}/tiers.ts`,
@@ -57,6 +80,9 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: 'packages/broker/src/partition/diskless/object-sweep.ts',
     decides: ['deleted'],
     functions: ['run', '#findCandidates', '#dropDone', '#sweepAll', '#sweep'],
+    equivalent: [
+      ['[...waiting.values()] .slice(0, NAMED_PARTITIONS_MAX) → [...waiting.values()]', 'Only a log line differs.'],
+    ],
   },
   { path: `${FORMATS}/owner-object.ts`, decides: ['fenced'], functions: ['readOwner', 'writeOwner'] },
   {
@@ -74,6 +100,17 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${FORMATS}/remote-segments.ts`,
     decides: ['deleted', 'truncated'],
     functions: ['sharedEndOffset', 'coveredEndOffset', 'segmentsBelow', 'segmentsFrom'],
+    equivalent: [
+      [
+        'one.endOffset > offset → one.endOffset >= offset',
+        'A segment that ends at the offset leaves the covered end there.',
+      ],
+      ['at === 0 → false', 'The list is only copied.'],
+      [
+        'segment.startOffset >= offset → segment.startOffset > offset',
+        'Trimming a segment at its start yields an equal one.',
+      ],
+    ],
   },
   { path: 'packages/storage/src/diskless/deleted-objects.ts', decides: ['deleted'], functions: ['add', 'emptied'] },
   {
@@ -101,6 +138,15 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: 'packages/bucket/src/recovery.ts',
     decides: ['truncated'],
     functions: ['recoverPartition', 'continuingNames'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'No object has either name.'],
+      ['-1 → +1', 'A stand-in has no object, so it is never returned.'],
+      [
+        '{ log: 0, offsetIndex: 0, timeIndex: 0, aborted: 0, producers: 0 } → {}',
+        'A stand-in has no object, whatever its size.',
+      ],
+      ['manifest === null → false', 'Only a folder with a manifest has the end offset of its pages.'],
+    ],
   },
   {
     path: 'packages/bucket/src/rebuild.ts',

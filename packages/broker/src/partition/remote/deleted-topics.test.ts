@@ -198,3 +198,30 @@ test('a sweep ends when the store is unavailable, and when the controller resign
   await assert.rejects(sweep(), { failure: 'unavailable' })
   assert.deepEqual([await left(), await sweep(true)], [['a', 'b'], ['b']])
 })
+
+test('the folder of a topic that was seen to move is deleted at once, and one that was not is retained', async () => {
+  for (const [isReloaded, expected] of [
+    [false, []],
+    [true, ['t']],
+  ] as const) {
+    const { objects, now, publish, sweep } = await fixture([idOf('t')])
+    const descriptor = { name: 'u', state: 'removed', partitions: 1, replicationFactor: 1, writtenMs: 0 } as const
+    const content = formatDescriptor({ ...descriptor, topicId: idOf('u'), configs: {}, defaults: {} })
+    await objects.put(`cluster/${idOf('t')}/${DESCRIPTOR_NAME}`, bytesSource(content))
+    publish('t')
+    Object.assign(now, { isReloaded, tierId: 'renewed' })
+    assert.equal(publish('t'), true)
+    const first = await sweep()
+    now.ms = 3 * DAY_MS
+    assert.deepEqual([new Set(first), new Set(await sweep())], [new Set(expected), new Set(expected)])
+  }
+})
+
+test('an upload that completes during the deletion of its topic is deleted too', async (t) => {
+  const { objects, publish, sweep } = await fixture([idOf('t')])
+  publish('t')
+  publish()
+  const late = () => objects.put(`cluster/${idOf('t')}/0/late`, bytesSource(Buffer.from('x'))).then(() => {})
+  t.mock.method(objects, 'delete', late, { times: 1 })
+  assert.deepEqual(await sweep(), [])
+})

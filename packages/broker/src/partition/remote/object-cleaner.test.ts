@@ -27,6 +27,7 @@ import type { TieredPartition } from './remote-records.ts'
 interface Case {
   /** The number of uploaded segments, which have one offset each. From four on, the manifest has a page. */
   readonly segments?: number
+  readonly segmentBytes?: number
   readonly partition?: Partial<TieredPartition>
   /** Unlisted objects, which make a scan due. */
   readonly orphans?: readonly string[]
@@ -34,6 +35,8 @@ interface Case {
   readonly retried?: string
   readonly hasTierIds?: boolean
   readonly laterMs?: number
+  /** Whether all objects are older than three days. */
+  readonly isAged?: boolean
   readonly fails?: Parameters<typeof failing>
   readonly deposedAt?: string
   readonly runs?: number
@@ -42,7 +45,11 @@ interface Case {
 /** Cleans a partition that was clean before. Returns the writes, deletions and failures, and a `scan` for the listings. */
 async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [], ...given }: Case): Promise<string> {
   const objects = new MemoryObjectStore()
-  const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments })
+  const { fixture, remote, run } = await leader(objects, {
+    leaderEpoch: 2,
+    segments,
+    segmentBytes: given.segmentBytes ?? 100,
+  })
   const cleaner = new ObjectCleaner(remote, { reserveRetry: () => retried ?? null })
   const { partition } = remote
   await run()
@@ -51,6 +58,7 @@ async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [],
   for (const name of orphans) await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
   if (orphans.length > 0) cleaner.scheduleScan()
   fixture.time.stall(given.laterMs ?? 0)
+  if (given.isAged) fixture.time.jumpWall(2 ** 41)
   Object.assign(partition, given.partition)
   Object.assign(remote.parts, { hasTierIds: () => hasTierIds })
   const fail = failing(...(given.fails ?? ['none']))
@@ -73,6 +81,7 @@ async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [],
 
 const startAt = (logStartOffset: number, lowWatermark = 3) => ({ partition: { logStartOffset, lowWatermark } })
 const UNTIERED = { logStartOffset: 1, rules: { ...RULES, remote: null, deletesRemote: true } }
+const legacy = (from: number) => plainName('segment', { from, by: 1 })
 const page = (by: number) => plainName('chapter', { from: 0, by })
 
 const CASES: [rule: string, Case, expected: string][] = [
@@ -119,7 +128,21 @@ const CASES: [rule: string, Case, expected: string][] = [
   ['fences the manifest before it deletes an orphan', { orphans: [page(2)] }, 'scan, put, delete page'],
   ['keeps an orphan if the fence fails', { orphans: [page(2)], fails: ['put', 'full'] }, 'scan, put, full'],
   ['keeps the objects of later leaders and of other tools', { orphans: [page(3), 'notes'] }, 'scan'],
-  ['keeps listed pages', { segments: 4, laterMs: 3_600_000 }, 'scan'],
+  ['keeps listed segments and pages at any age', { segments: 4, laterMs: 3_600_000, isAged: true }, 'scan'],
+  ['does not fence for a young orphan', { orphans: [legacy(1)] }, 'scan'],
+  ['deletes only the orphans that are due', { orphans: [legacy(1), legacy(3)], isAged: true }, 'scan, put, delete 1'],
+  [
+    'deletes young orphans after tiering is disabled',
+    { orphans: [legacy(7)], partition: UNTIERED },
+    'put, delete 0 1 2, scan, put, delete 7',
+  ],
+  ['does not record the start of an empty manifest without orphans', { segments: 0, ...startAt(1) }, ''],
+  ['records it with orphans', { segments: 0, orphans: [legacy(7)], ...startAt(1) }, 'scan, put'],
+  [
+    'frees nothing in a full store if no segment has expired whole',
+    { segmentBytes: 200, ...startAt(1), fails: ['put', 'full'] },
+    'put, full',
+  ],
   ['keeps the object that an upload will reuse', { orphans: [page(2)], retried: '-a.' }, 'scan'],
   ['deletes other orphans during an upload', { orphans: [page(2)], retried: 'other' }, 'scan, put, delete page'],
   ['ends a scan when it is deposed', { orphans: [page(2)], deposedAt: 'list' }, 'list, deposed'],

@@ -20,6 +20,8 @@ import {
   recordRequests,
   uploaded,
 } from '../../testing/tiered-leader.ts'
+import { StoppedError } from './remote-errors.ts'
+import { FOLLOWER_AGE_MS_MAX } from './remote-reader.ts'
 import type { TieredPartition } from './remote-records.ts'
 
 interface Given {
@@ -248,6 +250,89 @@ for (const [who, partition, expected] of [
     }
     remote.forgetManifest()
     assert.deepEqual([reads, remote.isKnown], [expected, false])
+  })
+}
+
+test('a follower reads the manifest again for each history, and before it deletes by an old copy', async () => {
+  const { objects, fixture, remote, settled } = await replica({ partition: FOLLOWER })
+  await settled(remote.copiedEndOffset())
+  const requests = recordRequests(objects)
+  await settled(remote.copiedEndOffset())
+  fixture.time.stall(1)
+  await settled(remote.historyBelow(1))
+  fixture.time.stall(FOLLOWER_AGE_MS_MAX + 1)
+  await settled(remote.copiedEndOffset())
+  assert.deepEqual(requests, ['get manifest', 'get manifest'])
+})
+
+test('readers of a leader that cannot write the manifest retry the takeover only when their copy is old', async () => {
+  const { objects, fixture, remote, settled } = await replica()
+  const requests = recordRequests(objects, failing('put', 'full', 'full'))
+  const writes: number[] = []
+  for (const elapsedMs of [0, FOLLOWER_AGE_MS_MAX, 1]) {
+    fixture.time.stall(elapsedMs)
+    await settled(remote.readable())
+    writes.push(requests.filter((request) => request === 'put manifest').length)
+  }
+  assert.deepEqual(writes, [1, 1, 2])
+})
+
+test("a follower's late read does not replace the list of the next epoch", async () => {
+  const { objects, remote, settled } = await replica({ partition: FOLLOWER })
+  const [get, released] = [objects.get.bind(objects), Promise.withResolvers<void>()]
+  objects.get = (...request) => {
+    objects.get = get
+    return get(...request).finally(() => released.promise)
+  }
+  const late = remote.segments()
+  Object.assign(remote.partition, { isLeader: true, leaderEpoch: 5 })
+  await settled(remote.segments())
+  released.resolve()
+  await settled(late)
+  assert.ok(remote.isKnown)
+})
+
+test('a check that cannot read the manifest fails, and does not take it for corrupt', async () => {
+  const { objects, remote, settled } = await replica()
+  await settled(remote.segments())
+  recordRequests(objects, failing('get', 'unavailable'))
+  assert.deepEqual([await settled(remote.verify(5)), remote.isKnown], ['unavailable', true])
+})
+
+test('after a conflict, readers lose the segments that the leader knew before', async () => {
+  const { objects, remote, settled } = await replica()
+  await settled(remote.segments())
+  await editManifest(objects, () => ({ segments: segmentsOf('1-3 by 0') }))
+  assert.deepEqual([await settled(remote.verify(5)), await settled(remote.readable())], ['conflict', []])
+})
+
+test('only a leader that has read the manifest reports a gap', async () => {
+  for (const [partition, expected] of [
+    [{}, { firstOffset: 5, endOffset: 6 }],
+    [FOLLOWER, null],
+  ] as const) {
+    const { remote, settled } = await replica({ localStart: 6, partition })
+    assert.deepEqual([remote.gap, remote.recordedEndOffset, remote.pageNames], [null, 0, []])
+    await settled(remote.segments())
+    assert.deepEqual(remote.gap, expected)
+  }
+})
+
+const STOPPED = new StoppedError('Stopped', { problem: 'last segment', missingOffsets: 7 })
+const FULL = new ObjectStoreError('No room', 'full')
+
+for (const [who, lastError, partition, expected] of [
+  ['a healthy leader', null, {}, [0, 0, 0, 2]],
+  ['a stopped leader', STOPPED, {}, [1, 0, 0, 2]],
+  ['a stopped leader that is recovering', STOPPED, { isRecovering: true }, [1, 0, 7, 2]],
+  ['a leader with a full store', FULL, {}, [0, 1, 0, 2]],
+  ['a former leader', FULL, FOLLOWER, [0, 0, 0, 0]],
+] as const) {
+  test(`the statistics of ${who}`, async () => {
+    const { remote } = await replica({ partition })
+    Object.assign(remote, { lastError, unlisted: { leaderEpoch: 5, objects: 2, bytes: 20 } })
+    const { stopped, waitingForSpace, missingOffsets, quarantinedObjects } = remote.stats
+    assert.deepEqual([stopped, waitingForSpace, missingOffsets, quarantinedObjects], expected)
   })
 }
 
