@@ -72,6 +72,16 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       'isSubscribed',
     ],
     tests: ['offsets-of-groups.test.ts', 'offset-requests.test.ts', 'group-cleanup.test.ts'],
+    equivalent: [
+      [
+        'known.sequence > offered.sequence → known.sequence >= offered.sequence',
+        'Each commit has its own sequence number.',
+      ],
+      [
+        'value === null || producerId === NO_PRODUCER → true',
+        'It saves the current offset as the previous one, which any later change would save too.',
+      ],
+    ],
   },
   { path: `${GROUP}/classic/classic-heartbeat.ts`, decides: ['fenced'], functions: ['renewSession', 'commitError'] },
   {

@@ -313,6 +313,12 @@ const READS: [rule: string, change: (offsets: Offsets) => unknown, plain: number
     [5, -1, 0],
     [7, 8, 24],
   ],
+  [
+    'a deletion in a transactional batch is hidden or awaited',
+    (offsets) => offsets.change(0, null, 70),
+    [5, -1, 0],
+    [-1, -1, 22],
+  ],
   ['an unreplicated deletion is hidden or awaited', (offsets) => offsets.change(0, null), [5, -1, 0], [-1, -1, 22]],
   [
     'partly replicated commits are awaited',
@@ -423,3 +429,27 @@ test('a partition that the member may not commit gets its error and no record', 
     [[{ group: 'g', topic: 't', partition: 1 }], ['STALE_MEMBER_EPOCH', 'NONE']],
   )
 })
+
+test('a partition without an offset has neither a leader epoch nor metadata', () => {
+  const offsets = new Offsets().change(1, 5).replicate()
+  const [topic] = offsets.fetch('g', [{ name: 't', topicId: ZERO_UUID, partitionIndexes: [0] }], false)
+  assert.deepEqual(topic!.partitions, [
+    { partitionIndex: 0, committedOffset: -1, committedLeaderEpoch: -1, metadata: '', errorCode: 0 },
+  ])
+  assert.deepEqual([...offsets.committedBy('g')!.get('t')!.keys()], [1])
+})
+
+test('a commit with its own retention time stores its expiry time', () => {
+  const partitions = [{ partitionIndex: 0, committedOffset: 5, committedLeaderEpoch: -1, committedMetadata: '' }]
+  const commit = { groupId: 'g', topics: [{ name: 't', topicId: ZERO_UUID, partitions }], metadataLengthMax: 9 }
+  for (const [retentionTimeMs, expireTimestamp] of [
+    [-1, -1],
+    [500, START_MS + 500],
+    [Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER],
+  ] as const) {
+    const { records } = new Offsets().commit({ ...commit, retentionTimeMs }, START_MS)
+    assert.partialDeepStrictEqual(decoded(records)[0]!.value, { expireTimestamp })
+  }
+})
+
+test('no topic has offsets before the first commit', () => assert.equal(new Offsets().hasTopic('t'), false))
