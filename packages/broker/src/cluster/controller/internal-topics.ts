@@ -13,7 +13,7 @@ import type { CreateTopic } from '../commands/controller-client.ts'
  * are brokers, so that a single broker can also coordinate groups.
  */
 export function automaticTopic(name: string, config: BrokerConfig, brokerCount: number): CreateTopic {
-  const settings = INTERNAL[name]
+  const settings = INTERNAL.get(name)
   if (settings === undefined) return { name, partitionCount: -1, replicationFactor: -1, assignments: [], configs: [] }
   return {
     name,
@@ -26,7 +26,7 @@ export function automaticTopic(name: string, config: BrokerConfig, brokerCount: 
 
 /** The target replication factor of an internal topic; null for other topics, or if an operator has configured it. */
 export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: number): number | null {
-  const settings = INTERNAL[name]
+  const settings = INTERNAL.get(name)
   if (settings === undefined) return null
   const key = `${settings.prefix}.replication.factor`
   return config.isSet(key) ? null : replicationFactor(key, config, brokerCount)
@@ -37,7 +37,7 @@ export function wantedReplicas(name: string, config: BrokerConfig, brokerCount: 
  * the partition count. Kafka allows the change, and its brokers then lose the state when they restart.
  */
 export function checkInternalGrowth({ name, partitions }: Pick<TopicImage, 'name' | 'partitions'>): void {
-  const contents = INTERNAL[name]?.contents
+  const contents = INTERNAL.get(name)?.contents
   if (contents === undefined) return
   const reason = `changing the partition count would make most of the stored ${contents} unreachable`
   throw new ProtocolError('INVALID_PARTITIONS', `${name} must have exactly ${partitions.length} partitions: ${reason}`)
@@ -55,7 +55,7 @@ export function checkInternalPolicy(
   }: { readonly before: ReadonlyMap<string, string> | null; readonly after: ReadonlyMap<string, string> },
   config: BrokerConfig,
 ): void {
-  const internal = INTERNAL[name]
+  const internal = INTERNAL.get(name)
   if (internal?.configs['cleanup.policy'] !== 'compact' || !new TopicConfig(config, after).deleted) return
   if (before !== null && new TopicConfig(config, before).deleted) return
   const policy = after.get('cleanup.policy')
@@ -66,7 +66,7 @@ export function checkInternalPolicy(
 
 /** Returns the configuration of a new topic. An internal topic is compacted unless the caller specifies a cleanup policy. */
 export function withInternalPolicy(name: string, configs: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-  const policy = INTERNAL[name]?.configs['cleanup.policy']
+  const policy = INTERNAL.get(name)?.configs['cleanup.policy']
   return policy !== 'compact' || configs.has('cleanup.policy')
     ? configs
     : new Map([...configs, ['cleanup.policy', policy]])
@@ -85,41 +85,44 @@ interface InternalTopic {
   readonly configs: { readonly [name: string]: string | { readonly of: string } }
 }
 
-const INTERNAL: { readonly [name: string]: InternalTopic } = {
-  __consumer_offsets: {
-    prefix: 'offsets.topic',
-    contents: 'groups and offsets',
-    configs: {
-      'cleanup.policy': 'compact',
-      'compression.type': 'producer',
-      'segment.bytes': { of: 'offsets.topic.segment.bytes' },
+/** This is a map because `constructor` is a valid topic name. */
+const INTERNAL: ReadonlyMap<string, InternalTopic> = new Map(
+  Object.entries<InternalTopic>({
+    __consumer_offsets: {
+      prefix: 'offsets.topic',
+      contents: 'groups and offsets',
+      configs: {
+        'cleanup.policy': 'compact',
+        'compression.type': 'producer',
+        'segment.bytes': { of: 'offsets.topic.segment.bytes' },
+      },
     },
-  },
-  __transaction_state: {
-    prefix: 'transaction.state.log',
-    contents: 'transactional ids',
-    configs: {
-      'unclean.leader.election.enable': 'false',
-      'compression.type': 'uncompressed',
-      'cleanup.policy': 'compact',
-      'min.insync.replicas': { of: 'transaction.state.log.min.isr' },
-      'segment.bytes': { of: 'transaction.state.log.segment.bytes' },
+    __transaction_state: {
+      prefix: 'transaction.state.log',
+      contents: 'transactional ids',
+      configs: {
+        'unclean.leader.election.enable': 'false',
+        'compression.type': 'uncompressed',
+        'cleanup.policy': 'compact',
+        'min.insync.replicas': { of: 'transaction.state.log.min.isr' },
+        'segment.bytes': { of: 'transaction.state.log.segment.bytes' },
+      },
     },
-  },
-  __share_group_state: {
-    prefix: 'share.coordinator.state.topic',
-    contents: 'share groups',
-    configs: {
-      'cleanup.policy': 'delete',
-      'compression.type': 'producer',
-      'segment.bytes': { of: 'share.coordinator.state.topic.segment.bytes' },
-      'min.insync.replicas': { of: 'share.coordinator.state.topic.min.isr' },
-      // The share coordinator deletes old records itself.
-      'retention.ms': '-1',
-      'retention.bytes': '-1',
+    __share_group_state: {
+      prefix: 'share.coordinator.state.topic',
+      contents: 'share groups',
+      configs: {
+        'cleanup.policy': 'delete',
+        'compression.type': 'producer',
+        'segment.bytes': { of: 'share.coordinator.state.topic.segment.bytes' },
+        'min.insync.replicas': { of: 'share.coordinator.state.topic.min.isr' },
+        // The share coordinator deletes old records itself.
+        'retention.ms': '-1',
+        'retention.bytes': '-1',
+      },
     },
-  },
-}
+  }),
+)
 
 function textOf(value: string | { readonly of: string }, config: BrokerConfig): string {
   if (typeof value === 'string') return value
