@@ -1,6 +1,8 @@
 /** For tests of controller plans: the metadata image of a small cluster with one topic, and the image after a plan is committed. */
+import { isDeepStrictEqual } from 'node:util'
 import {
   applyRevision,
+  type BrokerRegistration,
   type ChangeSet,
   emptyImage,
   type MetadataImage,
@@ -12,15 +14,28 @@ import { plaintext } from './controller-fixture.ts'
 
 export const TOPIC_ID: Uuid = 'AAAAAAAAAAAAAAAAAAAAAQ'
 
+export interface Cluster {
+  readonly brokers?: readonly number[]
+  readonly fenced?: readonly number[]
+  /** The brokers that have a session. Default: those that are not fenced. */
+  readonly sessions?: readonly number[]
+  /** The brokers that are in controlled shutdown. */
+  readonly stopping?: readonly number[]
+  /** Fields of the registrations, by broker id. */
+  readonly registrations?: { readonly [id: number]: Partial<BrokerRegistration> }
+  /** The settings of the topic. */
+  readonly configs?: { readonly [key: string]: string }
+  /** The finalized feature levels. The ELR is enabled unless it is listed. */
+  readonly levels?: { readonly [feature: string]: number }
+}
+
 /**
  * Returns an image with the topic `t`. By default, its partitions are on brokers 1, 2 and 3, and broker 1 is the leader. The epoch of
  * broker n is 10 + n.
  */
-export function clusterImage(
-  partitions: readonly Partial<PartitionImage>[],
-  options: { brokers?: readonly number[]; fenced?: readonly number[]; configs?: { [key: string]: string } } = {},
-): MetadataImage {
-  const { brokers = [1, 2, 3], fenced = [], configs = {} } = options
+export function clusterImage(partitions: readonly Partial<PartitionImage>[], options: Cluster = {}): MetadataImage {
+  const { brokers = [1, 2, 3], fenced = [], configs = {}, stopping = [], registrations = {}, levels = {} } = options
+  const { sessions = brokers.filter((id) => !fenced.includes(id)) } = options
   const full = partitions.map((fields, index) => ({
     index,
     replicas: [1, 2, 3],
@@ -33,18 +48,22 @@ export function clusterImage(
   const topic = { id: TOPIC_ID, name: 't', internal: false, configs: new Map(Object.entries(configs)), revision: 1 }
   const registered = brokers.map((id) => {
     const rest = { fenced: fenced.includes(id), lostData: false, epoch: 10 + id, revision: 10 + id }
-    return [id, { ...plaintext(id), ...rest }] as const
+    return [id, { ...plaintext(id), ...rest, ...registrations[id] }] as const
   })
-  const live = registered.filter(([id]) => !fenced.includes(id))
+  const sessionOf = (id: number) => ({
+    incarnation: plaintext(id).incarnation,
+    stopping: stopping.includes(id),
+    revision: 20,
+  })
   const withPartitions = { ...topic, partitions: full }
   return {
     ...emptyImage,
     revision: 20,
     brokers: new Map(registered),
-    sessions: new Map(live.map(([id, { incarnation }]) => [id, { incarnation, stopping: false, revision: 20 }])),
+    sessions: new Map(sessions.map((id) => [id, sessionOf(id)])),
     topicsById: new Map([[TOPIC_ID, withPartitions]]),
     topicsByName: new Map([['t', withPartitions]]),
-    features: { levels: new Map([['eligible.leader.replicas.version', 1]]), epoch: 1 },
+    features: { levels: new Map(Object.entries({ 'eligible.leader.replicas.version': 1, ...levels })), epoch: 1 },
     partitionsDocuments: new Map([[TOPIC_ID, [{ first: 0, revision: 20, partitions: full }]]]),
   }
 }
@@ -66,3 +85,12 @@ export function written(image: MetadataImage, sets: readonly ChangeSet[]): Metad
 export function partitionIn(image: MetadataImage, index = 0): PartitionImage {
   return partitionOf(image, TOPIC_ID, index)!
 }
+
+/** Returns the fields that differ between two states of a partition. A field that is gone has the value undefined. */
+export function changedFields(before: PartitionImage, after: PartitionImage): ChangedFields {
+  const names = Object.keys({ ...before, ...after }) as (keyof PartitionImage)[]
+  const changed = names.filter((name) => !isDeepStrictEqual(before[name], after[name]) || !(name in before))
+  return Object.fromEntries(changed.map((name) => [name, after[name]]))
+}
+
+export type ChangedFields = { readonly [Name in keyof PartitionImage]?: PartitionImage[Name] | undefined }

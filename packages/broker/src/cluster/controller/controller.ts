@@ -73,13 +73,8 @@ import { Reconciler } from './reconciler.ts'
 import type { ReplicaLogQueries } from './replica-log-queries.ts'
 import { planScramChange } from './scram-plans.ts'
 import { planAlterToken, planCreateToken, planRemoveExpiredTokens, type TokenPlanning } from './token-plans.ts'
-import {
-  type PlanningContext,
-  planCreatePartitions,
-  planCreateTopics,
-  planDeleteTopic,
-  planRemoveGarbage,
-} from './topic-plans.ts'
+import { planDeleteTopic, planRemoveGarbage } from './topic-deletion-plans.ts'
+import { type PlanningContext, planCreatePartitions, planCreateTopics } from './topic-plans.ts'
 import { electUncleanly } from './unclean-elections.ts'
 
 export interface ControllerOptions extends WithProbes {

@@ -3,12 +3,19 @@ import { test } from 'node:test'
 import { loadConfig } from '@ottla/config'
 import { NO_LEADER, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
+import {
+  type ChangedFields,
+  type Cluster,
+  changedFields,
+  clusterImage,
+  partitionIn,
+  TOPIC_ID,
+  written,
+} from '../../testing/plan-image.ts'
 import type { FailedLog } from '../commands/partition-commands.ts'
 import { planFailedLogs } from './failed-log-plans.ts'
 
 const CONFIG = loadConfig({ overrides: {} }).config
-type Cluster = Parameters<typeof clusterImage>[1]
 
 const log = (fields: Partial<FailedLog> = {}): FailedLog => ({ topicId: TOPIC_ID, index: 0, failedEpoch: 4, ...fields })
 
@@ -133,4 +140,167 @@ test('a sole candidate whose log is damaged is no candidate, and is recorded if 
     const { leader, isr, damagedReplica } = partitionIn(written(image, planFailedLogs(image, failed, CONFIG).sets))
     assert.deepEqual([leader, isr, damagedReplica], [NO_LEADER, [], level === 5 ? 1 : undefined])
   }
+})
+
+const MIN_2 = { 'min.insync.replicas': '2' }
+const UNCLEAN = { 'unclean.leader.election.enable': 'true' }
+const HISTORY = { levels: { 'ottla.metadata': 5 } }
+const RENEWED = { leaderEpoch: 5, partitionEpoch: 8 }
+const LEADERLESS = { leader: NO_LEADER, isr: [], ...RENEWED }
+const COPY_EPOCH_MAX = 2 ** 31 - 1 - 1000
+
+/** Broker 1 reports its log. Unless a row states otherwise, it leads in epoch 4, and the log has failed in that epoch. */
+const REPORTS: readonly [rule: string, Partial<PartitionImage>, Partial<FailedLog>, Cluster, ChangedFields][] = [
+  ['a moved log gives its leader a new epoch', {}, { isMoved: true }, {}, RENEWED],
+  ['a moved log changes nothing once the epoch is newer', {}, { isMoved: true, failedEpoch: 3 }, {}, {}],
+  ['a moved log of a follower changes nothing', { leader: 2 }, { isMoved: true }, {}, {}],
+  [
+    'a copied log of the current epoch skips 1000 epochs',
+    {},
+    { isCopied: true },
+    {},
+    { leaderEpoch: 1004, partitionEpoch: 8 },
+  ],
+  [
+    'a copied log may use the highest epoch',
+    {},
+    { isCopied: true, failedEpoch: COPY_EPOCH_MAX },
+    {},
+    { leaderEpoch: 2 ** 31 - 1, partitionEpoch: 8 },
+  ],
+  ['a copied log may not exceed the highest epoch', {}, { isCopied: true, failedEpoch: COPY_EPOCH_MAX + 1 }, {}, {}],
+  [
+    'a damaged last candidate is recorded',
+    { isr: [1] },
+    { isLost: true, isDamaged: true },
+    HISTORY,
+    { ...LEADERLESS, damagedReplica: 1 },
+  ],
+  ['damage without a loss is an ordinary failure', { isr: [1] }, { isDamaged: true }, HISTORY, RENEWED],
+  [
+    'a last candidate that starts without its log is not recorded as damaged',
+    { isr: [1] },
+    { isLost: true, failedEpoch: -1 },
+    HISTORY,
+    LEADERLESS,
+  ],
+  [
+    'a log that was open in epoch 0 may be restored',
+    { isr: [1], leaderEpoch: 0 },
+    { isLost: true, failedEpoch: 0 },
+    {},
+    { leaderEpoch: 1, partitionEpoch: 8 },
+  ],
+  [
+    'a loss that a follower reports in an earlier epoch counts',
+    { leader: 2 },
+    { isLost: true, knownEpoch: 3 },
+    {},
+    { isr: [2, 3], partitionEpoch: 8 },
+  ],
+  ['a loss that the leader reports in an earlier epoch is stale', {}, { isLost: true, knownEpoch: 3 }, {}, {}],
+  [
+    'a failure that the leader reports in an earlier epoch counts',
+    {},
+    { knownEpoch: 3 },
+    {},
+    { leader: 2, isr: [2, 3], ...RENEWED },
+  ],
+  ['a failure of an ELR member changes nothing', { leader: 2, isr: [2], elr: [1] }, {}, { configs: MIN_2 }, {}],
+  [
+    'a loss outside the candidates only fences the requests of the leader',
+    { leader: 2, isr: [2, 3] },
+    { isLost: true },
+    {},
+    { partitionEpoch: 8 },
+  ],
+  [
+    'a loss of an ELR member removes it',
+    { leader: 2, isr: [2], elr: [1] },
+    { isLost: true },
+    { configs: MIN_2 },
+    { elr: undefined, partitionEpoch: 8 },
+  ],
+  [
+    'the last ISR member is in doubt if two others can lead',
+    { isr: [1], elr: [2, 3] },
+    {},
+    { configs: MIN_2 },
+    { leader: 2, isr: [2], elr: [3], lastKnownElr: [1], ...RENEWED },
+  ],
+  [
+    'the last ISR member stays in the ELR if only one other can lead',
+    { isr: [1], elr: [2, 3] },
+    {},
+    { configs: MIN_2, fenced: [3] },
+    { leader: 2, isr: [2], elr: [3, 1], ...RENEWED },
+  ],
+  [
+    'with unclean elections, any live replica counts as one that can lead',
+    { isr: [1], elr: [2] },
+    {},
+    { configs: { ...MIN_2, ...UNCLEAN } },
+    { leader: 2, isr: [2], elr: undefined, lastKnownElr: [1], ...RENEWED },
+  ],
+  [
+    'a leader that is not the last ISR member stays in the ELR',
+    { isr: [1, 2], elr: [3] },
+    {},
+    { configs: { 'min.insync.replicas': '3' } },
+    { leader: 2, isr: [2], elr: [3, 1], ...RENEWED },
+  ],
+  [
+    'the last ISR member of a leaderless partition moves to the ELR',
+    { leader: NO_LEADER, isr: [1] },
+    {},
+    { configs: UNCLEAN },
+    { isr: [], elr: [1], partitionEpoch: 8 },
+  ],
+  [
+    'a live replica in doubt is compared with the failed log',
+    { isr: [1], lastKnownElr: [2] },
+    {},
+    { configs: MIN_2 },
+    { ...LEADERLESS, lastKnownElr: [2, 1] },
+  ],
+  [
+    'one live replica in doubt is enough for a comparison',
+    { isr: [1], lastKnownElr: [2, 3] },
+    {},
+    { configs: MIN_2, fenced: [3] },
+    { ...LEADERLESS, lastKnownElr: [2, 3, 1] },
+  ],
+  [
+    'a lost log takes no part in the comparison',
+    { isr: [1], lastKnownElr: [2] },
+    { isLost: true },
+    { configs: MIN_2 },
+    LEADERLESS,
+  ],
+  [
+    'an offline replica in doubt does not depose the leader',
+    { isr: [1], lastKnownElr: [2] },
+    {},
+    { configs: MIN_2, fenced: [2] },
+    RENEWED,
+  ],
+  [
+    'a failure in an earlier epoch starts no comparison',
+    { isr: [1], lastKnownElr: [2] },
+    { failedEpoch: 0 },
+    { configs: MIN_2 },
+    {},
+  ],
+]
+for (const [rule, partition, fields, cluster, expected] of REPORTS) {
+  test(rule, () => {
+    const image = clusterImage([partition], cluster)
+    const { sets, success } = planFailedLogs(image, { brokerId: 1, brokerEpoch: 11, logs: [log(fields)] }, CONFIG)
+    assert.deepEqual([success, changedFields(partitionIn(image), partitionIn(written(image, sets)))], [null, expected])
+  })
+}
+
+test('a report from a broker that is not registered is stale', () => {
+  const plan = planFailedLogs(clusterImage([{}]), { brokerId: 9, brokerEpoch: 19, logs: [log()] }, CONFIG)
+  assert.deepEqual(plan, { sets: [], success: new ProtocolError('STALE_BROKER_EPOCH') })
 })

@@ -4,6 +4,7 @@ import { loadConfig } from '@ottla/config'
 import { emptyImage, type MetadataImage, type PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { plaintext } from '../../testing/controller-fixture.ts'
+import { clusterImage } from '../../testing/plan-image.ts'
 import type { AlterIsr } from '../commands/partition-commands.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 
@@ -67,6 +68,20 @@ test('rejects invalid ISR proposals, and runs the checks in the same order as Ka
       ['NOT_CONTROLLER', image(), wanted([1], { partitionEpoch: 8 })],
       ['FENCED_LEADER_EPOCH', image(), wanted([1], { leaderEpoch: 3 })],
       ['INVALID_REQUEST', image(), wanted([1]), { brokerId: 2, brokerEpoch: 12 }],
+      ['INVALID_REQUEST', image(), wanted([1, 2]), { brokerId: 2, brokerEpoch: 12 }],
+      ['STALE_BROKER_EPOCH', image(), wanted([1, 2, 3]), { brokerEpoch: 12 }],
+      ['FENCED_LEADER_EPOCH', image(), wanted([1], { leaderEpoch: 3, partitionEpoch: 6, isRepeated: true })],
+      ['INELIGIBLE_REPLICA', { ...image(), sessions: clusterImage([], { stopping: [3] }).sessions }, wanted([1, 2, 3])],
+      [
+        'INELIGIBLE_REPLICA',
+        image(),
+        wanted([], {
+          isr: [
+            { id: 1, brokerEpoch: 11 },
+            { id: 3, brokerEpoch: 14 },
+          ],
+        }),
+      ],
       ['INVALID_UPDATE_VERSION', image(), wanted([1], { partitionEpoch: 6 })],
       ['INVALID_REQUEST', image(), wanted([1, 9])],
       ['INVALID_REQUEST', image(), wanted([1, 1])],

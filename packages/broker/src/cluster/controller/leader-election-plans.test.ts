@@ -2,16 +2,26 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { loadConfig } from '@ottla/config'
 import type { MetadataImage, PartitionImage } from '@ottla/metadata'
-import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
+import {
+  type ChangedFields,
+  type Cluster,
+  changedFields,
+  clusterImage,
+  partitionIn,
+  TOPIC_ID,
+  written,
+} from '../../testing/plan-image.ts'
 import type { ElectLeaders } from '../commands/controller-client.ts'
 import {
+  type DueElection,
   dueElections,
   isResponseValid,
   planBalanceLeaders,
   planElectLeaders,
+  type Recovery,
   uncleanQueries,
 } from './leader-election-plans.ts'
-import { partitionKey } from './replica-logs.ts'
+import { partitionKey, type ReplicaState } from './replica-logs.ts'
 
 const CONFIG = loadConfig({ overrides: {} }).config
 
@@ -213,4 +223,165 @@ test('a partition whose leader is fenced is treated as leaderless, and an electi
     planElectLeaders(image, { election, partitions: TOPIC_PARTITIONS }, { config: CONFIG }).success[0]!.error
   assert.equal(errorOf('unclean'), 'ELIGIBLE_LEADERS_NOT_AVAILABLE')
   assert.equal(errorOf('preferred'), 'PREFERRED_LEADER_NOT_AVAILABLE')
+})
+
+const LEADERLESS = { leader: -1, isr: [] }
+const IN_DOUBT = { ...LEADERLESS, lastKnownElr: [1, 2] }
+const DAMAGED = { ...LEADERLESS, damagedReplica: 1 }
+
+const DUE: readonly [rule: string, Partial<PartitionImage>, Cluster, expected: Partial<DueElection> | null][] = [
+  ['candidates in doubt are compared', IN_DOUBT, { fenced: [3] }, {}],
+  ['a candidate that is offline is awaited', IN_DOUBT, { fenced: [2] }, { awaited: [2] }],
+  ['nothing is compared while all candidates are offline', IN_DOUBT, { fenced: [1, 2] }, null],
+  ['a partition without candidates needs an operator', LEADERLESS, {}, { needsOperator: true }],
+  [
+    'a partition without candidates needs no operator if it allows unclean elections',
+    LEADERLESS,
+    { configs: UNCLEAN },
+    { isUnclean: true },
+  ],
+  ['a damaged partition awaits all its replicas', DAMAGED, { fenced: [3] }, { awaited: [3], isDamaged: true }],
+  ['the timeout of a damaged partition does not start without the damaged replica', DAMAGED, { fenced: [1] }, null],
+  [
+    'a damaged partition that allows unclean elections awaits no offline replica',
+    DAMAGED,
+    { fenced: [1], configs: UNCLEAN },
+    { isDamaged: true },
+  ],
+  ['a damaged partition needs a live replica', DAMAGED, { fenced: [1, 2, 3], configs: UNCLEAN }, null],
+  [
+    'a fenced leader is not replaced uncleanly before it is removed',
+    { isr: [1] },
+    { fenced: [1], configs: UNCLEAN },
+    null,
+  ],
+]
+for (const [rule, partition, cluster, expected] of DUE) {
+  test(`due elections: ${rule}`, () => {
+    const due = dueElections(clusterImage([{}, partition], cluster), {
+      config: CONFIG,
+      isGraceOver: true,
+      seenSessions: new Map(),
+    })
+    const usual = { topicId: TOPIC_ID, topic: 't', index: 1, leaderEpoch: 4, isUnclean: false, awaited: [] }
+    assert.deepEqual(due, expected === null ? [] : [{ ...usual, ...expected }])
+  })
+}
+
+/** The responses of brokers 1, 2 and 3. A number is the end offset of a log. */
+type Logs = readonly (number | 'silent' | 'failed')[]
+/** `risky`: the new leader may lack acknowledged records, so the outcome describes the logs. */
+type Elected = readonly [leader: number, 'safe' | 'risky'] | 'nobody'
+
+const COMPARISONS: readonly [rule: string, Recovery, Partial<PartitionImage>, Cluster, Logs, Elected][] = [
+  ['the best candidate leads once all have reported', 'complete', IN_DOUBT, {}, [7, 9, 'silent'], [2, 'safe']],
+  ['nobody leads while a candidate is silent', 'complete', IN_DOUBT, {}, [7, 'silent', 5], 'nobody'],
+  [
+    'the report of a candidate that has since gone offline does not count',
+    'complete',
+    IN_DOUBT,
+    { fenced: [2] },
+    [7, 9, 5],
+    'nobody',
+  ],
+  [
+    'nobody leads while an ELR member is offline',
+    'complete',
+    { ...LEADERLESS, elr: [2], lastKnownElr: [1] },
+    { fenced: [2] },
+    [7, 'silent', 5],
+    'nobody',
+  ],
+  [
+    'a partition without candidates gets no leader, although all logs are known',
+    'complete',
+    LEADERLESS,
+    {},
+    [7, 9, 5],
+    'nobody',
+  ],
+  [
+    'a live ELR member leads, whatever the logs are',
+    'unclean',
+    { ...LEADERLESS, elr: [3] },
+    {},
+    [7, 9, 5],
+    [3, 'safe'],
+  ],
+  ['the best candidate that has reported leads', 'timeout', IN_DOUBT, {}, [7, 'silent', 5], [1, 'risky']],
+  [
+    'a replica that is no candidate does not replace failed candidates',
+    'timeout',
+    IN_DOUBT,
+    {},
+    ['failed', 'failed', 5],
+    'nobody',
+  ],
+  ['a complete comparison is not unclean', 'unclean', IN_DOUBT, {}, [7, 9, 5], [2, 'safe']],
+  ['any live replica replaces failed candidates', 'unclean', IN_DOUBT, {}, ['failed', 'failed', 5], [3, 'risky']],
+  ['an offline replica does not win', 'unclean', LEADERLESS, { fenced: [2] }, [7, 9, 5], [1, 'risky']],
+  ['nobody leads if all logs have failed', 'unclean', LEADERLESS, {}, ['failed', 'failed', 'failed'], 'nobody'],
+  ['a damaged partition elects the longest of all logs', 'complete', DAMAGED, {}, [7, 9, 5], [2, 'risky']],
+  ['a damaged partition waits for a silent replica', 'complete', DAMAGED, {}, [7, 9, 'silent'], 'nobody'],
+  ['a damaged partition waits for an offline replica', 'complete', DAMAGED, { fenced: [3] }, [7, 9, 5], 'nobody'],
+  [
+    'a damaged partition that allows unclean elections compares its live replicas',
+    'complete',
+    DAMAGED,
+    { fenced: [3], configs: UNCLEAN },
+    [7, 9],
+    [2, 'risky'],
+  ],
+  ['a damaged partition gives up its other replicas', 'timeout', DAMAGED, {}, [7, 'silent', 'silent'], [1, 'risky']],
+  ['a damaged partition never gives up the damaged replica', 'timeout', DAMAGED, {}, ['failed', 9, 5], 'nobody'],
+  [
+    'a damaged partition that allows unclean elections gives up the damaged replica',
+    'timeout',
+    DAMAGED,
+    { configs: UNCLEAN },
+    ['failed', 9, 5],
+    [2, 'risky'],
+  ],
+]
+for (const [rule, recovery, partition, cluster, logs, expected] of COMPARISONS) {
+  test(`${recovery} recovery: ${rule}`, () => {
+    const image = clusterImage([partition], cluster)
+    const stateOf = (log: Logs[number]): ReplicaState =>
+      typeof log === 'number' ? { startOffset: 0, endOffset: log, lastEpoch: 3 } : log
+    const states = new Map(logs.map((log, i) => [i + 1, stateOf(log)]))
+    const known = new Map([[partitionKey(TOPIC_ID, 0), { leaderEpoch: 4, states }]])
+    const request = { election: 'unclean', partitions: TOPIC_PARTITIONS } as const
+    const { sets, success } = planElectLeaders(image, request, { config: CONFIG, known, recovery })
+    const changed = changedFields(partitionIn(image), partitionIn(written(image, sets)))
+    const outcome = [success[0]!.error, 'replicas' in success[0]!]
+    if (expected === 'nobody')
+      return assert.deepEqual([outcome, changed], [['ELIGIBLE_LEADERS_NOT_AVAILABLE', true], {}])
+    const [leader, risk] = expected
+    const dropped = Object.keys(partition).map((name) => [name, undefined])
+    const elected: ChangedFields = {
+      ...Object.fromEntries(dropped),
+      leader,
+      isr: [leader],
+      leaderEpoch: 5,
+      partitionEpoch: 8,
+    }
+    assert.deepEqual([outcome, changed], [[null, risk === 'risky'], elected])
+  })
+}
+
+test('the logs are queried on the live replicas of the requested partitions that no clean election can help', () => {
+  const image = clusterImage([{}, IN_DOUBT, { ...LEADERLESS, elr: [1] }, LEADERLESS], { fenced: [2] })
+  const query = { topicId: TOPIC_ID, topic: 't', leaderEpoch: 4, brokerIds: [1, 3], brokerEpochs: [11, 13] }
+  assert.deepEqual(uncleanQueries(image, null, CONFIG), [
+    { ...query, index: 1 },
+    { ...query, index: 3 },
+  ])
+  const requested = [{ topic: 'u', index: 1 }, ...[0, 3, 3, 9].map((index) => ({ topic: 't', index }))]
+  assert.deepEqual(uncleanQueries(image, requested, CONFIG), [{ ...query, index: 3 }])
+})
+
+test('balancing leaves a partition alone if its preferred replica cannot lead, or leads already', () => {
+  const image = clusterImage([{ replicas: [3, 1, 2], isr: [1, 2] }, {}], { stopping: [1] })
+  assert.deepEqual(planBalanceLeaders(image, CONFIG), [])
+  assert.deepEqual(planBalanceLeaders(clusterImage([{ isr: [1], elr: [2] }]), CONFIG), [])
 })

@@ -5,6 +5,7 @@ import { loadConfig } from '@ottla/config'
 import {
   applyRevision,
   brokerDataKey,
+  brokerKey,
   type ChangeSet,
   configDocumentKey,
   emptyImage,
@@ -13,6 +14,7 @@ import {
   encodeFeatures,
   encodePartitions,
   encodeSession,
+  encodeSupports,
   encodeTopic,
   FEATURES_KEY,
   type MetadataImage,
@@ -20,14 +22,30 @@ import {
   partitionsKey,
   requiredInSync,
   sessionKey,
+  supportsKey,
   topicKey,
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { plaintext } from '../../testing/controller-fixture.ts'
+import {
+  type ChangedFields,
+  type Cluster,
+  changedFields,
+  clusterImage,
+  partitionIn,
+  TOPIC_ID,
+  written,
+} from '../../testing/plan-image.ts'
 import { missingDirectories, planRegisterBroker } from './broker-plans.ts'
-import { needsReconciling, planLiveness, planUnregisterBroker } from './liveness-plans.ts'
+import {
+  type LivenessOptions,
+  mayRejoinSoon,
+  needsReconciling,
+  planLiveness,
+  planUnregisterBroker,
+} from './liveness-plans.ts'
 
-const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAQ'
+const TOPIC = TOPIC_ID
 
 /** Keyed by log directory id. */
 type Generations = { readonly [directory: string]: number }
@@ -617,3 +635,254 @@ test('needsReconciling returns true for every random metadata change that requir
     }
   }
 })
+
+const CONFIG = loadConfig({ overrides: {} }).config
+const AFTER_GRACE: LivenessOptions = { config: CONFIG, isGraceOver: true, seenSessions: new Map() }
+const IN_GRACE = { ...AFTER_GRACE, isGraceOver: false }
+const seen = (incarnation: string) => ({ ...IN_GRACE, seenSessions: new Map([[1, incarnation]]) })
+const RESTARTED = { registrations: { 1: { incarnation: 'next' } } }
+const ONE_DOWN = { sessions: [2, 3] }
+const ONE_STARTING = { fenced: [1], sessions: [1, 2, 3] }
+
+const FENCINGS: readonly [
+  rule: string,
+  Cluster,
+  LivenessOptions,
+  'fenced' | 'unfenced' | null,
+  mayRejoinSoon: boolean,
+][] = [
+  ['a broker with its own session is alive', {}, AFTER_GRACE, null, false],
+  ['a broker that is stopping is alive, and does not rejoin', { stopping: [1] }, IN_GRACE, null, false],
+  ['a broker without a session is dead after the grace period', ONE_DOWN, AFTER_GRACE, 'fenced', false],
+  ['a broker without a session is alive during the grace period', ONE_DOWN, IN_GRACE, null, false],
+  ['a broker whose session was seen to end is dead at once', ONE_DOWN, seen('incarnation-of-1'), 'fenced', false],
+  ['the end of an earlier incarnation’s session proves nothing', ONE_DOWN, seen('earlier'), null, false],
+  ['a broker with the session of another incarnation is dead at once', RESTARTED, IN_GRACE, 'fenced', false],
+  ['a fenced broker with its own session is unfenced', ONE_STARTING, AFTER_GRACE, 'unfenced', true],
+  [
+    'a fenced broker with the session of another incarnation stays fenced',
+    { ...ONE_STARTING, ...RESTARTED },
+    IN_GRACE,
+    null,
+    false,
+  ],
+  ['a fenced broker that is stopping stays fenced', { ...ONE_STARTING, stopping: [1] }, IN_GRACE, null, false],
+  ['a fenced broker without a session may rejoin during the grace period', { fenced: [1] }, IN_GRACE, null, true],
+  [
+    'a fenced broker without a session is not awaited after the grace period',
+    { fenced: [1] },
+    AFTER_GRACE,
+    null,
+    false,
+  ],
+  ['a broker that is not registered is not awaited', { brokers: [2, 3] }, IN_GRACE, null, false],
+]
+for (const [rule, cluster, options, expected, isAwaited] of FENCINGS) {
+  test(rule, () => {
+    const image = clusterImage([], cluster)
+    const sets = planLiveness(image, options)
+    assert.deepEqual(
+      sets.map(({ ifRevision }) => ifRevision),
+      expected === null ? [] : [[{ key: brokerKey(1), revision: 11 }]],
+    )
+    if (expected !== null) assert.equal(written(image, sets).brokers.get(1)!.fenced, expected === 'fenced')
+    assert.equal(mayRejoinSoon(image, 1, options), isAwaited)
+  })
+}
+
+test('fencing keeps what is known about a broker’s losses, and unfencing clears it', () => {
+  const lossesAfter = (cluster: Cluster, isKnown: boolean) => {
+    const losses = { lostData: isKnown, stoppedUncleanly: isKnown, lostPageCache: isKnown }
+    const image = clusterImage([], { ...cluster, registrations: { 1: losses } })
+    const {
+      epoch,
+      lostData,
+      stoppedUncleanly = false,
+      lostPageCache = false,
+    } = written(image, planLiveness(image, AFTER_GRACE)).brokers.get(1)!
+    return [epoch, lostData, stoppedUncleanly, lostPageCache]
+  }
+  assert.deepEqual(lossesAfter(ONE_DOWN, true), [11, true, true, true])
+  assert.deepEqual(lossesAfter(ONE_DOWN, false), [11, false, false, false])
+  assert.deepEqual(lossesAfter(ONE_STARTING, true), [11, false, false, false])
+})
+
+const ELECTED = { leaderEpoch: 5, partitionEpoch: 8 }
+const LEADERLESS = { leader: -1, isr: [] }
+const SOLE = { replicas: [1], isr: [1] }
+const CACHING = { 'write.caching': 'true' }
+const CRASHED = { stoppedUncleanly: true }
+const REBOOTED = { stoppedUncleanly: true, lostPageCache: true }
+const intact = (topicId: string, index: number) => ({
+  lostData: true,
+  intactLogs: new Map([[topicId, new Set([index])]]),
+})
+const returned = (one: NonNullable<Cluster['registrations']>[number], configs = {}): Cluster => ({
+  fenced: [1],
+  registrations: { 1: one },
+  configs,
+})
+
+/** Each row is one call of `planLiveness`. */
+const STEPS: readonly [rule: string, Partial<PartitionImage>, Cluster, ChangedFields][] = [
+  ['a dead sole replica loses its leadership', SOLE, { fenced: [1] }, { ...LEADERLESS, elr: [1], ...ELECTED }],
+  ['a starting sole replica leads in a new epoch', SOLE, ONE_STARTING, ELECTED],
+  [
+    'a sole replica leads even if it has lost its log',
+    { ...SOLE, ...LEADERLESS, elr: [1] },
+    { ...returned({ lostData: true }), ...ONE_STARTING },
+    { leader: 1, isr: [1], elr: undefined, ...ELECTED },
+  ],
+  ['a broker that is unfenced takes no partition from its leader', { leader: 2, isr: [2, 3] }, ONE_STARTING, {}],
+  [
+    'a leaderless partition with a live ISR member gets a leader',
+    { leader: -1, isr: [2] },
+    {},
+    { leader: 2, ...ELECTED },
+  ],
+  [
+    'replicas in doubt are dropped once the ISR is large enough',
+    { isr: [1, 2], lastKnownElr: [3] },
+    {},
+    { lastKnownElr: undefined, partitionEpoch: 8 },
+  ],
+  [
+    'an intact log stays a candidate',
+    { isr: [1] },
+    returned(intact(TOPIC, 0)),
+    { ...LEADERLESS, elr: [1], ...ELECTED },
+  ],
+  [
+    'an intact log of another partition saves no candidate',
+    { isr: [1] },
+    returned(intact(TOPIC, 1)),
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'an intact log of another topic saves no candidate',
+    { isr: [1] },
+    returned(intact('other', 0)),
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'a sole candidate that has lost its cached writes is damaged',
+    { isr: [1] },
+    returned(REBOOTED, CACHING),
+    { ...LEADERLESS, damagedReplica: 1, ...ELECTED, partitionEpoch: 9 },
+  ],
+  [
+    'a sole candidate that caches no writes is only in doubt after a reboot',
+    { isr: [1] },
+    returned(REBOOTED, { 'write.caching': 'false' }),
+    { ...LEADERLESS, lastKnownElr: [1], ...ELECTED },
+  ],
+  [
+    'a sole candidate that has kept its page cache is only in doubt',
+    { isr: [1] },
+    returned(CRASHED, CACHING),
+    { ...LEADERLESS, lastKnownElr: [1], ...ELECTED },
+  ],
+  [
+    'a rebooted candidate is only in doubt if another can reveal a loss',
+    { ...LEADERLESS, elr: [1], lastKnownElr: [2] },
+    { ...returned(CRASHED, CACHING), fenced: [1, 2], registrations: { 1: REBOOTED, 2: REBOOTED } },
+    { elr: undefined, lastKnownElr: [2, 1], partitionEpoch: 8 },
+  ],
+]
+for (const [rule, partition, cluster, expected] of STEPS) {
+  test(rule, () => {
+    const image = clusterImage([partition], cluster)
+    assert.deepEqual(
+      changedFields(partitionIn(image), partitionIn(written(image, planLiveness(image, AFTER_GRACE)))),
+      expected,
+    )
+  })
+}
+
+test('a broker is unfenced only after its partitions have their new leader epoch', () => {
+  const keys = planLiveness(clusterImage([SOLE], ONE_STARTING), AFTER_GRACE).map(({ puts }) => puts[0]!.key)
+  assert.deepEqual(keys, [partitionsKey(TOPIC, 0), brokerKey(1)])
+})
+
+test('a new replica of an internal topic goes to an eligible broker, in rotation, and waits for no operator’s reassignment', () => {
+  const metadata = new Metadata()
+  metadata.come(6, 4, 1, 2, 3, 5, 7)
+  metadata.dies(3)
+  metadata.reconcile()
+  const { incarnation } = metadata.image.brokers.get(7)!
+  metadata.put(supportsKey(7), encodeSupports({ incarnation, ranges: new Map(), cordoned: ['*'] }))
+  const two = { replicas: [1, 2], isr: [1, 2] }
+  const shrinking = { replicas: [2, 1], isr: [1], removingReplicas: [1] }
+  metadata.topicNamed('__consumer_offsets', [two, two, two, two, shrinking])
+  metadata.reconcile()
+  const { partitions } = metadata.image.topicsById.get(TOPIC)!
+  assert.deepEqual(
+    partitions.map(({ replicas, addingReplicas }) => [replicas, addingReplicas]),
+    [...[4, 5, 6, 4].map((id) => [[1, 2, id], [id]]), [[2, 1], undefined]],
+  )
+})
+
+test('an ordinary topic keeps its replica on a broker that is not registered', () => {
+  assert.deepEqual(planLiveness(clusterImage([{ replicas: [1, 2, 9], isr: [1, 2] }]), AFTER_GRACE), [])
+})
+
+test('unregistering deletes the broker’s documents, unless it has registered again or started a session', () => {
+  const image = clusterImage([{ isr: [2], leader: 2, elr: [3] }], { fenced: [1] })
+  const ifRevision = [
+    { key: brokerKey(1), revision: 11 },
+    { key: sessionKey(1), revision: 0 },
+  ]
+  const deletes = [brokerKey(1), supportsKey(1), brokerDataKey(1)]
+  assert.deepEqual(planUnregisterBroker(image, 1, CONFIG), { sets: [{ ifRevision, puts: [], deletes }], success: null })
+})
+
+const lastCopies = (count: number) => Array.from({ length: count }, () => ({ ...LEADERLESS, elr: [1] }))
+const REFUSALS: readonly [rule: string, readonly Partial<PartitionImage>[], Cluster, message: RegExp][] = [
+  ['that has no session, but is not fenced yet', [], ONE_DOWN, /still running/],
+  ['that is fenced, but has a session', [], ONE_STARTING, /still running/],
+  ['with the last copies of three partitions', lastCopies(3), { fenced: [1] }, /records of t-0, t-1, t-2\. /],
+  ['with the last copies of more partitions', lastCopies(4), { fenced: [1] }, /records of t-0, t-1, t-2 and others\. /],
+]
+for (const [rule, partitions, cluster, message] of REFUSALS) {
+  test(`a broker ${rule} cannot be unregistered`, () => {
+    const plan = planUnregisterBroker(clusterImage(partitions, cluster), 1, CONFIG)
+    assert.ok(plan instanceof ProtocolError)
+    assert.equal(plan.error, 'INVALID_REQUEST')
+    assert.match(plan.message, message)
+  })
+}
+
+const HEALTHY = partitionIn(clusterImage([{}]))
+const OFFLINE = { ...HEALTHY, index: 1, ...LEADERLESS, elr: [1] }
+const OTHER_TOPIC = 'AAAAAAAAAAAAAAAAAAAAAg'
+const put = (key: string, value: string): ChangeSet => ({ ifRevision: [], puts: [{ key, value }], deletes: [] })
+const putPartitions = (...partitions: PartitionImage[]) => put(partitionsKey(TOPIC, 0), encodePartitions(partitions))
+const putTopic = (configs: [string, string][]) =>
+  put(topicKey(TOPIC), encodeTopic({ name: 't', partitionCount: 2, configs: new Map(configs) }))
+const putConfig = (type: 'broker' | 'group') => put(configDocumentKey(type, '1'), encodeConfig(new Map([['a', 'b']])))
+const NEW_TOPIC = [
+  put(partitionsKey(OTHER_TOPIC, 0), encodePartitions([HEALTHY])),
+  put(topicKey(OTHER_TOPIC), encodeTopic({ name: 'u', partitionCount: 1, configs: new Map() })),
+]
+
+/** Partition 0 of the topic has a leader, and partition 1 has none. */
+const TRIGGERS: readonly [change: string, readonly ChangeSet[], isNeeded: boolean][] = [
+  ['no change', [], false],
+  ['a setting of a broker', [putConfig('broker'), putConfig('group')], true],
+  ['a setting of a group', [putConfig('group')], false],
+  ['a setting of a topic with a leaderless partition', [putTopic([['min.insync.replicas', '2']])], true],
+  ['a new topic with leaders', NEW_TOPIC, false],
+  ['a deleted topic', [{ ifRevision: [], puts: [], deletes: [topicKey(TOPIC)] }], false],
+  ['a change of a partition with a leader', [putPartitions({ ...HEALTHY, partitionEpoch: 8 }, OFFLINE)], false],
+  [
+    'a change of a leaderless partition',
+    [...NEW_TOPIC, putPartitions(HEALTHY, { ...OFFLINE, partitionEpoch: 8 })],
+    true,
+  ],
+]
+for (const [change, sets, isNeeded] of TRIGGERS) {
+  test(`${change} needs ${isNeeded ? 'a' : 'no'} reconciliation`, () => {
+    const before = written(emptyImage, [putPartitions(HEALTHY, OFFLINE), putTopic([])])
+    assert.equal(needsReconciling(before, written(before, sets)), isNeeded)
+  })
+}

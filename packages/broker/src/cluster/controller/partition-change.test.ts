@@ -1,7 +1,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
-import { changePartition, type ElectionRules, type PartitionChange } from './partition-change.ts'
+import { type ChangedFields, changedFields } from '../../testing/plan-image.ts'
+import {
+  changePartition,
+  createdPartition,
+  type ElectionRules,
+  type PartitionChange,
+  possibleLeaders,
+  replicationFactorOf,
+  withoutEarlierRequests,
+} from './partition-change.ts'
 
 const partition = (fields: Partial<PartitionImage> = {}): PartitionImage => ({
   index: 0,
@@ -163,4 +172,242 @@ test('after the ELR feature is disabled, an ELR member that is still a replica m
   assert.deepEqual(changePartition(leaderless, { lost: [4] }, off).isr, [2])
   const known = partition({ isr: [], lastKnownElr: [3], leader: -1 })
   assert.deepEqual(changePartition(known, {}, off).lastKnownElr, [3])
+})
+
+const ALL = rules([1, 2, 3, 4])
+const WITHOUT_ELR = { usesElr: false }
+const LEADERLESS = { isr: [], leader: -1 }
+const CHANGED = { partitionEpoch: 10 }
+const ELECTED = { leaderEpoch: 6, partitionEpoch: 10 }
+const assigned = (replicas: number[], adding: number[] = [], removing: number[] = []) => ({
+  assignment: { replicas, adding, removing },
+})
+
+const CHANGES: readonly [
+  rule: string,
+  before: Partial<PartitionImage>,
+  PartitionChange,
+  ElectionRules,
+  ChangedFields,
+][] = [
+  [
+    'a leader that is not the preferred replica keeps its leadership',
+    { leader: 2 },
+    { isr: [1, 2] },
+    ALL,
+    { isr: [1, 2], ...CHANGED },
+  ],
+  [
+    'the leader is the last to join the ELR, from the start of the ISR',
+    {},
+    { isr: [] },
+    rules([]),
+    { ...LEADERLESS, elr: [2, 3, 1], ...ELECTED },
+  ],
+  [
+    'the leader is the last to join the ELR, from the middle of the ISR',
+    { leader: 2 },
+    { isr: [] },
+    rules([]),
+    { ...LEADERLESS, elr: [1, 3, 2], ...ELECTED },
+  ],
+  [
+    'without the ELR, the leader is the one that stays in the ISR',
+    {},
+    { isr: [] },
+    rules([], WITHOUT_ELR),
+    { isr: [1], leader: -1, ...ELECTED },
+  ],
+  [
+    'without the ELR, one live ISR member is enough to drop the other candidates',
+    { isr: [1], lastKnownElr: [2] },
+    {},
+    rules([1], WITHOUT_ELR),
+    { lastKnownElr: undefined, ...CHANGED },
+  ],
+  [
+    'without the ELR, an ISR whose brokers have no session is kept',
+    {},
+    { isr: [1, 2] },
+    rules([1, 2], { ...WITHOUT_ELR, hasSession: () => false }),
+    { isr: [1, 2], ...CHANGED },
+  ],
+  [
+    'an ISR member that is not eligible does not count toward the minimum',
+    {},
+    { isr: [1, 2] },
+    rules([1]),
+    { isr: [1, 2], elr: [3], ...CHANGED },
+  ],
+  [
+    'an ELR member that can commit alone drops the other candidates',
+    { ...LEADERLESS, elr: [2, 3], lastKnownElr: [1] },
+    {},
+    rules([2], { minInSyncReplicas: 1 }),
+    { leader: 2, isr: [2], elr: undefined, lastKnownElr: undefined, ...ELECTED },
+  ],
+  [
+    'an ELR member that cannot commit alone keeps the other candidates',
+    { ...LEADERLESS, elr: [2, 3], lastKnownElr: [1] },
+    {},
+    rules([2]),
+    { leader: 2, isr: [2], elr: [3], ...ELECTED },
+  ],
+  ['an ELR member is not elected while the ISR has a member', { isr: [1], leader: -1, elr: [2] }, {}, rules([2]), {}],
+  [
+    'a sole live replica in doubt is not elected while the ISR has a member',
+    { isr: [1], leader: -1, lastKnownElr: [2] },
+    {},
+    rules([2]),
+    {},
+  ],
+  [
+    'a sole live replica in doubt is not elected while the ELR has a member',
+    { ...LEADERLESS, elr: [1], lastKnownElr: [2] },
+    {},
+    rules([2]),
+    {},
+  ],
+  [
+    'a recovered leader that is not live is not elected',
+    { ...LEADERLESS, lastKnownElr: [1, 2] },
+    { recoveredLeader: 2 },
+    rules([1]),
+    {},
+  ],
+  [
+    'an unclean election drops all earlier candidates',
+    { ...LEADERLESS, elr: [1], lastKnownElr: [2] },
+    { uncleanLeader: 3 },
+    rules([3]),
+    { leader: 3, isr: [3], elr: undefined, lastKnownElr: undefined, ...ELECTED },
+  ],
+  [
+    'a leaderless partition has no leader epoch to renew',
+    { ...LEADERLESS, elr: [1] },
+    { leader: 'renewed' },
+    rules([]),
+    {},
+  ],
+  [
+    'the last candidate is recorded if it is damaged',
+    { isr: [2], leader: 2 },
+    { lost: [2], damaged: 2 },
+    ALL,
+    { ...LEADERLESS, damagedReplica: 2, ...ELECTED },
+  ],
+  [
+    'the last candidate is not recorded if it has lost everything',
+    { isr: [1] },
+    { lost: [1] },
+    ALL,
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'a damaged replica that was no candidate is not recorded',
+    { isr: [1] },
+    { lost: [1, 2], damaged: 2 },
+    ALL,
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'a damaged replica is not recorded beside an ISR and an ELR member',
+    { isr: [1, 2], elr: [3] },
+    { lost: [1], damaged: 1 },
+    ALL,
+    { isr: [2], leader: 2, ...ELECTED },
+  ],
+  [
+    'a damaged replica is not recorded beside an ELR member and one in doubt',
+    { isr: [1], elr: [2], lastKnownElr: [3] },
+    { lost: [1], damaged: 1 },
+    rules([]),
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'the damaged replica stays recorded while there is no leader',
+    { ...LEADERLESS, damagedReplica: 1 },
+    assigned([3, 2, 1]),
+    ALL,
+    { replicas: [3, 2, 1], ...CHANGED },
+  ],
+  [
+    'an election ends the record of the damaged replica',
+    { ...LEADERLESS, damagedReplica: 1 },
+    { uncleanLeader: 2 },
+    ALL,
+    { leader: 2, isr: [2], damagedReplica: undefined, ...ELECTED },
+  ],
+  [
+    'a reassignment waits for its adding replica',
+    {},
+    assigned([4, 1, 2, 3], [4], [3]),
+    ALL,
+    { replicas: [4, 1, 2, 3], addingReplicas: [4], removingReplicas: [3], ...CHANGED },
+  ],
+  [
+    'a reassignment waits for a remaining replica that is out of sync',
+    { isr: [1, 3] },
+    assigned([1, 2, 3], [], [3]),
+    ALL,
+    { removingReplicas: [3], ...CHANGED },
+  ],
+  [
+    'a change of only the adding replicas is recorded',
+    { isr: [1, 2] },
+    assigned([1, 2, 3], [3]),
+    ALL,
+    { addingReplicas: [3], ...CHANGED },
+  ],
+  [
+    'removing a replica bumps the leader epoch',
+    {},
+    assigned([1, 2, 3], [], [3]),
+    ALL,
+    { replicas: [1, 2], isr: [1, 2], ...ELECTED },
+  ],
+  [
+    'the change that adds the last target replica to the ISR completes the reassignment',
+    { replicas: [4, 2, 1], isr: [1, 2], addingReplicas: [4], removingReplicas: [1] },
+    { isr: [1, 2, 4] },
+    ALL,
+    { replicas: [4, 2], isr: [2, 4], leader: 4, addingReplicas: undefined, removingReplicas: undefined, ...ELECTED },
+  ],
+]
+for (const [rule, fields, change, by, expected] of CHANGES) {
+  test(rule, () => {
+    const before = partition(fields)
+    assert.deepEqual(changedFields(before, changePartition(before, change, by)), expected)
+  })
+}
+
+const CREATIONS: readonly [rule: string, ElectionRules, Pick<PartitionImage, 'isr' | 'leader' | 'elr'>][] = [
+  ['is led by its first replica', ALL, { isr: [3, 1, 2], leader: 3 }],
+  ['has no ELR if its ISR has the minimum size', rules([1, 2]), { isr: [1, 2], leader: 1 }],
+  ['has its offline replicas in the ELR if its ISR is smaller', rules([2]), { isr: [2], leader: 2, elr: [3, 1] }],
+  ['has no ELR without that feature', rules([2], WITHOUT_ELR), { isr: [2], leader: 2 }],
+  ['has no leader if no replica is live', rules([]), { ...LEADERLESS, elr: [3, 1, 2] }],
+]
+for (const [rule, by, expected] of CREATIONS) {
+  test(`a new partition ${rule}`, () => {
+    const fixed = { index: 7, replicas: [3, 1, 2], leaderEpoch: 0, partitionEpoch: 0 }
+    assert.deepEqual(createdPartition(7, [3, 1, 2], by), { ...fixed, ...expected })
+  })
+}
+
+test('the candidates are the members of the ISR, the ELR and the last known ELR', () => {
+  assert.deepEqual(
+    possibleLeaders(partition({ replicas: [1, 2, 3, 4], isr: [1], elr: [4], lastKnownElr: [2] })),
+    [1, 4, 2],
+  )
+  assert.deepEqual(possibleLeaders(partition({ isr: [1] })), [1])
+})
+
+test('the replication factor counts only the target replicas of a reassignment', () => {
+  assert.equal(replicationFactorOf(partition()), 3)
+  assert.equal(replicationFactorOf(partition({ addingReplicas: [1], removingReplicas: [2, 3] })), 1)
+})
+
+test('fencing the earlier requests of a leader bumps only the partition epoch', () => {
+  assert.deepEqual(withoutEarlierRequests(partition()), partition(CHANGED))
 })

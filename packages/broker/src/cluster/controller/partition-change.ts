@@ -97,6 +97,15 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
     'Each ISR member must be a replica',
   )
   assert(!elr.some((id) => isr.includes(id)), 'A replica must not be in both the ISR and the ELR')
+  assert(
+    !lastKnownElr.some((id) => isr.includes(id) || elr.includes(id)),
+    'A replica in doubt must not be in the ISR or the ELR',
+  )
+  const electable = [...possibleLeaders(before), ...(change.isr ?? []), change.recoveredLeader, change.uncleanLeader]
+  assert(
+    leader === NO_LEADER || electable.includes(leader),
+    'Only a log comparison may elect a replica that is no candidate',
+  )
   const isStranded = isr.length + elr.length + lastKnownElr.length === 0
   const damagedReplica = before.damagedReplica ?? possibleLeaders(before).find((id) => id === change.damaged)
   return {

@@ -6,6 +6,7 @@ import {
   encodePartitions,
   isEligible,
   type MetadataImage,
+  NO_LEADER,
   type PartitionImage,
   partitionOf,
   partitionsKey,
@@ -49,6 +50,11 @@ function assertNext({ brokers }: MetadataImage, before: PartitionImage, next: Pa
   assert(
     next.leaderEpoch >= before.leaderEpoch + (isLeaderChanged ? 1 : 0),
     'A new leader must have a higher leader epoch',
+  )
+  const isOneGone = before.replicas.some((id) => !next.replicas.includes(id))
+  assert(
+    !isOneGone || next.leader === NO_LEADER || next.leaderEpoch > before.leaderEpoch,
+    'Removing a replica must bump the leader epoch',
   )
   const areKnown = next.replicas.every((id) => brokers.has(id) || before.replicas.includes(id))
   assert(areKnown, 'New replicas must be on registered brokers')

@@ -5,7 +5,7 @@ import type { MetadataImage, PartitionImage } from '@ottla/metadata'
 import { clusterImage, partitionIn, TOPIC_ID, written } from '../../testing/plan-image.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 import { type LivenessOptions, planLiveness } from './liveness-plans.ts'
-import { planAlterReassignments } from './reassignment-plans.ts'
+import { planAlterReassignments, runningReassignments } from './reassignment-plans.ts'
 
 const CONFIG = loadConfig({ overrides: {} }).config
 const BROKERS = [1, 2, 3, 4, 5]
@@ -261,4 +261,33 @@ test('after a broker fails, the reassignment continues under the new leader', ()
     removing: [1],
   })
   assert.deepEqual(seen(inSync(after, [2, 3, 4])).replicas, [4, 2, 3])
+})
+
+test('an added replica is not removed from a leaderless partition, even if the ISR still has a member', () => {
+  const image = imageOf({ replicas: [4, 1, 2], isr: [1], leader: -1, addingReplicas: [4] }, { fenced: [1] })
+  assert.equal(rejection(image, null), 'INVALID_REPLICA_ASSIGNMENT')
+})
+
+test('a cordoned broker keeps its replica, and gets no new one', () => {
+  const cordoned = { incarnation: 'any', ranges: new Map(), cordoned: ['*'] }
+  const image = { ...imageOf(), supports: new Map([3, 4].map((id) => [id, cordoned])) }
+  assert.deepEqual([rejection(image, [3, 2, 5]), rejection(image, [1, 2, 4])], [null, 'INVALID_REPLICA_ASSIGNMENT'])
+})
+
+test('the replicas may fill a partition’s row exactly, and a row that is too large already can stay as it is', () => {
+  // A row holds 312 characters of replicas: here two brackets, 28 commas, 28 ids of ten digits, and one more id.
+  const long = Array.from({ length: 28 }, (_, i) => 1_000_000_000 + i)
+  const imageWith = (replicas: number[]) =>
+    clusterImage([{ replicas, isr: [long[0]!], leader: long[0]! }], { brokers: [...long, 10, 100] })
+  assert.equal(rejection(imageWith(long), [...long, 10]), null)
+  assert.equal(rejection(imageWith(long), [...long, 100]), 'INVALID_REPLICA_ASSIGNMENT')
+  assert.equal(rejection(imageWith([...long, 100]), [...long, 100]), null)
+})
+
+test('lists the ongoing reassignments of all partitions, or of those that are requested and exist', () => {
+  const image = clusterImage([{}, { isr: [1], addingReplicas: [2] }, { isr: [1], removingReplicas: [3] }])
+  const growing = { topic: 't', index: 1, replicas: [1, 2, 3], adding: [2], removing: [] }
+  assert.deepEqual(runningReassignments(image, null), [growing, { ...growing, index: 2, adding: [], removing: [3] }])
+  const requested = [{ topic: 'u', index: 1 }, ...[0, 1, 9].map((index) => ({ topic: 't', index }))]
+  assert.deepEqual(runningReassignments(image, requested), [growing])
 })

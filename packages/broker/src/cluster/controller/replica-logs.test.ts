@@ -1,7 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { PartitionImage } from '@ottla/metadata'
-import { contenders, mostComplete, type ReplicaState, recovered } from './replica-logs.ts'
+import {
+  contenders,
+  describeReplicas,
+  mostComplete,
+  partitionKey,
+  type ReplicaState,
+  recovered,
+} from './replica-logs.ts'
 
 const log = (endOffset: number, lastEpoch: number | null = 5, startOffset = 0): ReplicaState => {
   return { startOffset, endOffset, lastEpoch }
@@ -26,6 +33,7 @@ const ROWS: readonly (readonly [promise: string, states: readonly ReplicaState[]
   ['elects the preferred replica if the logs are equal', [log(9), log(9)], 1],
   ['prefers an unresponsive replica over an empty replica, because it may have records', [EMPTY, 'silent'], 2],
   ['prefers a replica that is known to have records over an unresponsive replica', ['silent', log(1)], 2],
+  ['ignores the epoch of records that another replica has already deleted', [log(3, 5), log(9, 4, 3)], 2],
   ['does not elect a replica whose log has failed', ['failed', EMPTY], 2],
   ['elects no replica if all logs have failed', ['failed', 'failed'], undefined],
   [
@@ -72,6 +80,9 @@ const RECOVERIES: readonly (readonly [promise: string, states: readonly ReplicaS
     ['failed', 'silent', log(9)],
     [2, false],
   ],
+  ['does not elect a non-candidate whose log is shorter', [log(7), log(8), log(7)], [2, true]],
+  ['does not elect a non-candidate whose log is as long', [log(7), log(8), log(8, 5, 2)], [2, true]],
+  ['does not elect a non-candidate if the epochs are unknown', [log(7, null), log(8, null), log(9, null)], [2, true]],
   ['elects a non-candidate if its log extends the best candidate’s log', [log(7), log(8), log(9)], [3, true]],
   [
     'elects a non-candidate with records if the logs of the candidates end at offset 0',
@@ -106,4 +117,40 @@ test('only a longer log competes with that of a damaged replica', () => {
   const known = { live, states: { leaderEpoch: 6, states } }
   assert.deepEqual(contenders({ ...partition, damagedReplica: 1 }, known), [1, 3])
   assert.deepEqual(contenders(partition, known), live)
+})
+
+const LEADERLESS = { index: 0, replicas: [1, 2, 3], isr: [], leader: -1, leaderEpoch: 6, partitionEpoch: 1 }
+const statesOf = (states: readonly ReplicaState[]) => ({
+  leaderEpoch: 6,
+  states: new Map(states.map((state, i) => [i + 1, state])),
+})
+
+test('a sole candidate that is live leads even if it does not respond, and one that is offline never does', () => {
+  const sole = { ...LEADERLESS, lastKnownElr: [1] }
+  const states = statesOf(['silent', log(9)])
+  assert.deepEqual(recovered(sole, { live: [1, 2], states }), { leader: 1, isComplete: true })
+  assert.equal(recovered(sole, { live: [2], states }), undefined)
+})
+
+test('all live replicas compete if the damaged replica is silent or offline', () => {
+  const damaged = { ...LEADERLESS, damagedReplica: 1 }
+  assert.deepEqual(contenders(damaged, { live: [1, 2], states: statesOf(['silent', log(5)]) }), [1, 2])
+  assert.deepEqual(contenders(damaged, { live: [2], states: statesOf([log(7), log(5)]) }), [2])
+  assert.deepEqual(contenders(damaged, { live: [1, 2], states: statesOf([log(7)]) }), [1])
+})
+
+test('each log is described, in the order of the broker ids', () => {
+  const { states } = statesOf(['silent', 'failed', EMPTY, log(8, null, 8), log(9, null, 2), log(9, 5, 8)])
+  assert.deepEqual(describeReplicas({ leaderEpoch: 6, states: new Map([...states].toReversed()) }, 5).split('; '), [
+    'broker 1 did not respond',
+    'broker 2 has an offline log',
+    'broker 3 has no records',
+    'broker 4 has no records, and ends at offset 8',
+    'broker 5 (elected) has offsets 2 to 8',
+    'broker 6 has offsets 8 to 8, the last in leader epoch 5',
+  ])
+})
+
+test('the responses of different partitions have different keys', () => {
+  assert.equal(new Set([partitionKey('a', 1), partitionKey('a', 11), partitionKey('1a', 1)]).size, 3)
 })

@@ -1,14 +1,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred, seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { loadConfig } from '@ottla/config'
 import { encodePartitions, NO_LEADER, type PartitionImage, partitionsKey } from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
 import { type ControllerFixture, controllerFixture, equalLogs, plaintext } from '../../testing/controller-fixture.ts'
+import { clusterImage, TOPIC_ID, written } from '../../testing/plan-image.ts'
 import type { ControllerOptions } from './controller.ts'
+import type { Recovery } from './leader-election-plans.ts'
 import { MetadataWriter } from './metadata-writer.ts'
+import { PartitionChangeCounters } from './partition-change-counters.ts'
 import { Reconciler } from './reconciler.ts'
 import type { ReplicaQuery } from './replica-log-queries.ts'
-import { type KnownReplicas, partitionKey } from './replica-logs.ts'
+import { type KnownReplicas, partitionKey, type ReplicaState } from './replica-logs.ts'
+import { electUncleanly } from './unclean-elections.ts'
 
 type ReplicaLogs = ControllerOptions['replicaLogs']
 const PARTITIONS = [{ topic: 't', index: 0 }]
@@ -165,3 +172,233 @@ test('an exception during an election ends the controller’s term, and the elec
   await running
   never.resolve()
 })
+
+const CONFIG = loadConfig({ overrides: { 'broker.session.timeout.ms': '9000' } }).config
+const STRANDED = { replicas: [1, 2], isr: [], leader: NO_LEADER }
+const IN_DOUBT = { ...STRANDED, lastKnownElr: [1, 2] }
+
+/** One batch of responses, in which broker 2 has the longer log, and what happens before it arrives. */
+interface Batch {
+  /** The partitions that it covers. Default: all that were queried. */
+  readonly only?: readonly number[]
+  readonly afterMs?: number
+  readonly event?: 'broker 2 is silent' | 'broker 2 restarts' | 'broker 1 is elected' | 'the term ends'
+}
+
+/** Runs an election for all partitions. Each query gets the next list of batches, and a further query fails the test. */
+async function electionOf(
+  recovery: Recovery,
+  partitions: readonly Partial<PartitionImage>[],
+  { responses, isStoreDown = false }: { responses: readonly (readonly Batch[])[]; isStoreDown?: boolean },
+) {
+  const [clock, logger, counters, term] = [
+    new FakeTime(),
+    new MemoryLogger(),
+    new PartitionChangeCounters(),
+    new AbortController(),
+  ]
+  clock.advance(500)
+  const startMs = clock.monotonicMs()
+  const steps: string[] = []
+  const left = [...responses]
+  let image = clusterImage(partitions)
+  const query: ReplicaLogs['query'] = async function* (queries, { deadlineMs }) {
+    steps.push(`query ${queries.map(({ index }) => index)} for ${deadlineMs - startMs} ms`)
+    for (const { only, afterMs = 0, event } of left.shift() ?? assert.fail('One query too many')) {
+      clock.advance(afterMs)
+      if (event === 'broker 2 restarts') image = clusterImage(partitions, { registrations: { 2: { epoch: 99 } } })
+      if (event === 'broker 1 is elected') image = clusterImage([{}])
+      if (event === 'the term ends') term.abort()
+      const log = (endOffset: number): ReplicaState => ({ startOffset: 0, endOffset, lastEpoch: 3 })
+      const states = new Map([
+        [1, log(10)],
+        [2, event === 'broker 2 is silent' ? 'silent' : log(20)],
+      ] as const)
+      yield new Map(
+        (only ?? queries.map(({ index }) => index)).map((index) => [
+          partitionKey(TOPIC_ID, index),
+          { leaderEpoch: 4, states },
+        ]),
+      )
+    }
+  }
+  const outcome = await electUncleanly(null, {
+    recovery,
+    counters,
+    clock,
+    logger,
+    replicaLogs: { query },
+    image: () => image,
+    config: () => CONFIG,
+    ended: term.signal,
+    operate: async (plan) => {
+      if (isStoreDown) return new ProtocolError('REQUEST_TIMED_OUT')
+      const { sets, success } = plan(image)
+      image = written(image, sets)
+      steps.push(`leaders ${image.topicsById.get(TOPIC_ID)!.partitions.map(({ leader }) => leader)}`)
+      return success
+    },
+  })
+  const {
+    uncleanElections,
+    uncleanRecoveries: { complete, timeout },
+  } = counters
+  return {
+    steps,
+    errors: outcome instanceof ProtocolError ? outcome.error : outcome.map(({ error }) => error),
+    counts: { complete: complete.value, timeout: timeout.value, unclean: uncleanElections.value },
+    lines: logger.lines.map(({ fields }) => fields),
+  }
+}
+
+const UNAVAILABLE = 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
+const SILENT: Batch = { event: 'broker 2 is silent' }
+const RESTART: Batch = { event: 'broker 2 restarts' }
+const [AT_ONCE, PATIENTLY] = ['query 0 for 0 ms', 'query 0 for 9000 ms']
+
+/** The last step of an election that is not interrupted handles the partitions that needed no comparison. */
+const ELECTIONS: readonly [
+  rule: string,
+  Recovery,
+  readonly Partial<PartitionImage>[],
+  responses: Batch[][],
+  steps: string[],
+  errors: unknown,
+][] = [
+  [
+    'a silent candidate ends the attempt',
+    'complete',
+    [IN_DOUBT],
+    [[SILENT]],
+    [AT_ONCE, 'leaders -1', 'leaders -1'],
+    [UNAVAILABLE],
+  ],
+  ['a silent candidate is given up', 'timeout', [IN_DOUBT], [[SILENT]], [PATIENTLY, 'leaders 1', 'leaders 1'], [null]],
+  [
+    'each partition is elected when its replicas have responded',
+    'complete',
+    [IN_DOUBT, IN_DOUBT],
+    [[{ only: [1] }, { only: [0] }]],
+    ['query 0,1 for 0 ms', 'leaders -1,2', 'leaders 2,2', 'leaders 2,2'],
+    [null, null],
+  ],
+  [
+    'a restart repeats the query at once',
+    'complete',
+    [IN_DOUBT],
+    [[RESTART, {}], [{}]],
+    [AT_ONCE, 'leaders -1', AT_ONCE, 'leaders 2', 'leaders 2'],
+    [null],
+  ],
+  [
+    'a restart ends the attempt',
+    'timeout',
+    [IN_DOUBT],
+    [[{ ...RESTART, afterMs: 9000 }]],
+    [PATIENTLY, 'leaders -1', 'leaders -1'],
+    [UNAVAILABLE],
+  ],
+  [
+    'a restart before the deadline repeats the query',
+    'unclean',
+    [STRANDED],
+    [[{ ...RESTART, afterMs: 8999 }], [{}]],
+    [PATIENTLY, 'leaders -1', PATIENTLY, 'leaders 2', 'leaders 2'],
+    [null],
+  ],
+  [
+    'a restart at the deadline delays the election no further',
+    'unclean',
+    [STRANDED],
+    [[{ ...RESTART, afterMs: 9000 }]],
+    [PATIENTLY, 'leaders 2', 'leaders 2'],
+    [null],
+  ],
+  [
+    'a leader that was elected meanwhile stays',
+    'unclean',
+    [STRANDED],
+    [[{ event: 'broker 1 is elected' }]],
+    [PATIENTLY, 'leaders 1', 'leaders 1'],
+    ['ELECTION_NOT_NEEDED'],
+  ],
+  ['a live ELR member is elected without a query', 'unclean', [{ ...STRANDED, elr: [1] }], [], ['leaders 1'], [null]],
+  [
+    'responses after the end of the term are ignored',
+    'unclean',
+    [STRANDED],
+    [[{ event: 'the term ends' }]],
+    [PATIENTLY],
+    'NOT_CONTROLLER',
+  ],
+]
+for (const [rule, recovery, partitions, responses, steps, errors] of ELECTIONS) {
+  test(`${recovery} recovery: ${rule}`, async () => {
+    const found = await electionOf(recovery, partitions, { responses })
+    assert.deepEqual([found.steps, found.errors], [steps, errors])
+  })
+}
+
+test('an election that cannot be committed returns that error', async () => {
+  for (const partition of [STRANDED, {}]) {
+    assert.equal(
+      (await electionOf('unclean', [partition], { responses: [[{}]], isStoreDown: true })).errors,
+      'REQUEST_TIMED_OUT',
+    )
+  }
+})
+
+const FIRST = 'broker 1 has offsets 0 to 9, the last in leader epoch 3'
+const UNCLEAN_LOGS = `${FIRST}; broker 2 (elected) has offsets 0 to 19, the last in leader epoch 3`
+const REPORTS: readonly [
+  rule: string,
+  Recovery,
+  readonly Partial<PartitionImage>[],
+  Batch,
+  counts: object,
+  lines: object[],
+][] = [
+  ['a failed election is not counted', 'complete', [IN_DOUBT], SILENT, {}, []],
+  [
+    'a complete recovery is counted',
+    'complete',
+    [IN_DOUBT],
+    {},
+    { complete: 1 },
+    [{ event: 'election.recovery-completed', partitions: 1 }],
+  ],
+  [
+    'a recovery after the timeout is also counted as unclean',
+    'timeout',
+    [IN_DOUBT],
+    SILENT,
+    { timeout: 1, unclean: 1 },
+    [
+      {
+        event: 'election.recovery-timed-out',
+        partitions: 1,
+        replicas: `t-0: ${FIRST.replace('1', '1 (elected)')}; broker 2 did not respond`,
+      },
+    ],
+  ],
+  [
+    'unclean elections are counted, and the first ten are described',
+    'unclean',
+    Array(11).fill(STRANDED),
+    {},
+    { unclean: 11 },
+    [
+      {
+        event: 'election.unclean',
+        partitions: 11,
+        replicas: Array.from({ length: 10 }, (_, i) => `t-${i}: ${UNCLEAN_LOGS}`).join('; '),
+      },
+    ],
+  ],
+]
+for (const [rule, recovery, partitions, batch, counts, lines] of REPORTS) {
+  test(rule, async () => {
+    const found = await electionOf(recovery, partitions, { responses: [[batch]] })
+    assert.deepEqual([found.counts, found.lines], [{ complete: 0, timeout: 0, unclean: 0, ...counts }, lines])
+  })
+}

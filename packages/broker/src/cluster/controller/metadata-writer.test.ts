@@ -1,0 +1,162 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import {
+  type ChangeSet,
+  CONTROLLER_KEY,
+  encodeController,
+  encodeFeatures,
+  encodePartitions,
+  encodeProducerIds,
+  encodeTopic,
+  FEATURES_KEY,
+  METADATA_FEATURE,
+  MetadataWatcher,
+  PRODUCER_IDS_KEY,
+  partitionsKey,
+  StoreUnavailable,
+  topicKey,
+} from '@ottla/metadata'
+import { FlakyStore } from '../../testing/flaky-store.ts'
+import { clusterImage, partitionIn, TOPIC_ID } from '../../testing/plan-image.ts'
+import { MetadataWriter } from './metadata-writer.ts'
+
+const put = (key: string, value: string): ChangeSet => ({ ifRevision: [], puts: [{ key, value }], deletes: [] })
+const CHANGE = put(PRODUCER_IDS_KEY, encodeProducerIds(7000))
+const level = (value: number) => put(FEATURES_KEY, encodeFeatures(new Map([[METADATA_FEATURE, value]])))
+
+async function elected() {
+  const [store, timers, stop] = [new FlakyStore(), new FakeTime(), new AbortController()]
+  await store.write({ [PRODUCER_IDS_KEY]: encodeProducerIds(1000) })
+  const epoch = await store.write({ [CONTROLLER_KEY]: encodeController(1) })
+  const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: assert.ifError })
+  const writer = new MetadataWriter({ store, watcher, timers, random: seededRandom('terms'), stopping: stop.signal })
+  /** Returns the result or the name of the error, or `pending` if there is none after this time. */
+  const within = async (work: Promise<unknown>, forMs = 0) => {
+    let result: unknown = 'pending'
+    work.then(
+      (value) => (result = value),
+      (error: Error) => (result = error.name),
+    )
+    await timers.run(forMs)
+    return result
+  }
+  return { store, timers, stop, epoch, watcher, writer, within }
+}
+
+const ifRevision = (revision: number) => ({ ...CHANGE, ifRevision: [{ key: PRODUCER_IDS_KEY, revision }] })
+const COMMITS: readonly [rule: string, ChangeSet, (store: FlakyStore) => unknown, outcome: string, next: number][] = [
+  ['the controller commits a change', ifRevision(1), () => {}, 'committed', 7000],
+  ['a document that has changed is not overwritten', ifRevision(0), () => {}, 'conflict', 1000],
+  [
+    'a controller whose term was revoked commits nothing',
+    CHANGE,
+    (store) => store.write({ [CONTROLLER_KEY]: null }),
+    'conflict',
+    1000,
+  ],
+  [
+    'a controller commits nothing of an earlier term',
+    CHANGE,
+    (store) => store.write({ [CONTROLLER_KEY]: encodeController(1) }),
+    'conflict',
+    1000,
+  ],
+  [
+    'a commit with an unknown outcome is not repeated',
+    CHANGE,
+    ({ faults }) => (faults.nextCommit = 'unknown, lost'),
+    'unknown',
+    1000,
+  ],
+  [
+    'a commit with an unknown outcome may be applied',
+    CHANGE,
+    ({ faults }) => (faults.nextCommit = 'unknown, applied'),
+    'unknown',
+    7000,
+  ],
+]
+for (const [rule, set, prepare, outcome, next] of COMMITS) {
+  test(rule, async () => {
+    const { store, epoch, watcher, writer, within } = await elected()
+    await prepare(store)
+    assert.equal(await within(writer.commit(set, epoch).then(({ type }) => type)), outcome)
+    assert.deepEqual([writer.isStale, watcher.image.producerIds.next], [outcome !== 'committed', next])
+  })
+}
+
+test('a commit returns only when the image reflects it, or fails when the broker stops', async () => {
+  const { store, stop, epoch, writer, within } = await elected()
+  const resume = store.pauseWatch()
+  const first = writer.commit(CHANGE, epoch)
+  assert.equal(await within(first), 'pending')
+  resume()
+  assert.deepEqual(await within(first), { type: 'committed', revision: 3 })
+  store.pauseWatch()
+  const second = writer.commit(CHANGE, epoch)
+  stop.abort()
+  assert.equal(await within(second), 'WatcherClosed')
+})
+
+const CATCH_UPS: readonly [rule: string, (store: FlakyStore) => unknown, forMs: number, result: unknown][] = [
+  ['a writer that has caught up is no longer stale', () => {}, 0, true],
+  ['a writer waits for a lagging watch', (store) => store.pauseWatch(), 4999, 'pending'],
+  ['a writer gives up a lagging watch after five seconds', (store) => store.pauseWatch(), 5000, false],
+  ['a writer stays stale while the store is unavailable', (store) => (store.error = new StoreUnavailable()), 0, false],
+  ['any other error of the store is thrown', (store) => (store.error = new RangeError()), 0, 'RangeError'],
+]
+for (const [rule, prepare, forMs, result] of CATCH_UPS) {
+  test(rule, async () => {
+    const { store, timers, epoch, writer, within } = await elected()
+    prepare(store)
+    store.faults.nextCommit = 'unknown, applied'
+    await within(writer.commit(CHANGE, epoch))
+    assert.equal(await within(writer.catchUpInTime(), forMs), result)
+    assert.deepEqual([writer.isStale, timers.pendingTimers], [result !== true, result === 'pending' ? 1 : 0])
+  })
+}
+
+test('the history begins with the commit that raises the level, and has one entry for each term', async () => {
+  const { store, epoch, watcher, writer, within } = await elected()
+  const positions: [counter: number, terms: number][] = []
+  const commit = async (set: ChangeSet, term: number) => {
+    await within(writer.commit(set, term))
+    positions.push([watcher.image.history.counter, watcher.image.history.terms.length])
+  }
+  for (const set of [level(4), CHANGE, level(5), CHANGE]) await commit(set, epoch)
+  await commit(CHANGE, await store.write({ [CONTROLLER_KEY]: encodeController(1) }))
+  assert.deepEqual(positions, [
+    [0, 0],
+    [0, 0],
+    [1, 1],
+    [2, 1],
+    [3, 2],
+  ])
+  assert.deepEqual(
+    watcher.image.history.terms.map(({ timeline, first }) => [timeline, first]),
+    [
+      [0, 1],
+      [0, 3],
+    ],
+  )
+})
+
+test('the store is compacted every 1000 revisions, and retains the last 1000', async () => {
+  const { store, epoch, writer, timers } = await elected()
+  const committing = async () => {
+    for (let revision = epoch; revision < 2001; revision++) await writer.commit(CHANGE, epoch)
+  }
+  await timers.until(committing(), { withinMs: 1 })
+  assert.deepEqual(store.compactions, [0, 1000])
+})
+
+test('a committed change of an ISR is counted', async () => {
+  const { store, epoch, writer, within } = await elected()
+  const withIsr = (isr: number[]) => encodePartitions([partitionIn(clusterImage([{ isr }]))])
+  const topic = encodeTopic({ name: 't', partitionCount: 1, configs: new Map() })
+  await within(store.write({ [partitionsKey(TOPIC_ID, 0)]: withIsr([1, 2]), [topicKey(TOPIC_ID)]: topic }))
+  await within(writer.commit(put(partitionsKey(TOPIC_ID, 0), withIsr([1])), epoch))
+  assert.deepEqual([writer.changes.isrShrinks.value, writer.changes.isrExpansions.value], [1, 0])
+})

@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { loadConfig } from '@ottla/config'
+import {
+  brokerKey,
+  CONTROLLER_KEY,
+  encodeBroker,
+  encodeController,
+  encodePartitions,
+  encodeProducerIds,
+  encodeSession,
+  encodeTopic,
+  MetadataWatcher,
+  PRODUCER_IDS_KEY,
+  partitionsKey,
+  StoreUnavailable,
+  sessionKey,
+  topicKey,
+} from '@ottla/metadata'
+import { plaintext } from '../../testing/controller-fixture.ts'
+import { FlakyStore } from '../../testing/flaky-store.ts'
+import { clusterImage, partitionIn, TOPIC_ID } from '../../testing/plan-image.ts'
+import { MetadataWriter } from './metadata-writer.ts'
+import { Reconciler } from './reconciler.ts'
+
+const CONFIG = loadConfig({ overrides: { 'broker.session.timeout.ms': '3000' } }).config
+/** A reconciler that reads its settings more often than this is in a loop. */
+const READS_MAX = 100
+
+const registered = (id: number) => ({
+  [brokerKey(id)]: encodeBroker({ ...plaintext(id), fenced: false, epoch: null, lostData: false }),
+})
+const session = (id: number) => ({
+  [sessionKey(id)]: encodeSession({ incarnation: plaintext(id).incarnation, stopping: false }),
+})
+const partition = (fields: object) => ({
+  [partitionsKey(TOPIC_ID, 0)]: encodePartitions([
+    partitionIn(clusterImage([{ replicas: [1, 2], isr: [1, 2], ...fields }])),
+  ]),
+})
+
+/** Broker 1 leads a partition, and broker 2 is in its ISR. Only broker 2 has a session. */
+async function newTerm() {
+  const [store, timers, term] = [new FlakyStore(), new FakeTime(), new AbortController()]
+  const topic = { [topicKey(TOPIC_ID)]: encodeTopic({ name: 't', partitionCount: 1, configs: new Map() }) }
+  const epoch = await store.write({
+    [CONTROLLER_KEY]: encodeController(2),
+    ...registered(1),
+    ...registered(2),
+    ...session(2),
+    ...topic,
+    ...partition({}),
+  })
+  const startMs = timers.monotonicMs()
+  const seen: string[] = []
+  const note = (what: string) => void seen.push(`${timers.monotonicMs() - startMs}: ${what}`)
+  let [leader, reads, rounds] = [1, 0, 0]
+  const watcher = await MetadataWatcher.open({
+    store,
+    onFailure: assert.ifError,
+    onImage: (image) => {
+      if (partitionIn(image).leader !== leader) note(`leader ${partitionIn(image).leader}`)
+      leader = partitionIn(image).leader
+    },
+  })
+  const shared = { store, watcher, timers, stopping: term.signal }
+  const reconciler = new Reconciler({
+    ...shared,
+    epoch,
+    clock: timers,
+    logger: new MemoryLogger(),
+    ended: term.signal,
+    writer: new MetadataWriter({ ...shared, random: seededRandom('terms') }),
+    config: () => (++reads <= READS_MAX ? CONFIG : assert.fail('The reconciler does not rest')),
+    serialized: (operation) => (++rounds <= READS_MAX ? operation() : assert.fail('The reconciler does not rest')),
+    electUncleanly: (_, recovery) => Promise.reject(`${recovery} recovery`),
+    onFailure: (error) => note(String(error)),
+  })
+  return { ...shared, term, epoch, reconciler, seen, note, rounds: () => rounds }
+}
+
+type Event = (world: Awaited<ReturnType<typeof newTerm>>) => unknown
+const writes =
+  (documents: Parameters<FlakyStore['write']>[0]): Event =>
+  ({ store }) =>
+    store.write(documents)
+const [returns, dies] = [writes(session(1)), writes({ [sessionKey(1)]: null })]
+const sessionEndsAnd =
+  (fault: Event): Event =>
+  (world) => {
+    const written = dies(world)
+    fault(world)
+    return written
+  }
+const commitIsLost: Event = ({ store }) => (store.lostCommits = 1)
+const storeFails: Event = (world) => {
+  commitIsLost(world)
+  world.store.error = new StoreUnavailable()
+  world.timers.after(400, () => (world.store.error = null))
+}
+const IN_DOUBT = partition({ leader: -1, isr: [], lastKnownElr: [1, 2], partitionEpoch: 8 })
+
+const TERMS: readonly [rule: string, timeline: { [atMs: number]: Event }, seen: string[]][] = [
+  ['a broker without a session is replaced one session timeout after the election', {}, ['3000: leader 2']],
+  ['a broker that returns in time keeps its partitions', { 2000: returns }, []],
+  ['a broker whose session ends is replaced at once', { 1000: returns, 2000: dies }, ['2000: leader 2']],
+  ['a lost commit is planned again at once', { 1000: returns, 2000: sessionEndsAnd(commitIsLost) }, ['2000: leader 2']],
+  ['nothing is planned from a stale image', { 1000: returns, 2000: sessionEndsAnd(storeFails) }, ['2500: leader 2']],
+  [
+    'replicas in doubt are compared',
+    { 1000: returns, 2000: writes(IN_DOUBT) },
+    ['2000: leader -1', '2000: complete recovery'],
+  ],
+  ['nothing is fenced after the end of the term', { 2000: ({ term }) => term.abort() }, ['2000: over']],
+]
+for (const [rule, timeline, expected] of TERMS) {
+  test(rule, async () => {
+    const world = await newTerm()
+    const { reconciler, timers, seen, note } = world
+    void reconciler.run().then(() => note('over'))
+    for (const [atMs, event] of Object.entries(timeline)) timers.after(Number(atMs), () => void event(world))
+    await timers.run(2600)
+    assert.equal(timers.pendingTimers, reconciler.isOver ? 0 : 1)
+    await timers.run(2000)
+    assert.deepEqual(seen, expected)
+  })
+}
+
+test('a reconciliation is due at the start of a term, and after a change that matters', async () => {
+  const { reconciler, store, timers, epoch, rounds } = await newTerm()
+  const isDueAfter = async (documents: Parameters<FlakyStore['write']>[0]) => {
+    await store.write(documents)
+    await timers.settle()
+    return reconciler.isDue
+  }
+  const unrelated = { [PRODUCER_IDS_KEY]: encodeProducerIds(1) }
+  assert.deepEqual(
+    [reconciler.epoch, reconciler.isDue, await reconciler.reconcile(), reconciler.isDue],
+    [epoch, true, true, false],
+  )
+  assert.deepEqual([await isDueAfter(unrelated), await isDueAfter(session(1))], [false, true])
+  void reconciler.run()
+  await timers.settle()
+  assert.deepEqual([await isDueAfter(unrelated), rounds()], [false, 1])
+})
+
+test('a round yields after two commits with an unknown outcome', async () => {
+  const { reconciler, store, timers } = await newTerm()
+  await store.write(session(1))
+  await store.write({ [sessionKey(1)]: null })
+  await timers.settle()
+  store.lostCommits = 3
+  assert.deepEqual([await reconciler.reconcile(), store.lostCommits], [false, 1])
+  assert.equal(await reconciler.reconcile(), true)
+})
+
+test('a round plans nothing if the term has ended, even while it was catching up', async () => {
+  const { reconciler, store, timers, term, seen } = await newTerm()
+  await store.write(session(1))
+  await store.write({ [sessionKey(1)]: null })
+  await timers.settle()
+  store.lostCommits = 2
+  await reconciler.reconcile()
+  const catchingUp = reconciler.reconcile()
+  term.abort()
+  assert.equal(await catchingUp, true)
+  await timers.settle()
+  assert.deepEqual([seen, await reconciler.reconcile()], [[], true])
+})

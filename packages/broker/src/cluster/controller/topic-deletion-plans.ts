@@ -1,0 +1,64 @@
+/** Pure functions that plan the deletion of topics, and of the partitions documents that belong to no topic. */
+import {
+  type ChangeSet,
+  changeSetOperations,
+  type MetadataImage,
+  nameKey,
+  type PartitionsDocument,
+  partitionsKey,
+  type TopicImage,
+  topicKey,
+  type Uuid,
+} from '@ottla/metadata'
+import { ProtocolError } from '@ottla/protocol'
+import { charge, type QuotaUsage } from '../commands/mutation-quota.ts'
+import { isProtected, protectionError } from './deletion-protection.ts'
+import { attempt, type Plan, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
+
+/**
+ * The removal is conditional on the documents' revisions, because a document that is orphaned now may belong to a topic by the time the
+ * commit is applied.
+ */
+export function removalOf(id: Uuid, documents: readonly PartitionsDocument[]): ChangeSet {
+  const ifRevision = documents.map(({ first, revision }) => ({ key: partitionsKey(id, first), revision }))
+  return { ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) }
+}
+
+export function planDeleteTopic(image: MetadataImage, id: Uuid, bill?: QuotaUsage): Plan<null> | ProtocolError {
+  const topic = image.topicsById.get(id)
+  if (topic === undefined) return new ProtocolError('UNKNOWN_TOPIC_ID', 'This server does not host this topic ID.')
+  if (isProtected(topic.configs)) return protectionError(`delete "${topic.name}"`)
+  return attempt(() => {
+    charge(bill, topic.partitions.length)
+    return { sets: deletion(image, topic), success: null }
+  })
+}
+
+function deletion(image: MetadataImage, { id, name, revision }: TopicImage): ChangeSet[] {
+  // These deletions need no revision check, because a topic id is never reused.
+  const documents = (image.partitionsDocuments.get(id) ?? []).map(({ first }) => partitionsKey(id, first))
+  const head = {
+    ifRevision: [{ key: topicKey(id), revision }],
+    puts: [],
+    deletes: [topicKey(id), nameKey(name)],
+  }
+  const whole = { ...head, deletes: [...head.deletes, ...documents] }
+  if (changeSetOperations(whole) <= SET_OPERATIONS_MAX) return [whole]
+  return [head, ...splitChangeSet({ ifRevision: [], puts: [], deletes: documents })]
+}
+
+/**
+ * Removes partitions documents whose topic was deleted, or that lie beyond the topic's last partition. Such documents are left over if a
+ * controller fails in the middle of an operation.
+ */
+export function planRemoveGarbage(image: MetadataImage): ChangeSet[] {
+  const gone = Array.from(image.partitionsDocuments, ([id, documents]) => {
+    const count = image.topicsById.get(id)?.partitions.length ?? 0
+    return removalOf(
+      id,
+      documents.filter(({ first }) => first >= count),
+    )
+  })
+  const ifRevision = gone.flatMap((set) => set.ifRevision)
+  return splitChangeSet({ ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) })
+}
