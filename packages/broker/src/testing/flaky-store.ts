@@ -1,7 +1,14 @@
 /** An in-memory metadata store whose requests can fail and whose watch can lag, for tests of the components that write to it. */
 import assert from 'node:assert/strict'
-import { deferred } from '@ottla/base'
-import type { CommitOutcome, CommitRequest, Lease, Snapshot, WatchEvent } from '@ottla/metadata'
+import { aborted, deferred } from '@ottla/base'
+import {
+  type CommitOutcome,
+  type CommitRequest,
+  type Lease,
+  type Snapshot,
+  StoreUnavailable,
+  type WatchEvent,
+} from '@ottla/metadata'
 import { type MemoryFaults, MemoryStore } from '@ottla/metadata/memory'
 
 /** A component that asks for more leases than this is in a loop. */
@@ -13,6 +20,8 @@ export class FlakyStore extends MemoryStore {
   readonly compactions: number[] = []
   /** While it is set, reads and requests for a lease fail with it. */
   error: Error | null = null
+  /** While it is set, reads and requests for a lease get no response, and fail when they are aborted. */
+  isSilent = false
   /** How many of the next commits are lost with an unknown outcome. */
   lostCommits = 0
   #watchResumed = Promise.resolve()
@@ -44,7 +53,7 @@ export class FlakyStore extends MemoryStore {
   }
 
   override async read(prefix: string, options?: { signal?: AbortSignal }): Promise<Snapshot> {
-    if (this.error !== null) throw this.error
+    await this.#respond(options?.signal)
     return await super.read(prefix, options)
   }
 
@@ -54,8 +63,8 @@ export class FlakyStore extends MemoryStore {
     return { type: 'unknown' }
   }
 
-  override async lease(ttlMs: number): Promise<Lease> {
-    if (this.error !== null) throw this.error
+  override async lease(ttlMs: number, options?: { signal?: AbortSignal }): Promise<Lease> {
+    await this.#respond(options?.signal)
     assert.ok(this.leases.length < LEASES_MAX, 'Too many leases')
     this.leases.push(await super.lease(ttlMs))
     return this.leases.at(-1)!
@@ -70,5 +79,12 @@ export class FlakyStore extends MemoryStore {
 
   override async compact(before = 0): Promise<void> {
     this.compactions.push(before)
+  }
+
+  async #respond(signal = new AbortController().signal): Promise<void> {
+    if (this.error !== null) throw this.error
+    if (!this.isSilent) return
+    await aborted(signal)
+    throw new StoreUnavailable('The request was aborted')
   }
 }

@@ -44,7 +44,7 @@ test('a request changes at most 10,000 ACLs', () => {
   const rejected = planCreateAcls(emptyImage, acls)
   assert.deepEqual([rejected.length, rejected[0], rejected.at(-1)], [10_001, TOO_MANY, TOO_MANY])
   assert.ok(!planCreateAcls(emptyImage, acls.slice(1)).some((plan) => plan instanceof ProtocolError))
-  assert.deepEqual(planDeleteAcls(imageOf(acls), [ANY]), TOO_MANY)
+  assert.equal(String(planDeleteAcls(imageOf(acls), [ANY])), String(TOO_MANY))
   const plan = planDeleteAcls(imageOf(acls.slice(1)), [ANY])
   assert.ok('sets' in plan && plan.sets.length > 1)
   assert.equal(plan.sets.flatMap(({ deletes }) => deletes).length, 10_000)

@@ -23,7 +23,7 @@ export function planDeleteAcls(image: MetadataImage, filters: readonly AclFilter
   const found = filters.map((filter) => findAcls(image, filter))
   const deletes = [...new Set(found.flat().map(aclKey))]
   if (deletes.length > ACLS_CHANGED_MAX) return tooMany()
-  return { sets: deletes.length === 0 ? [] : splitChangeSet({ ifRevision: [], puts: [], deletes }), success: found }
+  return { sets: splitChangeSet({ ifRevision: [], puts: [], deletes }), success: found }
 }
 
 function tooMany(): ProtocolError {

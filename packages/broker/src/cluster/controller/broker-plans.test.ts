@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
-  type BrokerDataImage,
   type BrokerRegistration,
   brokerKey,
   CLUSTER_KEY,
@@ -20,6 +19,8 @@ import { plaintext } from '../../testing/controller-fixture.ts'
 import { clusterImage, TOPIC_ID, written } from '../../testing/plan-image.ts'
 import type { RegisterBroker } from '../commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, planProducerIds, planRegisterBroker } from './broker-plans.ts'
+
+type BrokerDataImage = NonNullable<ReturnType<MetadataImage['brokerData']['get']>>
 
 interface Before {
   readonly registration?: Partial<BrokerRegistration>

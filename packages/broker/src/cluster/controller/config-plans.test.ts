@@ -23,6 +23,7 @@ const CONTEXT = {
   config: loadConfig({
     overrides: {
       'log.cleanup.policy': 'compact',
+      'group.streams.rack.aware.assignment.tags': 'zone',
       'remote.log.storage.system.enable': 'true',
       'object.store': 'file:///objects',
     },
@@ -222,6 +223,39 @@ const RESOURCES: readonly [
   ],
   ['a group is configured', 'group', 'g', {}, [set(SESSION, '50000')], { [SESSION]: '50000' }],
   ['an unset setting of a group can be deleted', 'group', 'g', {}, [unset(SESSION)], null],
+  ['a link’s list starts from its default', 'link', 'west', LINK, [append('groups', 'g')], { ...LINK, groups: '*,g' }],
+  [
+    'a group’s list starts from the broker’s value',
+    'group',
+    'g',
+    {},
+    [append('streams.rack.aware.assignment.tags', 'rack')],
+    { 'streams.rack.aware.assignment.tags': 'zone,rack' },
+  ],
+  [
+    'a default that would prevent a start is rejected',
+    'broker',
+    '',
+    {},
+    [set('log.retention.ms', '0')],
+    /^INVALID_REQUEST Cannot use log.retention.ms=0/,
+  ],
+  [
+    'a broker’s value that would prevent its start is rejected',
+    'broker',
+    '1',
+    {},
+    [set('log.retention.ms', '0')],
+    /^INVALID_REQUEST Cannot use log.retention.ms=0/,
+  ],
+  [
+    'a rule that is broken already blocks no other change',
+    'broker',
+    '1',
+    { 'log.retention.ms': '0' },
+    [set('log.roll.ms', '9')],
+    { 'log.retention.ms': '0', 'log.roll.ms': '9' },
+  ],
   ['a group needs a name', 'group', '', {}, [], /^INVALID_REQUEST Default group/],
   ['a group needs valid settings', 'group', 'g', {}, [set(SESSION, 'x')], /^INVALID_CONFIG/],
   ['a subscription is configured', 'client-metrics', 's', {}, [append('metrics', 'a')], { metrics: 'a' }],
@@ -296,3 +330,12 @@ for (const [rule, type, name, before, changes, outcome, level = 5] of RESOURCES)
     )
   })
 }
+
+test('a replacement of a broker’s settings checks those that it removes', () => {
+  const configs = new Map([[configKey('broker', '1'), { values: mapOf({ 'log.dirs': '/c' }), revision: 17 }]])
+  check(
+    { ...clusterImage([]), configs },
+    { type: 'broker', name: '1', complete: true, changes: [] },
+    /^INVALID_REQUEST .*log.dirs/,
+  )
+})

@@ -32,6 +32,7 @@ interface World {
   readonly election: ControllerElection
   readonly stop: AbortController
   readonly timers: FakeTime
+  readonly watcher: MetadataWatcher
 }
 type Event = (world: World) => unknown
 
@@ -57,11 +58,13 @@ async function candidacy(timeline: { readonly [atMs: number]: readonly Event[] }
       assert.deepEqual([watcher.image.controllerId, watcher.image.controllerEpoch], [1, epoch])
       note('elected')
       await aborted(ended)
+      // The operations in flight take some time, in which the image can show the end of the term.
+      await timers.sleep(0)
       note('ended')
     },
   })
   for (let atMs = 0; atMs < 5000; atMs += 1000) {
-    for (const event of timeline[atMs] ?? []) await event({ store, election, stop, timers })
+    for (const event of timeline[atMs] ?? []) await event({ store, election, stop, timers, watcher })
     await timers.settle()
     if (atMs === 0)
       election.run().then(
@@ -128,6 +131,21 @@ const CANDIDACIES: readonly [rule: string, timeline: { [atMs: number]: Event[] }
     'a controller whose lease has expired runs again at once',
     { 0: [serving(2)], 1000: [leaseExpires] },
     REELECTED(1000),
+  ],
+  [
+    'a deposed controller that is alone runs again at once',
+    { 4000: [vacated] },
+    ['0: elected', '4000: ended', '4000: elected', '1 of 2 leases live'],
+  ],
+  [
+    'a term ends if no more images arrive',
+    { 1000: [({ watcher }) => watcher[Symbol.asyncDispose]()] },
+    ['0: elected', '1000: ended', '1000: WatcherClosed', '0 of 2 leases live'],
+  ],
+  [
+    'a broker that stops does not wait for a silent store, or warn about it',
+    { 0: [({ store }) => (store.isSilent = true)], 1000: [stops] },
+    ['1000: AbortError', '0 of 0 leases live'],
   ],
   ['a controller can resign', { 1000: [resigns] }, REELECTED(1000)],
   ['a deposed controller gives way for two seconds', { 0: [serving(1), serving(2)], 1000: [vacated] }, REELECTED(3000)],

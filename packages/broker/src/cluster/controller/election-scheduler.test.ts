@@ -184,7 +184,11 @@ const WARNINGS: readonly [rule: string, Timeline, Result, message: RegExp, field
   ],
   [
     'partitions without candidates are logged once',
-    { 0: eleven({ needsOperator: true }), 1000: eleven({ needsOperator: true }) },
+    {
+      0: eleven({ needsOperator: true }),
+      1000: eleven({ needsOperator: true }),
+      2000: eleven({ needsOperator: true }),
+    },
     'elected',
     /no candidates/,
     [{ event: 'election.no-candidates', count: 11, partitions: TEN_NAMES }],

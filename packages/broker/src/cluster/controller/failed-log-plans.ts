@@ -80,7 +80,7 @@ function withoutLog(
     brokerId,
     failedEpoch,
     isLost = false,
-    isDamaged = false,
+    isDamaged,
     knownEpoch,
   }: { brokerId: number } & Pick<FailedLog, 'failedEpoch' | 'isLost' | 'isDamaged' | 'knownEpoch'>,
   rules: TopicRules,

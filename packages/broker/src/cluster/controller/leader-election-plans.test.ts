@@ -308,6 +308,14 @@ const COMPARISONS: readonly [rule: string, Recovery, Partial<PartitionImage>, Cl
     [7, 9, 5],
     [3, 'safe'],
   ],
+  [
+    'a live ELR member leads, even if it is silent',
+    'complete',
+    { ...LEADERLESS, elr: [3] },
+    {},
+    [7, 9, 'silent'],
+    [3, 'safe'],
+  ],
   ['the best candidate that has reported leads', 'timeout', IN_DOUBT, {}, [7, 'silent', 5], [1, 'risky']],
   [
     'a replica that is no candidate does not replace failed candidates',

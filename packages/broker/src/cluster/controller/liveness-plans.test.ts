@@ -813,12 +813,31 @@ test('a new replica of an internal topic goes to an eligible broker, in rotation
   metadata.put(supportsKey(7), encodeSupports({ incarnation, ranges: new Map(), cordoned: ['*'] }))
   const two = { replicas: [1, 2], isr: [1, 2] }
   const shrinking = { replicas: [2, 1], isr: [1], removingReplicas: [1] }
-  metadata.topicNamed('__consumer_offsets', [two, two, two, two, shrinking])
+  metadata.topicNamed('__consumer_offsets', [
+    two,
+    two,
+    two,
+    two,
+    shrinking,
+    SOLE,
+    { replicas: [4, 1], isr: [1], addingReplicas: [4] },
+  ])
   metadata.reconcile()
   const { partitions } = metadata.image.topicsById.get(TOPIC)!
   assert.deepEqual(
     partitions.map(({ replicas, addingReplicas }) => [replicas, addingReplicas]),
-    [...[4, 5, 6, 4].map((id) => [[1, 2, id], [id]]), [[2, 1], undefined]],
+    [
+      ...[4, 5, 6, 4].map((id) => [[1, 2, id], [id]]),
+      [[2, 1], undefined],
+      [
+        [1, 4, 5],
+        [4, 5],
+      ],
+      [
+        [4, 1, 2],
+        [4, 2],
+      ],
+    ],
   )
 })
 
@@ -886,3 +905,9 @@ for (const [change, sets, isNeeded] of TRIGGERS) {
     assert.equal(needsReconciling(before, written(before, sets)), isNeeded)
   })
 }
+
+test('an added partition without a leader needs a reconciliation', () => {
+  const before = clusterImage([{}])
+  const topic = { ...before.topicsById.get(TOPIC)!, partitions: [HEALTHY, OFFLINE] }
+  assert.equal(needsReconciling(before, { ...before, topicsById: new Map([[TOPIC, topic]]) }), true)
+})

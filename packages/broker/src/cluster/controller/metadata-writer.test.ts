@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import type { Probes } from '@ottla/base/probes'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import {
   type ChangeSet,
@@ -26,12 +27,19 @@ const put = (key: string, value: string): ChangeSet => ({ ifRevision: [], puts: 
 const CHANGE = put(PRODUCER_IDS_KEY, encodeProducerIds(7000))
 const level = (value: number) => put(FEATURES_KEY, encodeFeatures(new Map([[METADATA_FEATURE, value]])))
 
-async function elected() {
+async function elected(probes?: Probes) {
   const [store, timers, stop] = [new FlakyStore(), new FakeTime(), new AbortController()]
   await store.write({ [PRODUCER_IDS_KEY]: encodeProducerIds(1000) })
   const epoch = await store.write({ [CONTROLLER_KEY]: encodeController(1) })
   const watcher = await MetadataWatcher.open({ store, onImage: () => undefined, onFailure: assert.ifError })
-  const writer = new MetadataWriter({ store, watcher, timers, random: seededRandom('terms'), stopping: stop.signal })
+  const writer = new MetadataWriter({
+    store,
+    watcher,
+    timers,
+    random: seededRandom('terms'),
+    stopping: stop.signal,
+    probes,
+  })
   /** Returns the result or the name of the error, or `pending` if there is none after this time. */
   const within = async (work: Promise<unknown>, forMs = 0) => {
     let result: unknown = 'pending'
@@ -105,6 +113,7 @@ const CATCH_UPS: readonly [rule: string, (store: FlakyStore) => unknown, forMs: 
   ['a writer waits for a lagging watch', (store) => store.pauseWatch(), 4999, 'pending'],
   ['a writer gives up a lagging watch after five seconds', (store) => store.pauseWatch(), 5000, false],
   ['a writer stays stale while the store is unavailable', (store) => (store.error = new StoreUnavailable()), 0, false],
+  ['a writer gives up a silent store after five seconds', (store) => (store.isSilent = true), 5000, false],
   ['any other error of the store is thrown', (store) => (store.error = new RangeError()), 0, 'RangeError'],
 ]
 for (const [rule, prepare, forMs, result] of CATCH_UPS) {
@@ -159,4 +168,9 @@ test('a committed change of an ISR is counted', async () => {
   await within(store.write({ [partitionsKey(TOPIC_ID, 0)]: withIsr([1, 2]), [topicKey(TOPIC_ID)]: topic }))
   await within(writer.commit(put(partitionsKey(TOPIC_ID, 0), withIsr([1])), epoch))
   assert.deepEqual([writer.changes.isrShrinks.value, writer.changes.isrExpansions.value], [1, 0])
+})
+
+test('the simulator can turn the outcome of a commit into an unknown one', async () => {
+  const { epoch, writer, within } = await elected({ reach: () => {}, buggify: () => true, knob: () => undefined })
+  assert.deepEqual([await within(writer.commit(CHANGE, epoch)), writer.isStale], [{ type: 'unknown' }, true])
 })

@@ -98,7 +98,7 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
   )
   assert(!elr.some((id) => isr.includes(id)), 'A replica must not be in both the ISR and the ELR')
   assert(
-    !lastKnownElr.some((id) => isr.includes(id) || elr.includes(id)),
+    !lastKnownElr.some((id) => [...isr, ...elr].includes(id)),
     'A replica in doubt must not be in the ISR or the ELR',
   )
   const electable = [...possibleLeaders(before), ...(change.isr ?? []), change.recoveredLeader, change.uncleanLeader]

@@ -6,6 +6,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { loadConfig } from '@ottla/config'
 import {
   brokerKey,
+  COMMIT_OPERATIONS_MAX,
   CONTROLLER_KEY,
   encodeBroker,
   encodeController,
@@ -30,8 +31,8 @@ const CONFIG = loadConfig({ overrides: { 'broker.session.timeout.ms': '3000' } }
 /** A reconciler that reads its settings more often than this is in a loop. */
 const READS_MAX = 100
 
-const registered = (id: number) => ({
-  [brokerKey(id)]: encodeBroker({ ...plaintext(id), fenced: false, epoch: null, lostData: false }),
+const registered = (id: number, { fenced = false } = {}) => ({
+  [brokerKey(id)]: encodeBroker({ ...plaintext(id), fenced, epoch: null, lostData: false }),
 })
 const session = (id: number) => ({
   [sessionKey(id)]: encodeSession({ incarnation: plaintext(id).incarnation, stopping: false }),
@@ -44,7 +45,7 @@ const partition = (fields: object) => ({
 
 /** Broker 1 leads a partition, and broker 2 is in its ISR. Only broker 2 has a session. */
 async function newTerm() {
-  const [store, timers, term] = [new FlakyStore(), new FakeTime(), new AbortController()]
+  const [store, timers, term, stop] = [new FlakyStore(), new FakeTime(), new AbortController(), new AbortController()]
   const topic = { [topicKey(TOPIC_ID)]: encodeTopic({ name: 't', partitionCount: 1, configs: new Map() }) }
   const epoch = await store.write({
     [CONTROLLER_KEY]: encodeController(2),
@@ -66,20 +67,20 @@ async function newTerm() {
       leader = partitionIn(image).leader
     },
   })
-  const shared = { store, watcher, timers, stopping: term.signal }
+  const shared = { store, watcher, timers, stopping: stop.signal }
   const reconciler = new Reconciler({
     ...shared,
     epoch,
     clock: timers,
     logger: new MemoryLogger(),
-    ended: term.signal,
+    ended: AbortSignal.any([term.signal, stop.signal]),
     writer: new MetadataWriter({ ...shared, random: seededRandom('terms') }),
     config: () => (++reads <= READS_MAX ? CONFIG : assert.fail('The reconciler does not rest')),
     serialized: (operation) => (++rounds <= READS_MAX ? operation() : assert.fail('The reconciler does not rest')),
     electUncleanly: (_, recovery) => Promise.reject(`${recovery} recovery`),
     onFailure: (error) => note(String(error)),
   })
-  return { ...shared, term, epoch, reconciler, seen, note, rounds: () => rounds }
+  return { ...shared, term, stop, epoch, reconciler, seen, note, rounds: () => rounds }
 }
 
 type Event = (world: Awaited<ReturnType<typeof newTerm>>) => unknown
@@ -113,6 +114,16 @@ const TERMS: readonly [rule: string, timeline: { [atMs: number]: Event }, seen: 
     'replicas in doubt are compared',
     { 1000: returns, 2000: writes(IN_DOUBT) },
     ['2000: leader -1', '2000: complete recovery'],
+  ],
+  [
+    'a broker that stops does not wait for the store',
+    { 1000: returns, 2000: sessionEndsAnd(storeFails), 2100: ({ stop }) => stop.abort() },
+    ['2100: AbortError: This operation was aborted', '2100: over'],
+  ],
+  [
+    'nothing is planned once no more images arrive',
+    { 1000: returns, 2000: ({ watcher }) => watcher[Symbol.asyncDispose]() },
+    [],
   ],
   ['nothing is fenced after the end of the term', { 2000: ({ term }) => term.abort() }, ['2000: over']],
 ]
@@ -158,7 +169,7 @@ test('a round yields after two commits with an unknown outcome', async () => {
 })
 
 test('a round plans nothing if the term has ended, even while it was catching up', async () => {
-  const { reconciler, store, timers, term, seen } = await newTerm()
+  const { reconciler, store, timers, term, watcher } = await newTerm()
   await store.write(session(1))
   await store.write({ [sessionKey(1)]: null })
   await timers.settle()
@@ -168,5 +179,31 @@ test('a round plans nothing if the term has ended, even while it was catching up
   term.abort()
   assert.equal(await catchingUp, true)
   await timers.settle()
-  assert.deepEqual([seen, await reconciler.reconcile()], [[], true])
+  assert.deepEqual([watcher.image.brokers.get(1)!.fenced, await reconciler.reconcile()], [false, true])
 })
+
+test('a round does not catch up after the end of the term', async () => {
+  const world = await newTerm()
+  await returns(world)
+  await sessionEndsAnd(storeFails)(world)
+  await world.timers.settle()
+  assert.equal(await world.reconciler.reconcile(), false)
+  world.term.abort()
+  assert.equal(await world.reconciler.reconcile(), true)
+})
+
+for (const lostCommits of [0, 1]) {
+  test(`a broker is unfenced only after all commits that renew its leader epochs, of which ${lostCommits} are lost`, async () => {
+    const { reconciler, store, timers, watcher } = await newTerm()
+    const [topicId, partitionCount] = ['AAAAAAAAAAAAAAAAAAAAAg', COMMIT_OPERATIONS_MAX + 2]
+    const sole = encodePartitions([partitionIn(clusterImage([{ replicas: [3], isr: [3], leader: 3 }]))])
+    for (let index = 0; index < partitionCount; index++) await store.write({ [partitionsKey(topicId, index)]: sole })
+    const topic = { [topicKey(topicId)]: encodeTopic({ name: 'u', partitionCount, configs: new Map() }) }
+    await store.write({ ...topic, ...registered(3, { fenced: true }), ...session(3) })
+    await timers.settle()
+    store.lostCommits = lostCommits
+    assert.equal(await reconciler.reconcile(), true)
+    const epochs = new Set(watcher.image.topicsById.get(topicId)!.partitions.map(({ leaderEpoch }) => leaderEpoch))
+    assert.deepEqual([watcher.image.brokers.get(3)!.fenced, epochs], [false, new Set([5])])
+  })
+}

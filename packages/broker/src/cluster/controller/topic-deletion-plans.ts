@@ -60,5 +60,5 @@ export function planRemoveGarbage(image: MetadataImage): ChangeSet[] {
     )
   })
   const ifRevision = gone.flatMap((set) => set.ifRevision)
-  return splitChangeSet({ ifRevision, puts: [], deletes: ifRevision.map(({ key }) => key) })
+  return splitChangeSet({ ifRevision, puts: [], deletes: gone.flatMap((set) => set.deletes) })
 }

@@ -254,7 +254,7 @@ async function electionOf(
 const UNAVAILABLE = 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
 const SILENT: Batch = { event: 'broker 2 is silent' }
 const RESTART: Batch = { event: 'broker 2 restarts' }
-const [AT_ONCE, PATIENTLY] = ['query 0 for 0 ms', 'query 0 for 9000 ms']
+const [AT_ONCE, WITH_TIMEOUT] = ['query 0 for 0 ms', 'query 0 for 9000 ms']
 
 /** The last step of an election that is not interrupted handles the partitions that needed no comparison. */
 const ELECTIONS: readonly [
@@ -273,7 +273,14 @@ const ELECTIONS: readonly [
     [AT_ONCE, 'leaders -1', 'leaders -1'],
     [UNAVAILABLE],
   ],
-  ['a silent candidate is given up', 'timeout', [IN_DOUBT], [[SILENT]], [PATIENTLY, 'leaders 1', 'leaders 1'], [null]],
+  [
+    'a silent candidate is given up',
+    'timeout',
+    [IN_DOUBT],
+    [[SILENT]],
+    [WITH_TIMEOUT, 'leaders 1', 'leaders 1'],
+    [null],
+  ],
   [
     'each partition is elected when its replicas have responded',
     'complete',
@@ -295,7 +302,7 @@ const ELECTIONS: readonly [
     'timeout',
     [IN_DOUBT],
     [[{ ...RESTART, afterMs: 9000 }]],
-    [PATIENTLY, 'leaders -1', 'leaders -1'],
+    [WITH_TIMEOUT, 'leaders -1', 'leaders -1'],
     [UNAVAILABLE],
   ],
   [
@@ -303,7 +310,7 @@ const ELECTIONS: readonly [
     'unclean',
     [STRANDED],
     [[{ ...RESTART, afterMs: 8999 }], [{}]],
-    [PATIENTLY, 'leaders -1', PATIENTLY, 'leaders 2', 'leaders 2'],
+    [WITH_TIMEOUT, 'leaders -1', WITH_TIMEOUT, 'leaders 2', 'leaders 2'],
     [null],
   ],
   [
@@ -311,7 +318,7 @@ const ELECTIONS: readonly [
     'unclean',
     [STRANDED],
     [[{ ...RESTART, afterMs: 9000 }]],
-    [PATIENTLY, 'leaders 2', 'leaders 2'],
+    [WITH_TIMEOUT, 'leaders 2', 'leaders 2'],
     [null],
   ],
   [
@@ -319,7 +326,7 @@ const ELECTIONS: readonly [
     'unclean',
     [STRANDED],
     [[{ event: 'broker 1 is elected' }]],
-    [PATIENTLY, 'leaders 1', 'leaders 1'],
+    [WITH_TIMEOUT, 'leaders 1', 'leaders 1'],
     ['ELECTION_NOT_NEEDED'],
   ],
   ['a live ELR member is elected without a query', 'unclean', [{ ...STRANDED, elr: [1] }], [], ['leaders 1'], [null]],
@@ -328,7 +335,7 @@ const ELECTIONS: readonly [
     'unclean',
     [STRANDED],
     [[{ event: 'the term ends' }]],
-    [PATIENTLY],
+    [WITH_TIMEOUT],
     'NOT_CONTROLLER',
   ],
 ]
