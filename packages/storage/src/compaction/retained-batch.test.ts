@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  BATCH_OVERHEAD,
   batchAttributes,
   batchBaseTimestamp,
   batchMaxTimestamp,
   checkCrc,
   emptiedBatch,
   hasDeleteHorizon,
-  RecordFormatError,
   RecordCursor,
-  BATCH_OVERHEAD,
+  RecordFormatError,
   readBatchHeader,
   readRecords,
 } from '@ottla/protocol/records'
@@ -143,7 +143,10 @@ test('a malformed batch fails the compaction instead of losing records', () => {
 test('a record behind a horizon has no attributes, and its timestamp delta leads to the append time', () => {
   const batch = compactionOf({}).retained(batchOf('a=', { logAppendTimeMs: NOW_MS - 7 }))!
   const record = new RecordCursor(batch, BATCH_OVERHEAD, batch.length)
-  assert.deepEqual([record.next(), batch[BATCH_OVERHEAD + 1], HORIZON_MS + record.timestampDelta], [true, 0, NOW_MS - 7])
+  assert.deepEqual(
+    [record.next(), batch[BATCH_OVERHEAD + 1], HORIZON_MS + record.timestampDelta],
+    [true, 0, NOW_MS - 7],
+  )
 })
 
 test('an empty batch that still names a codec is not decompressed', () => {
