@@ -19,6 +19,8 @@ jobs:
       options: --init --privileged
     steps:
       - uses: actions/checkout@v5
+      # The workspace belongs to the runner's user, and the checkout's own exception ends with its step.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run
 
   # The README's commands in a clone.
