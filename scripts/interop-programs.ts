@@ -1,5 +1,5 @@
 /**
- * The manual test programs in tests/, which `npm test` does not run. interop.ts lists and runs them, and its test checks that none is
+ * The test programs in tests/, which `npm test` does not run. interop.ts lists and runs them, and its test checks that none is
  * missing.
  */
 
@@ -15,6 +15,8 @@ export interface InteropProgram {
   readonly needs: readonly string[]
   /** The run time with the default arguments. It is omitted where it has not been measured. */
   readonly duration?: string
+  /** Whether the nightly workflow runs it, without arguments. It omits measurements, recordings, and programs that need a special host. */
+  readonly isNightly?: true
 }
 
 /** The prerequisites for running Apache Kafka. Maven downloads its jars on first use. */
@@ -36,6 +38,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--pairs 10000] [--seed TEXT]',
     summary: 'Compares the validity, text and compatibility of random Avro schemas with Apache Avro’s Java library',
     needs: [KAFKA],
+    isNightly: true,
   },
   {
     name: 'gateway-load',
@@ -52,6 +55,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
       '[--kills 200] [--seed TEXT] [--producers raw,confluent] [--partitions N] [--up-ms N] [--power] [--set NAME=VALUE] [--keep]',
     summary: 'Kills a broker under load, and checks every acknowledged record',
     needs: [LIBRDKAFKA, 'a C compiler for --power'],
+    isNightly: true,
   },
   {
     name: 'debezium',
@@ -81,6 +85,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a broker with a read-only disk, a slow disk, or too many open files',
     needs: ['prlimit', 'root for the read-only part'],
     duration: '1 min',
+    isNightly: true,
   },
   {
     name: 'etcd-scale',
@@ -96,6 +101,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests the client while brokers, connections and group members fail',
     needs: [`${KAFKA} for kafka`],
     duration: '10 min',
+    isNightly: true,
   },
   {
     name: 'faults-memory',
@@ -104,6 +110,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[RECORDS [CODEC]]',
     summary: 'Checks that the client’s memory stays constant over 10,000,000 records',
     needs: [],
+    isNightly: true,
   },
   {
     name: 'foreign',
@@ -112,6 +119,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Clients in Java, Go, Rust, Python and JavaScript produce and consume',
     needs: ['each client’s toolchain'],
     duration: 'minutes for the first build',
+    isNightly: true,
   },
   {
     name: 'groups',
@@ -119,6 +127,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[NAME…]',
     summary: 'Tests consumer groups with every client, protocol and assignor',
     needs: ['kcat', LIBRDKAFKA, KAFKA, VENV],
+    isNightly: true,
   },
   {
     name: 'groups-idle',
@@ -135,6 +144,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests groups of every client while members join and leave, and then while they are idle',
     needs: ['kcat', LIBRDKAFKA],
     duration: '10 min',
+    isNightly: true,
   },
   {
     name: 'groups-takeover',
@@ -149,12 +159,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--megabytes 120] [--throttle 8MB]',
     summary: 'A cluster grows from two brokers to four and shrinks to three, under load',
     needs: ['etcd', LIBRDKAFKA],
+    isNightly: true,
   },
   {
     name: 'keytool',
     path: 'compat/keytool/run.ts',
     summary: 'Tests keytool’s keystores and renewed certificates on three brokers, with Java as the client',
     needs: ['Java', 'openssl', 'etcd'],
+    isNightly: true,
   },
   {
     name: 'streams',
@@ -163,6 +175,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Tests stream processing while instances and the broker are killed and paused; --kafka needs Java and Maven',
     needs: [],
+    isNightly: true,
   },
   {
     name: 'hosts',
@@ -171,6 +184,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Injects host and network failures into a cluster in network namespaces',
     needs: ['root', 'iproute2', 'iptables', 'etcd', 'kcat', LIBRDKAFKA],
     duration: '30 to 60 s per scenario',
+    isNightly: true,
   },
   {
     name: 'hosts-kafka',
@@ -184,6 +198,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[SECONDS] [ottla] [kills]',
     summary: 'Migrates a cluster under load through a link, and promotes the mirrors',
     needs: [KAFKA, LIBRDKAFKA, VENV],
+    isNightly: true,
   },
   {
     name: 'links-cutover',
@@ -192,6 +207,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Follows docs/operate/migration.md ten times from a secured Apache Kafka, with load, restarts and quiet times',
     needs: [KAFKA, 'etcd', 'openssl'],
+    isNightly: true,
   },
   {
     name: 'links-guide',
@@ -199,6 +215,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary:
       'Follows docs/operate/migration.md with Kafka Streams, from three secured brokers of Apache Kafka to Ottla and back',
     needs: [KAFKA, 'etcd', 'openssl'],
+    isNightly: true,
   },
   {
     name: 'links-throughput',
@@ -213,6 +230,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[NAME…]',
     summary: 'Every client authenticates with every SASL mechanism, with and without TLS',
     needs: ['openssl', 'each client’s toolchain'],
+    isNightly: true,
   },
   {
     name: 'oracle-acls',
@@ -220,6 +238,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--seed N] [--rounds N]',
     summary: 'Compares the responses of Kafka and Ottla under random ACLs',
     needs: [KAFKA],
+    isNightly: true,
   },
   {
     name: 'oracle-coverage',
@@ -241,6 +260,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--count 2000] [--seed TEXT] [--show] [IMPORT_ROOT…]',
     summary: 'Compares the registry’s Protobuf compiler with protoc',
     needs: [VENV, 'PyPI'],
+    isNightly: true,
   },
   {
     name: 'queues-bullmq',
@@ -272,6 +292,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a share group while its consumers and brokers are killed',
     needs: [],
     duration: '2 min',
+    isNightly: true,
   },
   {
     name: 'queues-shop',
@@ -287,6 +308,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '',
     summary: "Follows a trace through a record and a job into the exporter of OpenTelemetry's SDK",
     needs: [],
+    isNightly: true,
   },
   {
     name: 'quotas',
@@ -295,6 +317,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'A producer is throttled to its quota, and another client is not affected',
     needs: [LIBRDKAFKA],
     duration: '4 min',
+    isNightly: true,
   },
   {
     name: 'registry-faults',
@@ -302,6 +325,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--seconds 60] [--seed TEXT]',
     summary: 'Registers schemas at three brokers while they are killed and paused, and checks every acknowledged id',
     needs: ['etcd'],
+    isNightly: true,
   },
   {
     name: 'registry-scale',
@@ -324,6 +348,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--pairs 10000] [--seed TEXT]',
     summary: 'Checks with ajv that a compatible JSON Schema accepts the documents of the writer schema',
     needs: [],
+    isNightly: true,
   },
   {
     name: 'schemas',
@@ -331,6 +356,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--record] [NAME…]',
     summary: 'Exchanges Avro, JSON and Protobuf records with four third-party clients, through the built-in registry',
     needs: [VENV, 'PyPI and npm', 'Go'],
+    isNightly: true,
   },
   {
     name: 'secured',
@@ -338,24 +364,28 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Tests a cluster with TLS, SASL and ACLs while brokers are killed and the CA is rotated',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
     duration: '2 to 4 min',
+    isNightly: true,
   },
   {
     name: 'secured-migration',
     path: 'chaos/secured/migration.ts',
     summary: 'Enables TLS, SASL and ACLs in a rolling restart, under load',
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
+    isNightly: true,
   },
   {
     name: 'secured-pages',
     path: 'chaos/secured/pages.ts',
     summary: "Runs the commands of the operator's manual on three secured brokers, after a change of controller",
     needs: ['etcd', 'openssl', 'curl'],
+    isNightly: true,
   },
   {
     name: 'secured-parts',
     path: 'chaos/secured/parts.ts',
     summary: 'Tests each part that acts by itself on three secured brokers, from a broker that is not the controller',
     needs: ['etcd', 'openssl', 'curl'],
+    isNightly: true,
   },
   {
     name: 'sql',
@@ -370,6 +400,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[OPERATOR…] [--cases 1000] [--seed TEXT]',
     summary: 'Compares each operator of ottla/streams with Kafka Streams on random inputs',
     needs: [KAFKA],
+    isNightly: true,
   },
   {
     name: 'nexmark',
@@ -394,6 +425,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     summary: 'Runs Apache Kafka’s command-line tools against Ottla',
     needs: [KAFKA],
     duration: '6 to 10 min',
+    isNightly: true,
   },
   {
     name: 'transactions',
@@ -401,6 +433,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: PARTS,
     summary: 'Tests transactions with the Java client, librdkafka, Streams, Connect and Spring',
     needs: [KAFKA, VENV],
+    isNightly: true,
   },
   {
     name: 'transactions-kills',
@@ -408,6 +441,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[--rounds 20 | --minutes N] [--seed N] [--kill WHAT…] [--together] [--verbose] [CLIENT…]',
     summary: 'Tests exactly-once copying while applications, leaders and coordinators are killed',
     needs: ['etcd', 'each client’s toolchain'],
+    isNightly: true,
   },
   {
     name: 'platforms',
@@ -448,15 +482,9 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'upgrade',
     path: 'chaos/upgrade/run.ts',
-    usage: 'REVISION',
-    summary: 'Tests a rolling upgrade from a Git revision, and the rollback, under load',
+    usage: '[REVISION]',
+    summary: 'Tests a rolling upgrade from the last release or a Git revision, and the rollback, under load',
     needs: ['etcd', LIBRDKAFKA, 'npm'],
-  },
-  {
-    name: 'upgrade-after-crash',
-    path: 'chaos/upgrade/after-crash.ts',
-    usage: 'REVISION',
-    summary: 'Tests an upgrade after a power failure, with a journal and open transactions',
-    needs: ['a C compiler', 'npm'],
+    isNightly: true,
   },
 ]

@@ -8,22 +8,27 @@ import { type Job, JobPool } from './test-jobs.ts'
 import { TestReport } from './test-report.ts'
 import { ROOT } from './test-tiers.ts'
 
+const JOB = { cores: 1, silenceMsMax: 60_000 }
+
 /** A job that runs these statements as a test file. */
 function testJob(t: TestContext, source: string, flags: readonly string[] = []): Job {
   const directory = mkdtempSync(join(tmpdir(), 'ottla-run-tests-'))
   t.after(() => rmSync(directory, { recursive: true }))
   const file = join(directory, 'sample.mjs')
   writeFileSync(file, `import { before, describe, test } from 'node:test'\n${source}`)
-  return { name: 'sample', command: [process.execPath, 'scripts/test-process.ts', ...flags, file], cores: 1 }
+  return {
+    name: 'sample',
+    command: [process.execPath, 'scripts/test-process.ts', '--timeout', '60000', ...flags, file],
+    ...JOB,
+  }
 }
 
-async function run(jobs: readonly Job[], jobMsMax = 60_000): Promise<{ text: string; last: string }> {
+async function run(jobs: readonly Job[]): Promise<{ text: string; last: string }> {
   const lines: string[] = []
   const report = new TestReport([{ name: 'tier', jobs }], (line) => lines.push(line))
   await new JobPool({
     cores: 2,
     cwd: ROOT,
-    jobMsMax,
     signal: new AbortController().signal,
     onOutcome: (outcome) => report.outcome(outcome),
     onResult: (result, job) => report.result(result, job),
@@ -72,12 +77,28 @@ test('a todo test whose assertion fails is reported as a known issue', async (t)
 })
 
 test('stops a job that hangs', async () => {
-  const { text } = await run([{ name: 'hangs', command: ['sleep', '60'], cores: 1 }], 1)
+  const { text } = await run([{ name: 'hangs', command: ['sleep', '60'], cores: 1, silenceMsMax: 1 }])
   assert.match(text, /✖ hangs\n +Stopped/)
 })
 
+test('a test that never ends fails at its timeout, and the next test runs', async (t) => {
+  const source = `
+    test('waits', (t) => new Promise(() => { const timer = setInterval(() => {}, 1000); t.after(() => clearInterval(timer)) }))
+    test('next', { timeout: 60_000 }, () => {})`
+  const { text, last } = await run([testJob(t, source, ['--timeout', '50'])])
+  assert.equal(last, '1 passed, 1 failed, 0 skipped')
+  assert.match(text, /waits\n.*timed out after 50ms/)
+})
+
+test('a process that is killed within a test names that test, although its event loop had no further turn', async (t) => {
+  const source = `
+    test('first', () => {})
+    test('blocks', async () => { await 0; process.kill(process.pid, 'SIGKILL') })`
+  assert.match((await run([testJob(t, source)])).text, /the last test that started: blocks/)
+})
+
 test('does not run a job whose preparation has failed', async (t) => {
-  const build: Job = { name: 'build', command: ['sh', '-c', 'echo no compiler; exit 2'], cores: 1 }
+  const build: Job = { name: 'build', command: ['sh', '-c', 'echo no compiler; exit 2'], ...JOB }
   const { text, last } = await run([build, { ...testJob(t, "test('t')"), after: [build] }])
   assert.equal(last, '0 passed, 2 failed, 0 skipped')
   assert.match(text, /no compiler.*Not run, because "build" failed/s)

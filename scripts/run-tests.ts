@@ -2,20 +2,31 @@
  * `npm test`: runs the tiers of test-tiers.ts in their order. The next tier starts on idle cores while the last jobs of the previous tier
  * finish. Failures are printed when they happen, and do not stop the run. Exit code 1 if anything has failed.
  *
- *   run-tests.ts              all tiers
- *   run-tests.ts TIER...      these tiers
- *   run-tests.ts FILE...      these test files, as their tiers run them, without the checks
+ *   run-tests.ts                all tiers except `long`
+ *   run-tests.ts TIER...        these tiers
+ *   run-tests.ts PATH...        these test files, and those below these folders, as their tiers run them, without the checks
+ *   run-tests.ts TIER PATH...   those of them that the tier runs
  */
 import { setMaxListeners } from 'node:events'
 import { availableParallelism } from 'node:os'
-import { delimiter, dirname, join, relative, resolve, sep } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { CHECK_SCRIPTS, npmScript } from './check.ts'
 import { type Job, JobPool } from './test-jobs.ts'
 import { TestReport, type Tier } from './test-report.ts'
-import { entriesOf, processesOf, ROOT, TIER_NAMES, type TierName, testFiles } from './test-tiers.ts'
+import { longRunsOf, processesOf, ROOT, selectTests, type TierName } from './test-tiers.ts'
 
-/** The timeout of a job. It only guards against hangs. */
-const JOB_MS_MAX = 15 * 60_000
+/** The timeout of each test that sets none. It only guards against hangs. */
+const TEST_MS_MAX: Readonly<Record<TierName, number>> = {
+  unit: 120_000,
+  e2e: 300_000,
+  compat: 300_000,
+  simulation: 300_000,
+  long: 900_000,
+}
+/** A test that blocks its event loop cannot time out, so its process is stopped this much later. */
+const BLOCKED_MS_MAX = 10_000
+/** The cores and the timeout of a check or a preparation. */
+const STEP = { cores: 1, silenceMsMax: 900_000 }
 /** Tests with real processes alternate between work and waiting, so cores stay idle unless more jobs run than fit on average. */
 const OVERCOMMIT = 1.25
 const PARENT_CHECK_INTERVAL_MS = 500
@@ -26,20 +37,20 @@ const PARENT_CHECK_INTERVAL_MS = 500
  */
 const HEAP_FLAGS = ['--external-memory-accounted-in-global-limit', '--initial-old-space-size=512']
 
-const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), cores: 1 }))
+const CHECKS = CHECK_SCRIPTS.map((name): Job => ({ name, command: npmScript(name), ...STEP }))
 
 /** `--warm` fills Node's compile cache. The tests cannot fill it, because most of their brokers are killed before the cache is written. */
 const BUILD: Job = {
   name: 'build',
   command: ['sh', '-c', 'npm run --silent build && sh scripts/node26 dist/ottla.cjs start --warm'],
-  cores: 1,
+  ...STEP,
 }
 
 /** Each test could install what it needs, but a single run of apt-get is faster, and does not disturb timing-sensitive tests. */
 const INSTALL: Job = {
   name: 'Debian packages',
   command: [process.execPath, '--eval', "require('./tests/support/debian.ts').installTestPackages()"],
-  cores: 1,
+  ...STEP,
 }
 
 /**
@@ -55,17 +66,19 @@ const PREPARATIONS: Readonly<Record<TierName, readonly Job[]>> = {
   e2e: [BUILD],
   compat: [BUILD, INSTALL],
   simulation: [],
+  long: [BUILD, INSTALL],
 }
 
 function testJobsOf(tier: TierName, files: readonly string[]): Job[] {
   const after = PREPARATIONS[tier]
   const nodeFlags = tier === 'unit' || tier === 'simulation' ? HEAP_FLAGS : []
-  const flags = tier === 'unit' ? ['--hermetic'] : []
-  return processesOf(tier, files).map(({ name, files, cores }) => ({
+  const flags = ['--timeout', `${TEST_MS_MAX[tier]}`, ...(tier === 'unit' ? ['--hermetic'] : [])]
+  return [...processesOf(tier, files), ...(tier === 'long' ? longRunsOf(files) : [])].map(({ name, files, cores }) => ({
     name,
     command: [process.execPath, ...nodeFlags, 'scripts/test-process.ts', ...flags, ...files],
-    env: after.includes(BUILD) ? BUILT_PACKAGE : {},
+    env: { ...(after.includes(BUILD) && BUILT_PACKAGE), TEST_LONG: `${tier === 'long'}` },
     cores,
+    silenceMsMax: TEST_MS_MAX[tier] + BLOCKED_MS_MAX,
     after,
   }))
 }
@@ -80,27 +93,16 @@ function planOnWindows(args: readonly string[]): Tier[] {
 }
 
 function plan(args: readonly string[]): Tier[] {
-  const all = testFiles()
-  const wantedTiers = TIER_NAMES.filter((tier) => args.length === 0 || args.includes(tier))
-  const wantedFiles = args.filter((arg) => !wantedTiers.some((tier) => tier === arg)).map(fromRoot)
-  const unknown = wantedFiles.find((file) => !all.includes(file)) ?? all.find((file) => entriesOf(file).length === 0)
-  if (unknown !== undefined) {
-    throw new Error(
-      `Cannot run "${unknown}": it is neither a tier (${TIER_NAMES.join(', ')}) nor a test file that belongs to a tier`,
-    )
-  }
-  const tiers = TIER_NAMES.map((name) => {
-    const isWhole = wantedTiers.includes(name)
-    const checks = name === 'unit' && isWhole ? CHECKS : []
-    return { name, jobs: [...checks, ...testJobsOf(name, isWhole ? all : wantedFiles)] }
-  })
+  const { tierNames, files, isWhole } = selectTests(args)
+  const tiers = tierNames.map((name) => ({
+    name,
+    jobs: [...(name === 'unit' && isWhole ? CHECKS : []), ...testJobsOf(name, files)],
+  }))
+  if (tiers.every(({ jobs }) => jobs.length === 0))
+    throw new Error(`Cannot run "${args.join(' ')}": the tiers ${tierNames.join(', ')} have none of these tests`)
   // The build and the installation start first, so that no later tier waits for them.
   const preparations = new Set(tiers.flatMap(({ jobs }) => jobs).flatMap(({ after = [] }) => after))
   return [{ name: 'setup', jobs: [...preparations] }, ...tiers].filter(({ jobs }) => jobs.length > 0)
-}
-
-function fromRoot(path: string): string {
-  return relative(ROOT, resolve(path)).replaceAll(sep, '/')
 }
 
 /** npm forwards a signal only to the shell that runs the script, and some shells exit without passing it on. */
@@ -121,7 +123,6 @@ if (process.env['npm_lifecycle_event'] !== undefined) abortWithoutParent(interru
 await new JobPool({
   cores: availableParallelism() * OVERCOMMIT,
   cwd: ROOT,
-  jobMsMax: JOB_MS_MAX,
   signal: interruption.signal,
   onOutcome: (outcome) => report.outcome(outcome),
   onResult: (result, job) => report.result(result, job),

@@ -16,6 +16,8 @@ export interface Job {
   readonly env?: Readonly<Record<string, string>>
   /** The average number of cores that the job uses. */
   readonly cores: number
+  /** The job is stopped and fails if it neither exits nor reports a test event for this long. */
+  readonly silenceMsMax: number
   /** The jobs that must finish first. If one of them fails, this job fails without running. They must come earlier in the list. */
   readonly after?: readonly Job[]
 }
@@ -35,8 +37,6 @@ export interface JobResult {
 export interface PoolOptions {
   readonly cores: number
   readonly cwd: string
-  /** The timeout of a job. A job that runs longer is stopped and fails. */
-  readonly jobMsMax: number
   /** Stops all jobs. */
   readonly signal: AbortSignal
   readonly onOutcome: (outcome: Outcome, job: Job) => void
@@ -110,11 +110,16 @@ export class JobPool {
     job: Job,
     report: (outcome: Outcome) => void,
   ): Promise<{ problem: string | null; output: string; cpuSeconds: number }> {
-    const { cwd, jobMsMax, signal } = this.#options
+    const { cwd, signal } = this.#options
     const [command, ...args] = job.command
     const env = { ...process.env, ...job.env }
     const child = spawn(command, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', 'pipe'] })
-    const stop = AbortSignal.any([signal, AbortSignal.timeout(jobMsMax)])
+    const silence = new AbortController()
+    using watchdog = setTimeout(
+      () => silence.abort(new Error(`no progress for ${job.silenceMsMax} ms`)),
+      job.silenceMsMax,
+    )
+    const stop = AbortSignal.any([signal, silence.signal])
     stop.addEventListener('abort', () => terminate(child))
     const state = { output: '', lastTest: '', hasFailure: false }
     for (const stream of [child.stdout!, child.stderr!]) {
@@ -122,6 +127,7 @@ export class JobPool {
     }
     createInterface(child.stdio[3] as Readable).on('line', (line) => {
       const event: TestEvent = JSON.parse(line)
+      watchdog.refresh()
       state.hasFailure ||= event.kind === 'failed'
       if (event.kind === 'started') state.lastTest = event.name
       else report(event)

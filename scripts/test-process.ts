@@ -2,7 +2,7 @@
  * Runs test files in this process, one after another, and writes a line of JSON for each event to file descriptor 3. run-tests.ts
  * starts this script, and decides which files share a process.
  *
- *   test-process.ts [--hermetic] FILE...
+ *   test-process.ts [--hermetic] --timeout MS FILE...
  */
 import { writeSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
@@ -87,7 +87,10 @@ function rejectOnly(): never {
   throw new Error('Remove ".only": it would silently skip the tests of all files that share this process')
 }
 
-const { values, positionals } = parseArgs({ options: { hermetic: { type: 'boolean' } }, allowPositionals: true })
+const { values, positionals } = parseArgs({
+  options: { hermetic: { type: 'boolean' }, timeout: { type: 'string' } },
+  allowPositionals: true,
+})
 disablePromiseTracking()
 if (values.hermetic === true) forbidExternalAccess(failRunningTest)
 // Exit explicitly on a signal, so that the exit handlers stop the test's brokers and remove its directories.
@@ -98,7 +101,7 @@ process.once('exit', (code) => {
 })
 const { describe, run, test } = await import('node:test')
 for (const declare of [describe, test]) Object.assign(declare, { only: rejectOnly })
-run({ files: positionals, isolation: 'none' })
+run({ files: positionals, isolation: 'none', timeout: Number(values.timeout) })
   // Node would write the cache only at exit, and the processes that start meanwhile would strip and compile the same files again.
   .once('test:dequeue', () => flushCompileCache())
   .on('test:dequeue', ({ name, file = '' }) => {

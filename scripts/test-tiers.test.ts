@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { entriesOf, processesOf, ROOT, TIER_NAMES, TIERS, testFiles } from './test-tiers.ts'
+import { entriesOf, longRunsOf, processesOf, ROOT, selectTests, TIER_NAMES, TIERS, testFiles } from './test-tiers.ts'
 
 const files = testFiles()
 
@@ -28,12 +28,41 @@ test('every file listed in a test tier exists', () => {
   )
 })
 
-test('tests that need a Debian package or Java are in the compat tier', () => {
-  const compat = processesOf('compat', files).flatMap((one) => one.files)
+test('tests that need a Debian package or Java are in the compat or the long tier', () => {
+  const compat = [...processesOf('compat', files), ...processesOf('long', files)].flatMap((one) => one.files)
   const needsTool = (file: string): boolean => /\b(await needs|await dataFile|kafkaObstacle)\(/.test(read(file))
   assert.deepEqual(
     files.filter((file) => needsTool(file) && !compat.includes(file)),
     [],
+  )
+})
+
+test('the long tier repeats the simulator, the models and the large HTTP bodies, and no test that would run the same', () => {
+  const repeated = longRunsOf(files).flatMap((one) => one.files)
+  for (const name of ['search/scenarios', 'storage/src/recovery/crash', 'e2e/http-memory'])
+    assert.ok(
+      repeated.some((file) => file.endsWith(`${name}.test.ts`)),
+      name,
+    )
+  assert.ok(!repeated.includes('scripts/test-tiers.test.ts'))
+})
+
+test('the arguments of npm test select tiers, files and folders', () => {
+  const gate = ['unit', 'e2e', 'compat', 'simulation']
+  const kills = 'tests/compat/transactions/kills.test.ts'
+  const select = (...paths: string[]) => selectTests(paths.map((path) => join(ROOT, path)))
+  assert.deepEqual(selectTests([]), { tierNames: gate, files, isWhole: true })
+  assert.deepEqual(selectTests(['long', 'unit']), { tierNames: ['unit', 'long'], files, isWhole: true })
+  assert.deepEqual(select(kills), { tierNames: [...gate, 'long'], files: [kills], isWhole: false })
+  assert.deepEqual(select('tests/compat/transactions').tierNames, gate)
+  assert.deepEqual(
+    select('packages/storage/src/tail/').files,
+    files.filter((file) => file.includes('storage/src/tail/')),
+  )
+  assert.deepEqual(selectTests(['long', join(ROOT, kills)]), { tierNames: ['long'], files: [kills], isWhole: false })
+  assert.throws(
+    () => select('packages/storage/src/tai'),
+    /^Error: Cannot run "packages\/storage\/src\/tai": it is neither/,
   )
 })
 

@@ -7,12 +7,12 @@
  * For most files, loading the code takes longer than running the tests, so files share processes. The grouping is fixed here and does not
  * depend on the number of cores. Within a tier, processes start in the order of the entries: list slow entries first.
  */
-import { globSync } from 'node:fs'
-import { dirname, matchesGlob, sep } from 'node:path'
+import { globSync, readFileSync } from 'node:fs'
+import { dirname, join, matchesGlob, relative, resolve, sep } from 'node:path'
 
 export const ROOT = dirname(import.meta.dirname)
 
-export type TierName = 'unit' | 'e2e' | 'compat' | 'simulation'
+export type TierName = 'unit' | 'e2e' | 'compat' | 'simulation' | 'long'
 
 export interface Entry {
   /** If an entry has a name, its files share one process. Otherwise each file runs in its own process. */
@@ -201,6 +201,12 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     // This test is last, because it spreads short runs over the cores.
     { files: ['packages/simulator/src/search/scenarios'], cores: 2 },
   ],
+  // `npm test` omits this tier. Besides these files, it repeats the files of other tiers that have more seeds or inputs for a long run.
+  long: [
+    { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
+    { files: ['tests/compat/released-programs'] },
+    { files: ['tests/compat/transactions/kills', 'tests/chaos/secured/secured'], cores: 0.8 },
+  ],
 }
 
 export const TIER_NAMES = Object.keys(TIERS) as TierName[]
@@ -215,6 +221,34 @@ export function testFiles(): string[] {
   return globSync('**/*.test.ts', { cwd: ROOT, exclude }).map(withSlashes).toSorted()
 }
 
+export interface Selection {
+  readonly tierNames: readonly TierName[]
+  readonly files: readonly string[]
+  /** Whether no path has narrowed the tiers. */
+  readonly isWhole: boolean
+}
+
+/** Interprets the arguments of `npm test`: tiers, test files and folders. The long tier runs only if it or one of its files is named. */
+export function selectTests(args: readonly string[]): Selection {
+  const all = testFiles()
+  const named = TIER_NAMES.filter((tier) => args.includes(tier))
+  const paths = args
+    .filter((arg) => !named.some((tier) => tier === arg))
+    .map((path) => relative(ROOT, resolve(path)).replaceAll(sep, '/'))
+  const isAt = (file: string, path: string): boolean => path === '' || file === path || file.startsWith(`${path}/`)
+  const files = paths.length === 0 ? all : all.filter((file) => paths.some((path) => isAt(file, path)))
+  const unknown =
+    paths.find((path) => !all.some((file) => isAt(file, path))) ?? files.find((file) => entriesOf(file).length === 0)
+  if (unknown !== undefined) {
+    const tiers = TIER_NAMES.join(', ')
+    throw new Error(
+      `Cannot run "${unknown}": it is neither a tier (${tiers}), a test file of a tier, nor a folder with tests`,
+    )
+  }
+  const implied = TIER_NAMES.filter((tier) => tier !== 'long' || processesOf(tier, paths).length > 0)
+  return { tierNames: named.length > 0 ? named : implied, files, isWhole: paths.length === 0 }
+}
+
 /** Returns the tier entries that match the file. test-tiers.test.ts checks that each file matches exactly one entry. */
 export function entriesOf(file: string): Entry[] {
   const entries = Object.values(TIERS).flat()
@@ -222,6 +256,12 @@ export function entriesOf(file: string): Entry[] {
   const naming = entries.filter(({ files }) => files.includes(path))
   if (naming.length > 0) return naming
   return entries.filter(({ files }) => files.some((pattern) => pattern.includes('*') && matchesGlob(path, pattern)))
+}
+
+/** Returns the processes that repeat those of `files` that read `IS_LONG_RUN` (packages/base/src/testing/seeds.ts). */
+export function longRunsOf(files: readonly string[]): TestProcess[] {
+  const repeated = files.filter((file) => /^import .*\bIS_LONG_RUN\b/m.test(readFileSync(join(ROOT, file), 'utf8')))
+  return TIER_NAMES.filter((tier) => tier !== 'long').flatMap((tier) => processesOf(tier, repeated))
 }
 
 /** Returns the processes that run the tier's subset of `files`, in start order. */

@@ -2,12 +2,13 @@
  * Sends every route of the generated reference the worst requests within its body limit, as a user without ACLs and as one with them. The
  * broker must stay within the documented minimum of memory. Linux only, because the peak is read from /proc.
  *
- * Bodies of several MiB are slow to parse. Unless `HTTP_BODIES=all` is set, a route that accepts them gets only its most expensive one.
+ * Bodies of several MiB are slow to parse. In `npm test`, a route that accepts them gets only its most expensive one.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
+import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { type HttpCall, sendHttp } from '../support/http-call.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
@@ -17,7 +18,6 @@ const MEMORY_BYTES_MAX = 512 * MEBIBYTE
 /** A route with a higher limit must authorize its caller before it reads the body. */
 const SMALL_BYTES_MAX = 64 * 1024
 const MANY_HEADERS = Object.fromEntries(Array.from({ length: 900 }, (_, i) => [`ce-${i}`, 'v'.repeat(40)]))
-const SENDS_ALL = process.env['HTTP_BODIES'] === 'all'
 const NAMES: Record<string, string> = { name: 't', subject: 't-value', context: '.c' }
 
 interface Route {
@@ -104,7 +104,7 @@ test('the worst requests to every route stay within the minimum memory', {
     const name = `${route.method} ${route.path}`
     // A route without a body answers although the body never arrives.
     const small = { body: '{}', headers: MANY_HEADERS, withholdsBody: route.bytesMax === 0 }
-    const calls = route.bytesMax > 0 && (SENDS_ALL || route.bytesMax <= MEBIBYTE) ? worstCalls(route) : [small]
+    const calls = route.bytesMax > 0 && (IS_LONG_RUN || route.bytesMax <= MEBIBYTE) ? worstCalls(route) : [small]
     for (const call of calls) {
       const withholdsBody = route.bytesMax === 0 || route.bytesMax > SMALL_BYTES_MAX
       const denied = await send('nobody', route, { ...call, withholdsBody })

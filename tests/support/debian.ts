@@ -41,6 +41,7 @@ const TOOLS = {
   },
   prometheus: { package: 'prometheus', works: () => ends('promtool', ['--version']) },
   spin: { package: 'spin gcc libc6-dev', works: () => ends('spin', ['-V']) },
+  gcc: { package: 'gcc libc6-dev', works: async () => existsSync('/usr/include/stdio.h') && existsSync('/usr/bin/cc') },
   openssl: { package: 'openssl', works: () => ends('openssl', ['version']) },
   edict: { package: 'edict', works: async () => existsSync('/usr/share/edict/edict') },
   /** Needed to compile the benchmark's load generators. */

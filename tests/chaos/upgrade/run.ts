@@ -1,12 +1,12 @@
 /**
- * Manual mixed-version test: `npm run interop -- upgrade REVISION`. Installs that revision in a temporary directory, and runs three of its
+ * Manual mixed-version test: `npm run interop -- upgrade [REVISION]`. Installs that revision, by default the last release, and runs three of its
  * brokers on one etcd under load. All brokers are upgraded to this version, downgraded, and upgraded again. Then the metadata level is
  * raised, and a broker of the old revision must fail to start.
  */
 import assert from 'node:assert/strict'
 import { METADATA_FEATURE, SUPPORTED_FEATURES } from '@ottla/metadata'
 import { OTTLA } from '../../support/processes.ts'
-import { Installation } from './installation.ts'
+import { commandOf, releases } from '../../support/releases.ts'
 import { UpgradeFixture } from './upgrade-fixture.ts'
 
 const HIGHEST = SUPPORTED_FEATURES.find(({ name }) => name === METADATA_FEATURE)!.maxVersion
@@ -15,7 +15,7 @@ const print = (text: string): void => void process.stdout.write(`${text}\n`)
 
 async function stepAll(mixed: UpgradeFixture, ottla: string, what: string): Promise<void> {
   for (const id of await mixed.inOrder()) {
-    await mixed.become(id, ottla)
+    await mixed.become(id, { ottla })
     print(`broker ${id} is ${what}; no acknowledgement for ${mixed.load.takeLongestGapMs()} ms at most`)
   }
 }
@@ -26,7 +26,7 @@ async function upgrade(mixed: UpgradeFixture): Promise<void> {
     const rejection = await mixed.raise(HIGHEST)
     assert.equal(rejection?.error, 'INVALID_UPDATE_VERSION')
     print(`level ${HIGHEST} is rejected: ${rejection.message}`)
-    await mixed.become(id, OTTLA)
+    await mixed.become(id)
     print(`broker ${id} is of this version; no acknowledgement for ${mixed.load.takeLongestGapMs()} ms at most`)
   }
   assert.equal(await mixed.raise(HIGHEST), null)
@@ -46,19 +46,18 @@ async function assertStartFails(mixed: UpgradeFixture, ottla: string): Promise<v
   await mixed.cluster.restart(id!, { ottla: OTTLA })
 }
 
-async function main(revision: string | undefined): Promise<void> {
-  if (revision === undefined) throw new Error('Cannot start: the revision to upgrade from is missing')
-  using other = await Installation.of(revision)
+async function main(revision = releases().at(-1)!.commit): Promise<void> {
+  const other = await commandOf(revision)
   print(`installed ${revision}`)
-  await using mixed = await UpgradeFixture.start(other.ottla)
+  await using mixed = await UpgradeFixture.start(other)
   try {
     const before = await mixed.level()
     await stepAll(mixed, OTTLA, 'of this version')
-    await stepAll(mixed, other.ottla, `of ${revision} again`)
+    await stepAll(mixed, other, `of ${revision} again`)
     assert.equal(await mixed.level(), before)
     if (before !== HIGHEST) {
       await upgrade(mixed)
-      await assertStartFails(mixed, other.ottla)
+      await assertStartFails(mixed, other)
     }
     print(`all ${await mixed.finish()} acknowledged records are stored once and in order`)
   } catch (error) {

@@ -18,6 +18,7 @@ import { METADATA_FEATURE } from '@ottla/metadata'
 import type { ProtocolError } from '@ottla/protocol'
 import { BrokerCluster, untilIsr } from '../../support/broker-cluster.ts'
 import { freePorts } from '../../support/etcd-process.ts'
+import { OTTLA } from '../../support/processes.ts'
 import { connect } from '../../support/requests.ts'
 import { ConfluentProducer } from '../crash/confluent-producer.ts'
 import { Lane } from '../crash/lanes.ts'
@@ -84,13 +85,16 @@ export class UpgradeFixture implements AsyncDisposable {
   }
 
   /**
-   * Shuts a broker down cleanly and starts it as another version. Resolves when it is back in sync and both clients have written more
-   * records.
+   * Stops or kills a broker, and starts it with the command `ottla`, by default this version's. Resolves when it is back in sync and both
+   * clients have written more records.
    */
-  async become(id: number, ottla: string): Promise<void> {
+  async become(
+    id: number,
+    { ottla = OTTLA, by = 'SIGTERM' }: { ottla?: string; by?: 'SIGTERM' | 'SIGKILL' } = {},
+  ): Promise<void> {
     await this.load.more(RECORDS)
-    const { exitCode } = await this.cluster.broker(id).stop()
-    assert.equal(exitCode, 0, `broker ${id} stops`)
+    if (by === 'SIGKILL') await this.cluster.broker(id).kill()
+    else assert.equal((await this.cluster.broker(id).stop()).exitCode, 0, `broker ${id} stops`)
     await this.load.more(RECORDS)
     await this.cluster.restart(id, { ottla })
     await untilIsr(this.client, OURS, IDS)

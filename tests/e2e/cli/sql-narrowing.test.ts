@@ -1,6 +1,7 @@
 /** Compares narrowed scans with full scans, for random queries on a topic whose records have different fields in different orders. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
+import { IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
 import { createTopics } from '@ottla/client/admin'
@@ -8,7 +9,7 @@ import { Producer } from '@ottla/client/producer'
 import { SqlSession } from '@ottla/sql'
 import fc from 'fast-check'
 
-const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? 10)
+const RUNS = Number(process.env['SQL_NARROWING_RUNS'] ?? (IS_LONG_RUN ? 50 : 10))
 const SEED = Number(process.env['SQL_SEED'] ?? 1)
 const RECORD_COUNT = 1_800
 const START_MS = Date.UTC(2020, 0, 1)

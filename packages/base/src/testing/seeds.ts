@@ -14,6 +14,9 @@ export const REPOSITORY_ROOT = join(import.meta.dirname, '../../../..')
 /** The file of regression seeds, with one JSON object per line. */
 export const REGRESSIONS_PATH = join(REPOSITORY_ROOT, 'regression-seeds.jsonl')
 
+/** Whether `npm run test:long` runs this process. That command repeats each test file that uses this constant, with more seeds or inputs. */
+export const IS_LONG_RUN = process.env['TEST_LONG'] === 'true'
+
 /** A seed that has caused a failure in the past. The simulator's entries have additional fields. */
 export interface Regression {
   /** A scenario of the simulator, or the path of a test file in the repository. */

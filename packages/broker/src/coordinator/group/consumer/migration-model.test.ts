@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '@ottla/base'
-import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { eachSeed, IS_LONG_RUN } from '@ottla/base/testing/seeds.ts'
 import {
   ConsumerProtocolAssignment,
   ConsumerProtocolSubscription,
@@ -21,7 +21,7 @@ import type { TestTicket } from '../testing/transcript.ts'
 import type { ConsumerHeartbeatReply } from './consumer-heartbeat.ts'
 
 const PARTITIONS = 6
-const SEEDS = 30
+const SEEDS = IS_LONG_RUN ? 60 : 30
 const ROUNDS = 120
 const CALM_ROUNDS = 60
 const MEMBERS = 4

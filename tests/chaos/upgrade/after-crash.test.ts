@@ -1,0 +1,158 @@
+/** Upgrades brokers of each release that were killed, so that this version must recover what that release had stored. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { formats } from '@ottla/client'
+import { Kafka } from '@ottla/client/kafka'
+import type { Producer, Transaction } from '@ottla/client/producer'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { needs } from '../../support/debian.ts'
+import { commandOf, type Release, releases } from '../../support/releases.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { Power } from '../crash/power.ts'
+import { UpgradeFixture } from './upgrade-fixture.ts'
+
+/** With this many partitions, a release that has a journal keeps the newest records only there. */
+const PARTITIONS = Array.from({ length: 50 }, (_, partition) => partition)
+const READ_MS_MAX = 60_000
+const FIRST_FORMAT_WITH_TRANSACTIONS = 2
+const FIRST_FORMAT_WITH_QUEUE_TOPICS = 4
+
+/** A standalone broker of a release, with the topic `t`. */
+async function startStandalone({ commit }: Release) {
+  await using stack = new AsyncDisposableStack()
+  const dataDir = stack.use(new TempDirectory('upgrade-after-crash')).of('data')
+  const power = await Power.on(dataDir)
+  const brokers = stack.use(new AsyncDisposableStack())
+  const old = brokers.use(
+    await BrokerProcess.start({ dataDir, ottla: await commandOf(commit), wrapper: power.wrapper }),
+  )
+  const kafka = stack.use(new Kafka({ brokers: old.bootstrap }))
+  const admin = await kafka.admin()
+  const [created] = await admin.createTopics([
+    { name: 't', partitions: PARTITIONS.length, configs: { 'retention.ms': '123456789' } },
+  ])
+  assert.equal(created?.error, null)
+  /** Kills the broker, discards what it has not fsynced, and starts this version at the same address. */
+  const losePowerAndUpgrade = async (): Promise<void> => {
+    await old.kill()
+    power.fail()
+    brokers.use(await BrokerProcess.start({ dataDir, listen: old.bootstrap }))
+  }
+  return Object.assign(stack.move(), { kafka, admin, losePowerAndUpgrade })
+}
+
+function sendToAll(sender: Producer | Transaction, value: string): Promise<unknown> {
+  return Promise.all(PARTITIONS.map((partition) => sender.send('t', { partition, value })))
+}
+
+/** Reads each partition up to the last expected value. */
+async function assertCommitted(kafka: Kafka, expected: readonly string[]): Promise<void> {
+  const found = PARTITIONS.map((): string[] => [])
+  const assignments = PARTITIONS.map((partition) => ({ topic: 't', partition, from: 'beginning' as const }))
+  await using reader = await kafka.reader({ assignments, isolation: 'read_committed' })
+  for await (const { partition, value } of reader.records({ signal: AbortSignal.timeout(READ_MS_MAX) })) {
+    found[partition]!.push(`${value}`)
+    if (found.every((values) => values.includes(expected.at(-1)!))) break
+  }
+  for (const values of found) assert.deepEqual(values, expected)
+}
+
+async function keepsRecords(release: Release): Promise<void> {
+  await using standalone = await startStandalone(release)
+  const { kafka, admin } = standalone
+  const producer = await kafka.producer()
+  for (const value of ['first', 'second']) await sendToAll(producer, value)
+  const offsets = [{ topic: 't', partition: 7, offset: 1 }]
+  assert.equal((await admin.alterGroupOffsets('billing', { offsets }))[0]?.error, null)
+
+  await standalone.losePowerAndUpgrade()
+  await sendToAll(producer, 'after')
+  await assertCommitted(kafka, ['first', 'second', 'after'])
+  const committed = await admin.listGroupOffsets('billing')
+  assert.deepEqual(
+    committed.map(({ topic, partition, offset }) => ({ topic, partition, offset })),
+    offsets,
+  )
+  const [config] = await admin.describeConfigs([{ type: 'topic', name: 't' }])
+  assert.equal(config?.entries.find(({ name }) => name === 'retention.ms')?.value, '123456789')
+}
+
+async function endsTransactions(release: Release): Promise<void> {
+  await using standalone = await startStandalone(release)
+  const { kafka } = standalone
+  const plain = await kafka.producer()
+  const continuing = await kafka.producer({ transactionalId: 'continuing' })
+  const vanishing = await kafka.producer({ transactionalId: 'vanishing', transactionTimeoutMs: 5_000 })
+  for (const value of ['first', 'second']) {
+    for (const producer of [continuing, vanishing]) await producer.transaction((open) => sendToAll(open, value))
+  }
+  const [isOpen, isOver] = [deferred<unknown>(), deferred<void>()]
+  using _ = { [Symbol.dispose]: () => isOver.resolve() }
+  const vanished = vanishing.transaction((open) => {
+    isOpen.resolve(sendToAll(open, 'never committed'))
+    return isOver.promise
+  })
+  await isOpen.promise
+
+  await continuing.transaction(async (open) => {
+    await sendToAll(open, 'before')
+    await sendToAll(plain, 'plain')
+    await standalone.losePowerAndUpgrade()
+    await sendToAll(open, 'after')
+  })
+  await assertCommitted(kafka, ['first', 'first', 'second', 'second', 'before', 'plain', 'after'])
+  isOver.resolve()
+  await assert.rejects(vanished)
+}
+
+async function keepsJobs(release: Release): Promise<void> {
+  await using standalone = await startStandalone(release)
+  const queue = standalone.kafka.queue('mails', { value: formats.text })
+  const workOn = async (count: number): Promise<string[]> => {
+    const [done, drain] = [[] as string[], new AbortController()]
+    const signal = AbortSignal.any([drain.signal, AbortSignal.timeout(READ_MS_MAX)])
+    const handle = async ({ value }: { value: string }): Promise<void> => {
+      if (done.push(value) === count) drain.abort()
+    }
+    await assert.rejects(queue.work(handle, { signal }))
+    return done.toSorted()
+  }
+  await queue.add('finished', { id: 'once' })
+  assert.deepEqual(await workOn(1), ['finished'])
+  await queue.add('waiting')
+  await queue.add('delayed', { delayMs: 3_000 })
+
+  await standalone.losePowerAndUpgrade()
+  await queue.add('duplicate', { id: 'once' })
+  assert.deepEqual(await workOn(2), ['delayed', 'waiting'])
+}
+
+async function keepsReplicatedRecords({ commit }: Release): Promise<void> {
+  await using mixed = await UpgradeFixture.start(await commandOf(commit))
+  try {
+    for (const id of await mixed.inOrder()) await mixed.become(id, { by: 'SIGKILL' })
+    assert.ok((await mixed.finish()) > 0)
+  } catch (error) {
+    throw new Error(`The brokers' logs are\n${mixed.cluster.logs}`, { cause: error })
+  }
+}
+
+const forStandalone = await needs('gcc')
+const forCluster = await needs('etcd-server', 'python3-confluent-kafka')
+
+for (const release of releases()) {
+  const { name, format } = release
+  test(`records, offsets and settings of ${name} survive a power failure and an upgrade`, forStandalone, () =>
+    keepsRecords(release),
+  )
+  if (format >= FIRST_FORMAT_WITH_TRANSACTIONS)
+    test(`open transactions of ${name} commit or abort after a power failure and an upgrade`, forStandalone, () =>
+      endsTransactions(release),
+    )
+  if (format >= FIRST_FORMAT_WITH_QUEUE_TOPICS)
+    test(`each job of ${name} runs once across a power failure and an upgrade`, forStandalone, () => keepsJobs(release))
+  test(`three brokers of ${name} lose nothing when each is killed under load and upgraded`, forCluster, () =>
+    keepsReplicatedRecords(release),
+  )
+}

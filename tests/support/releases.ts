@@ -1,0 +1,66 @@
+/** The releases whose programs and data must keep working, from the table in CONTRIBUTING.md, and the files of their commits. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import { REPOSITORY, run, succeed } from './processes.ts'
+
+export interface Release {
+  readonly name: string
+  readonly commit: string
+  /** The number of the format that it stores. */
+  readonly format: number
+}
+
+const ROW = /^\| ([^|]+) \| `([0-9a-f]{7,40})` \| (\d+) \|/gm
+const INSTALLATIONS = join(homedir(), '.cache/ottla/releases')
+const INSTALL_MS_MAX = 300_000
+
+/** Returns the releases, oldest first. */
+export function releases(): Release[] {
+  const rows = readFileSync(`${REPOSITORY}CONTRIBUTING.md`, 'utf8').matchAll(ROW)
+  const found = Array.from(rows, ([, name, commit, format]) => ({
+    name: name!,
+    commit: commit!,
+    format: Number(format),
+  }))
+  if (found.length === 0) throw new Error('Cannot find the table of releases in CONTRIBUTING.md')
+  return found
+}
+
+/** Writes the files of a Git revision into a directory: all, or those at or below `paths`. */
+export async function extract(
+  revision: string,
+  { into, paths = [] }: { into: string; paths?: readonly string[] },
+): Promise<void> {
+  const archive = join(into, 'revision.tar')
+  await succeed('git', ['archive', '-o', archive, await commitOf(revision), ...paths], { cwd: REPOSITORY })
+  await succeed('tar', ['-xf', archive, '-C', into])
+  rmSync(archive)
+}
+
+/** Installs a Git revision unless it is cached, and returns the path of its `ottla` command. */
+export async function commandOf(revision: string): Promise<string> {
+  const installed = join(INSTALLATIONS, await commitOf(revision))
+  if (!existsSync(installed)) {
+    mkdirSync(INSTALLATIONS, { recursive: true })
+    // The rename keeps an interrupted installation out of the cache.
+    const directory = mkdtempSync(`${installed}-`)
+    try {
+      await extract(revision, { into: directory })
+      const args = ['ci', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline']
+      await succeed('npm', args, { cwd: directory, timeoutMs: INSTALL_MS_MAX })
+      if (!existsSync(installed)) renameSync(directory, installed)
+    } finally {
+      rmSync(directory, { recursive: true, force: true })
+    }
+  }
+  return join(installed, 'packages/cli/bin/ottla')
+}
+
+async function commitOf(revision: string): Promise<string> {
+  const { exitCode, output, errors } = await run('git', ['rev-parse', '--verify', `${revision}^{commit}`], {
+    cwd: REPOSITORY,
+  })
+  if (exitCode === 0) return output.toString().trim()
+  throw new Error(`Cannot find the commit ${revision}. In a shallow clone, run "git fetch --unshallow".\n${errors}`)
+}
