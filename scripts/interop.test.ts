@@ -41,6 +41,12 @@ test('without arguments the runner lists every program', () => {
   for (const { name } of INTEROP_PROGRAMS) assert.match(stdout, new RegExp(`^${name} .*\n +needs: `, 'm'))
 })
 
+test('the nightly programs need no arguments', () => {
+  const names: string[] = JSON.parse(interop('--nightly').stdout)
+  assert.ok(names.includes('transactions-kills'))
+  for (const { name, usage = '' } of INTEROP_PROGRAMS) if (names.includes(name)) assert.match(usage, /^(\[|$)/, name)
+})
+
 test('rejects an unknown program name with an error that lists the known names', () => {
   const { status, stderr } = interop('crush')
   assert.equal(status, 2)

@@ -1,7 +1,7 @@
 /**
  * `npm run interop` lists the test programs that are run by hand, and `npm run interop -- NAME [ARGUMENT…]` runs one. The program
  * replaces this process, so it receives signals directly and its exit code becomes the command's exit code. An unknown name results in exit
- * code 2.
+ * code 2. `--nightly` prints the names that the nightly workflow runs, as JSON.
  */
 import { fileURLToPath } from 'node:url'
 import { INTEROP_PROGRAMS, type InteropProgram } from './interop-programs.ts'
@@ -22,6 +22,8 @@ function run({ path, nodeFlags = [] }: InteropProgram, args: readonly string[]):
 const [name, ...args] = process.argv.slice(2)
 const program = INTEROP_PROGRAMS.find((one) => one.name === name)
 if (program !== undefined) run(program, args)
+else if (name === '--nightly')
+  console.log(JSON.stringify(INTEROP_PROGRAMS.flatMap((one) => (one.isNightly ? [one.name] : []))))
 else if (name === undefined || name === '--help' || name === '-h') {
   console.log('Usage: npm run interop -- NAME [ARGUMENT…]    Details: tests/README.md\n')
   console.log(INTEROP_PROGRAMS.map(describe).join('\n'))

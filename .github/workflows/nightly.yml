@@ -1,0 +1,73 @@
+# Looks for what the fixed tests cannot find: new seeds, surviving mutants, and differences from other clients and from Apache Kafka.
+name: nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm ci
+      - run: npm run fuzz -- --minutes 60
+      # The search adds each failing case to this file, shrunk.
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: regression-seeds
+          path: regression-seeds.jsonl
+
+  mutation:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm ci
+      - run: npm run mutation
+
+  programs:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm ci
+      - id: list
+        run: echo "names=$(npm run --silent interop -- --nightly)" >> "$GITHUB_OUTPUT"
+
+  interop:
+    needs: programs
+    strategy:
+      fail-fast: false
+      matrix:
+        program: ${{ fromJSON(needs.programs.outputs.names) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    container:
+      image: node:22-bookworm
+      options: --init --privileged
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: '1.26'
+          cache: false
+      - run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends default-jdk-headless etcd-server iproute2 iptables kcat librdkafka-dev maven \
+            python3-confluent-kafka python3-venv
+      - run: npm ci && npm run build
+      - run: npm run interop -- "$PROGRAM"
+        env:
+          PROGRAM: ${{ matrix.program }}
