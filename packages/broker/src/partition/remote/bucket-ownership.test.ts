@@ -83,9 +83,10 @@ async function observed({ found, isController = false, intervalMs = 30_000, ...g
     await writeOwner(store, { clusterId: 'c', owner, before: null })
   }
   const brokers = new Map(PROCESSES.map((incarnation, id) => [id, { incarnation }]))
+  const logger = new MemoryLogger()
   const terms = [{ id: TERM, timeline: 0, first: 3 }]
   const ownership = new BucketOwnership({
-    ...{ clock: time, logger: new MemoryLogger(), incarnation: 'me', intervalMs: () => intervalMs },
+    ...{ clock: time, logger, incarnation: 'me', intervalMs: () => intervalMs },
     store: {
       get: (key, range) => request('read').then(() => store.get(key, range)),
       put: async (...put) => {
@@ -107,7 +108,7 @@ async function observed({ found, isController = false, intervalMs = 30_000, ...g
     advanceHistory: () => request('advance').then(() => now.counter++),
   })
   const standing = () => (ownership.isOwner ? 'owner' : ownership.isForeign ? 'foreign' : 'waiting')
-  return { ownership, standing, steps, store, time, now }
+  return { ownership, standing, steps, store, time, now, logger }
 }
 
 const listing = (...members: string[]) => ({ found: { counter: 16, members } })
@@ -211,6 +212,46 @@ test('requests share the first check, and later ones use its result', async () =
   await Promise.all(first)
   await ownership.assertOwner()
   assert.deepEqual(steps, ['read'])
+})
+
+test('a request repeats a first check that has failed', async () => {
+  const { ownership } = await observed({ ...UNLISTED, writeFailures: ['unavailable'] })
+  await assert.rejects(ownership.assertOwner(), { failure: 'unavailable' })
+  await ownership.assertOwner()
+})
+
+test('an owner creates a deleted object again, and logs nothing', async () => {
+  const { ownership, store, time, logger } = await observed(LISTED)
+  await ownership.assertOwner()
+  await store.delete(['leases/c'])
+  time.stall(30_000)
+  await ownership.refreshIfDue()
+  assert.deepEqual([(await readOwner(store, 'c'))?.position?.counter, logger.lines], [17, []])
+})
+
+test('a pause and its end are logged', async () => {
+  const { ownership, time, logger } = await observed({ ...UNLISTED, writeFailures: RACES })
+  for (const _ of [1, 2]) {
+    await ownership.refreshIfDue()
+    time.stall(1000)
+  }
+  assert.deepEqual(
+    logger.lines.map(({ fields }) => fields),
+    [{ event: 'object-store-lease.awaited' }, { event: 'object-store-lease.acquired', task: 'object-store-lease' }],
+  )
+})
+
+test('without a position, the renewals that omitted a process are forgotten once it is listed', async () => {
+  const { ownership, standing, store, time } = await observed({})
+  const standings: string[] = []
+  for (const member of ['peer', 'peer', 'peer', 'me', 'peer']) {
+    const owner = { write: 'w', durationMs: 90_000, members: [processIdOf(member)], position: null }
+    await writeOwner(store, { clusterId: 'c', owner, before: await readOwner(store, 'c') })
+    time.stall(30_000)
+    await ownership.refreshIfDue()
+    standings.push(standing())
+  }
+  assert.deepEqual(standings, ['waiting', 'waiting', 'waiting', 'owner', 'waiting'])
 })
 
 test('a waiting process is denied all requests but those that may wait', async () => {
