@@ -12,6 +12,8 @@ interface Case {
   /** The offsets of the log's records, which all have leader epoch 1. */
   readonly offsets?: readonly number[]
   readonly logStartOffset?: number
+  /** The number of records in the log's last batch. */
+  readonly lastCount?: number
   readonly timestampMs?: number
   /** Changes the entries of the uploaded offsets 2 and 3. */
   readonly edit?: (segment: RemoteSegment, all: readonly RemoteSegment[]) => Partial<RemoteSegment>
@@ -29,7 +31,10 @@ async function factsOf({ offsets = [0, 1, 2, 3, 4], timestampMs = NOW_MS, isTier
   const { fixture, remote } = await leader(objects, { leaderEpoch: 3, segments: -1, segmentBytes: 1000 })
   const { log } = remote.partition
   for (const offset of offsets) {
-    const batch = testBatch({ timestampsMs: [timestampMs] })
+    const batch = testBatch({
+      count: offset === offsets.at(-1) ? (given.lastCount ?? 1) : 1,
+      timestampsMs: [timestampMs],
+    })
     batch.writeBigInt64BE(BigInt(offset), 0)
     batch.writeInt32BE(1, 12)
     log.appendAsFollower(batch, 0)
@@ -61,6 +66,14 @@ const compacted: Case['edit'] = (one, all) => ({
   endOffset: one.endOffset,
 })
 
+/** The last batch of the entry's object comes before the entry. */
+const emptied: Case['edit'] = (one, all) => ({
+  ...all[0]!,
+  ...disputed(one),
+  startOffset: one.startOffset,
+  endOffset: one.endOffset,
+})
+
 for (const [rule, given, isDisputeEmpty] of [
   ['there is no dispute', {}, false],
   ['both sides have records', { edit: disputed }, false],
@@ -68,6 +81,12 @@ for (const [rule, given, isDisputeEmpty] of [
   ['the log has no disputed record', { edit: disputed, offsets: [0, 1, 4] }, true],
   ['the log starts at the last disputed record', { edit: disputed, logStartOffset: 3 }, false],
   ['the log starts after the dispute', { edit: disputed, logStartOffset: 4 }, true],
+  [
+    'the log starts after it within a batch',
+    { edit: disputed, offsets: [2, 3], lastCount: 2, logStartOffset: 4 },
+    true,
+  ],
+  ['the disputed objects end before it', { edit: emptied }, true],
   ['the disputed segments are fillers', { edit: filler }, true],
   ['the disputed segments have no records', { edit: compacted }, true],
   ['the disputed objects are absent', { edit: disputed, objects: 'absent' }, false],
