@@ -269,6 +269,9 @@ test('a transaction holds back the last stable offset until its marker is below 
 test('the oldest open transaction is found after a restart, whatever the order of the producers', () => {
   const states = restoredFrom(statesAfter(batch(0, { producerId: 6 }), end(7, 1), begin(8, 10), begin(7, 20)))
   assert.deepEqual([states.firstUnstableOffset, states.count], [10, 3])
+  states.clear()
+  assert.equal(states.firstUnstableOffset, Infinity)
+  assert.equal(restoredFrom(statesAfter(begin(7, 0))).firstUnstableOffset, 0)
 })
 
 test('reports the epochs, the last batch and the open transaction of each producer, also after a restart', () => {

@@ -29,6 +29,7 @@ test('a segment is lost if its index remains before another segment, and it held
     ['its end is at the log start offset', '10.index 20.log 30.log', 20, 30, null],
     ['the first of several', '10.log 20.index 30.log 40.index 50.log', 10, 60, 20],
     ['only a snapshot remains', '10.log 20.snapshot 30.log', 10, 40, null],
+    ['a swap is replacing it', '10.log.swap 20.index 20.log.deleted 20.index.deleted 30.log', 10, 40, null],
     ['it is being swapped in', '10.log 20.index 20.log.swap 30.log', 10, 40, null],
   ]
   for (const [name, names, logStartOffset, recoveryPoint, expected] of rows)
