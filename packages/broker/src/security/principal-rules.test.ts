@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { JavaPatternError } from '@ottla/base'
 import { subjectName } from './distinguished-name.ts'
 import { PrincipalRuleError, PrincipalRules } from './principal-rules.ts'
 
@@ -38,6 +39,19 @@ for (const [rules, name] of [
   ['RULE:CN=kafka1/x/', null],
   ['', null],
   [', RULE:x/y/,, DEFAULT,', NAME],
+  ['RULE:^CN=(.*?),OU=(.*?),.*$/$2/', 'Server'],
+  ['RULE:^CN=(.*?),.*$/first/ , RULE:.*/second/', 'first'],
+  ['RULE:^CN=(x)?(.*?),.*$/$1$2/', 'kafka1'],
+  ['RULE:^(C)(N)(=)(k)(a)(f)(k)(a)(1)(,)(O).*$/$11 $12 $10 $112/', 'O C2 , O2'],
+  ['RULE:^CN=(.*)$/$\\a1/', null],
+  ['RULE:^CN=(.*)$/$\\$1/', null],
+  [`RULE:^CN=(?<ab>.*)$/\${a\\-b}/`, null],
+  ['RULE:^CN=(.*?),.*$/<$0>/', `<${NAME}>`],
+  // As in Java, every match is replaced, and `.*` also matches the empty string at the end.
+  ['RULE:.*/x/', 'xx'],
+  [`RULE:^CN=(?<host>\\w+),.*$/\${other}/,DEFAULT`, null],
+  [`RULE:^CN=(\\w+),.*$/\${host}/`, null],
+  [`RULE:^CN=(?<zone>x)?(?<host>\\w+),.*$/\${zone}\${host}/`, 'kafka1'],
   // These rules use Java-specific regular expression syntax.
   ['RULE:^(?i)cn=(.*?),ou=server.*$/$1/', 'kafka1'],
   ['RULE:^CN=(\\p{Alnum}+),OU=([\\p{L}-]+),.*$/$1 $2/', 'kafka1 Server'],
@@ -55,6 +69,11 @@ for (const [rules, name] of [
     assert.equal(new PrincipalRules(rules).nameOf(NAME), name))
 }
 
-for (const rules of ['RULE:a/b', 'RULE:a/b/X', 'DEFAULT;DEFAULT', 'RULE:(/b/', 'RULE:\\Ga/b/']) {
+for (const rules of ['RULE:a/b', 'xDEFAULT', 'RULE:a/b/X', 'DEFAULT;DEFAULT', 'RULE:(/b/', 'RULE:\\Ga/b/']) {
   test(`${rules} is rejected`, () => assert.throws(() => new PrincipalRules(rules), PrincipalRuleError))
 }
+
+test('an invalid pattern is reported with its cause', () => {
+  const isExplained = (error: Error) => error.name === 'PrincipalRuleError' && error.cause instanceof JavaPatternError
+  assert.throws(() => new PrincipalRules('RULE:(/b/'), isExplained)
+})

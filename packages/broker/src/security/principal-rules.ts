@@ -69,7 +69,7 @@ function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
   const isKnown = ([, digit, name]: readonly string[]): boolean =>
     name === undefined ? Number(digit) < found.length : name in (found.groups ?? {})
   return replacement
-    .replace(/\\./g, '')
+    .replace(/\\./g, '-')
     .matchAll(/\$(?:(\d)|\{(\w+)\})?/g)
     .every(isKnown)
 }
