@@ -6,6 +6,7 @@ import { AclRules, type AclRulesOptions } from './acl-rules.ts'
 import { type AclOperation, operationBit, type Requester } from './authorizer.ts'
 
 const STRICT: AclRulesOptions = { superUsers: new Set(), allowsUnlisted: false }
+const OPEN: AclRulesOptions = { ...STRICT, allowsUnlisted: true }
 const ALICE: Requester = { principal: 'User:alice', address: '10.0.0.1' }
 
 function acl(fields: Partial<Acl>): Acl {
@@ -23,6 +24,10 @@ function acl(fields: Partial<Acl>): Acl {
 
 function allows(acls: readonly Acl[], operation: AclOperation, client = ALICE, name = 'orders'): boolean {
   return (new AclRules(acls, STRICT).allowed(client, 'topic', name) & operationBit(operation)) !== 0
+}
+
+function mayRead(rules: AclRules): boolean {
+  return (rules.allowed(ALICE, 'topic', 'orders') & operationBit('read')) !== 0
 }
 
 test('an ALLOW ACL also allows the implied operations, but a DENY ACL does not deny them', () => {
@@ -48,6 +53,89 @@ test('the host of an ACL can be an IP address in any notation, or an address ran
   const denied = [acl({}), acl({ host: '10.0.0.0/24', permission: 'deny' })]
   assert.equal(allows(denied, 'read'), false)
   assert.equal(allows(denied, 'read', { ...ALICE, address: '10.0.1.1' }), true)
+})
+
+const prefixed = (resourceName: string, fields: Partial<Acl> = {}) =>
+  acl({ patternType: 'prefixed', resourceName, ...fields })
+const DENY = { permission: 'deny' } as const
+const BOB = { principal: 'User:bob' }
+
+/** The outcomes are whether Alice may read `orders`, whether she may if unlisted resources are open, and whether she may read any topic. */
+const CASES: readonly (readonly [string, readonly Acl[], readonly [boolean, boolean, boolean]])[] = [
+  ['no ACL', [], [false, true, false]],
+  ['an ALLOW', [acl({})], [true, true, true]],
+  ['an ALLOW of all operations', [acl({ operation: 'all' })], [true, true, true]],
+  ['an ALLOW of another operation', [acl({ operation: 'write' })], [false, false, false]],
+  ['an ALLOW on another topic', [acl({ resourceName: 'order' })], [false, true, true]],
+  ['an ALLOW on a group of that name', [acl({ resourceType: 'group' })], [false, true, false]],
+  ['an ALLOW on a group beside a topic ACL', [acl({ resourceType: 'group' }), acl(BOB)], [false, false, false]],
+  ['an ALLOW for every user', [acl({ principal: 'User:*' })], [true, true, true]],
+  ['an ALLOW for another user', [acl(BOB)], [false, false, false]],
+  ['an ALLOW for another host', [acl({ host: '10.0.0.2' })], [false, false, false]],
+  ['ALLOWs for two hosts', [acl({ host: '10.0.0.1' }), acl({ host: '10.0.0.2' })], [true, true, true]],
+  ['ALLOWs for two ranges', [acl({ host: '10.0.0.0/8' }), acl({ host: '11.0.0.0/8' })], [true, true, true]],
+  ['an ALLOW on every topic', [acl({ resourceName: '*' })], [true, true, true]],
+  ['an ALLOW on every topic for another user', [acl({ resourceName: '*', ...BOB })], [false, false, false]],
+  ['an ALLOW on a prefix', [prefixed('ord')], [true, true, true]],
+  ['an ALLOW on the whole name as a prefix', [prefixed('orders')], [true, true, true]],
+  ['an ALLOW on a longer prefix', [prefixed('orders2')], [false, true, true]],
+  ['an ALLOW on another prefix', [prefixed('pay')], [false, true, true]],
+  ['ALLOWs on a long and a short prefix', [prefixed('orders.europe'), prefixed('or')], [true, true, true]],
+  [
+    'an ALLOW on a prefix for another user',
+    [prefixed('orders.eu', BOB), prefixed('orders', BOB)],
+    [false, false, false],
+  ],
+  ['a DENY beside an ALLOW', [acl({}), acl(DENY)], [false, false, false]],
+  ['a DENY for every user', [acl({}), acl({ principal: 'User:*', ...DENY })], [false, false, false]],
+  ['a DENY for her host', [acl({ host: '10.0.0.1', ...DENY }), acl({ host: '10.0.0.1' })], [false, false, false]],
+  ['a DENY for another host', [acl({}), acl({ host: '10.0.0.2', ...DENY })], [true, true, true]],
+  ['a DENY on a prefix of an allowed name', [acl({}), prefixed('o', DENY)], [false, false, false]],
+  ['a DENY on a prefix of an allowed prefix', [prefixed('ord'), prefixed('o', DENY)], [false, false, false]],
+  ['a DENY on one name below an allowed prefix', [prefixed('orders'), acl(DENY)], [false, false, true]],
+  ['a DENY on one of two allowed names', [acl({}), acl(DENY), acl({ resourceName: 'b' })], [false, false, true]],
+  ['a DENY on one of two allowed prefixes', [prefixed('o'), prefixed('o', DENY), prefixed('b')], [false, false, true]],
+  ['a DENY on every topic', [prefixed('ord'), acl({ resourceName: '*', ...DENY })], [false, false, false]],
+  ['a DENY on one prefix of all topics', [acl({ resourceName: '*' }), prefixed('h', DENY)], [true, true, true]],
+]
+
+for (const [rule, acls, expected] of CASES) {
+  test(`Alice ${expected[0] ? 'may' : 'may not'} read a topic with ${rule}`, () => {
+    const [strict, open] = [new AclRules(acls, STRICT), new AclRules(acls, OPEN)]
+    assert.deepEqual([mayRead(strict), mayRead(open), strict.allowsByResourceType(ALICE, 'read', 'topic')], expected)
+  })
+}
+
+test('a resource is unlisted again when its last ACL is removed, and the earlier rules do not change', () => {
+  for (const one of [acl(BOB), prefixed('ord', BOB)]) {
+    const before = new AclRules([prefixed('x', BOB)], OPEN)
+    assert.equal(mayRead(before), true)
+    const listed = before.with({ added: [one], removed: [] })
+    const unlisted = listed.with({ added: [], removed: [one] })
+    assert.deepEqual([before, listed, unlisted].map(mayRead), [true, false, true])
+  }
+})
+
+test('a client may use some resource of a type if unlisted resources are open, or if it is a super user', () => {
+  for (const options of [OPEN, { ...STRICT, superUsers: new Set([ALICE.principal]) }])
+    assert.equal(new AclRules([acl(DENY)], options).allowsByResourceType(ALICE, 'read', 'topic'), true)
+})
+
+test('as in Kafka, whether a client may use some unlisted resource is decided for the name "hardcode"', () => {
+  const rules = new AclRules([acl({ resourceName: 'hardcode', ...BOB })], OPEN)
+  assert.equal(rules.allowsByResourceType(ALICE, 'read', 'topic'), false)
+})
+
+test('a user named * has exactly the permissions of every user', () => {
+  const rules = new AclRules([acl({ principal: 'User:*', operation: 'create' }), acl({})], STRICT)
+  assert.equal(rules.allowed({ ...ALICE, principal: 'User:*' }, 'topic', 'orders'), operationBit('create'))
+})
+
+test('a service may do everything with the resources that it owns and nothing with others, regardless of ACLs', () => {
+  const rules = new AclRules([acl({ principal: 'User:*' }), prefixed('_', { principal: 'User:*', ...DENY })], OPEN)
+  const service = { ...ALICE, principal: 'Service:registry?topic=_schemas' }
+  const allowed = ['_schemas', 'orders', 'unlisted'].map((name) => rules.allowed(service, 'topic', name))
+  assert.deepEqual(allowed, [~0, 0, 0])
 })
 
 /** A reference implementation of Kafka's rules that scans all ACLs. */

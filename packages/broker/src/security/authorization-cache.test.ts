@@ -51,3 +51,39 @@ test('the caches of all connections share one memory budget, and closing a cache
   }
   assert.equal(remembered.usedBytes, 0)
 })
+
+test('everything is allowed without rules', () => {
+  using cache = new AuthorizationCache({ rules: null, remembered: null })
+  assert.deepEqual([authorize(cache, 't'), cache.allowsByResourceType(CLIENT, 'write', 'topic')], [true, true])
+})
+
+for (const remembered of [new ByteBudget('test', 10_000), null]) {
+  test(`a permission applies only to its operation, resource and principal, ${remembered ? 'with' : 'without'} a cache`, () => {
+    const rules: AccessRules = {
+      allowed: ({ principal }, type, name) =>
+        `${principal} ${type} ${name}` === 'User:a topic t' ? operationBit('read') : 0,
+      allowsByResourceType: (_client, operation) => operation === 'read',
+    }
+    using cache = new AuthorizationCache({ rules, remembered })
+    for (const [principal, operation, type, name, isAllowed] of [
+      ['User:a', 'read', 'topic', 't', true],
+      ['User:a', 'write', 'topic', 't', false],
+      ['User:a', 'read', 'group', 't', false],
+      ['User:a', 'read', 'topic', 'u', false],
+      ['User:b', 'read', 'topic', 't', false],
+    ] as const)
+      assert.equal(cache.allows({ ...CLIENT, principal }, { operation, type, name }), isAllowed)
+    assert.equal(cache.allowsByResourceType(CLIENT, 'read', 'topic'), true)
+    assert.equal(cache.allowsByResourceType(CLIENT, 'write', 'topic'), false)
+  })
+}
+
+test('a connection caches at most 1,000 topics, with names of up to 249 characters', () => {
+  const remembered = new ByteBudget('test', 1_000_000)
+  using cache = new AuthorizationCache({ rules: rulesOf(operationBit('read'), []), remembered })
+  const entryBytes = 2 * 249 + 100
+  for (let i = 0; i < 1_000; i++) authorize(cache, `${i}`.padEnd(249, 'x'))
+  assert.equal(remembered.usedBytes, 1_000 * entryBytes)
+  authorize(cache, 'x'.repeat(249))
+  assert.equal(remembered.usedBytes, entryBytes)
+})

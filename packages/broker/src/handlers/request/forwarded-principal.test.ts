@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict'
+import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
 import type { emptyImage, MetadataImage } from '@ottla/metadata'
 import { signPrincipal, verifyPrincipal } from './forwarded-principal.ts'
@@ -34,3 +35,17 @@ test('a forwarded principal cannot be forged without access to the metadata stor
   for (const bytes of ['', 'x', 'null', '7', ' '.repeat(10_000)])
     assert.equal(verifyPrincipal(image, Buffer.from(bytes)), null)
 })
+
+for (const [rule, caller, isAccepted] of [
+  ['has the documented proof', { address: '10.0.0.7', principal: 'User:ann' }, true],
+  ['has an address that is no string', { address: 7, principal: null }, false],
+  ['has a principal that is no string', { address: '10.0.0.7', principal: 7 }, false],
+  ['exceeds 8 KiB', { address: '10.0.0.7', principal: 'x'.repeat(8192) }, false],
+] as const) {
+  test(`a signed field that ${rule} is ${isAccepted ? 'accepted' : 'rejected'}`, () => {
+    const signed = JSON.stringify(['caller', caller.address, caller.principal])
+    const proof = createHmac('sha256', 'one').update(signed).digest('base64url')
+    const bytes = Buffer.from(JSON.stringify({ v: 1, broker: 1, ...caller, proof }))
+    assert.deepEqual(verifyPrincipal(imageWith('one'), bytes), isAccepted ? caller : null)
+  })
+}

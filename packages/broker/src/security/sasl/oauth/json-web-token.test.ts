@@ -49,6 +49,7 @@ for (const text of [
   `${base64({ alg: 'ES256', kid: 5 })}.e30.AA`,
   `${base64({ alg: 'ES256', crit: ['b64'] })}.e30.AA`,
   '\xff.\xff.\xff',
+  ...[null, [], 'ann', 7].map((claims) => `${base64({ alg: 'ES256' })}.${base64(claims)}.AA`),
 ]) {
   test(`rejects the malformed token ${JSON.stringify(text)}`, () => assert.throws(() => readToken(text), TokenError))
 }
@@ -74,3 +75,20 @@ test('ignores JWKS entries that are too short or are not public signing keys', (
     assert.throws(() => readKeySet(text), KeySetError, text)
   }
 })
+
+test('a token or a key without a textual id has the id null', () => {
+  const provider = new TestProvider('one', 'ES256')
+  const keys = readKeySet(JSON.stringify({ keys: [provider.publicKey({ kid: 7 })] }))
+  assert.deepEqual([readToken(`${base64({ alg: 'ES256' })}.e30.AA`).keyId, keys[0]!.id], [null, null])
+})
+
+for (const [rule, algorithm, fields, algorithms] of [
+  ['its curve', 'ES256', { alg: undefined, use: undefined }, ['ES256']],
+  ['its type', 'RS256', { alg: undefined }, ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512']],
+  ['its "alg"', 'RS256', { alg: 'PS384', key_ops: ['sign', 'verify'] }, ['PS384']],
+] as const) {
+  test(`a key allows only the algorithms of ${rule}`, () => {
+    const keys = [new TestProvider('one', algorithm).publicKey(fields)]
+    assert.deepEqual(readKeySet(JSON.stringify({ keys }))[0]!.algorithms, algorithms)
+  })
+}

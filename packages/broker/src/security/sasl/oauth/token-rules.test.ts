@@ -36,6 +36,13 @@ for (const [claims, rules, expected] of [
   [{ exp: NOW_SECONDS - 61, iat: NOW_SECONDS - 60 }, {}, /expires before it becomes valid/],
   [{ exp: '9999999999' }, {}, /invalid time/],
   [{ exp: 1e300 }, {}, /invalid time/],
+  [{ exp: 8.64e12 + 1 }, {}, /invalid time/],
+  [{ iat: -1 }, {}, /invalid time in claim "iat"/],
+  [{ exp: NOW_SECONDS + 9, nbf: NOW_SECONDS + 10 }, {}, /expires before it becomes valid/],
+  [{ exp: NOW_SECONDS - 29.5 }, {}, /expired/],
+  [{ exp: NOW_SECONDS }, { clockSkewSeconds: 0 }, /expired/],
+  [{ scope: ['a', ' a '] }, {}, /invalid scopes/],
+  [{ iss: 'x'.repeat(300) }, { issuer: 'us' }, /has issuer "x{199}, expected/],
   [{ nbf: NOW_SECONDS + 31 }, {}, /not valid yet/],
   [{ sub: ' ' }, {}, /no user name in claim "sub"/],
   [{ sub: 7 }, {}, /no user name/],
@@ -58,5 +65,18 @@ for (const [claims, rules, expected] of [
       () => check(claims, rules),
       (error) => error instanceof TokenError && expected.test(error.message),
     )
+  })
+}
+
+for (const [rule, claims, rules, endSeconds] of [
+  ['expires when it is issued', { iat: NOW_SECONDS, exp: NOW_SECONDS }, {}, NOW_SECONDS],
+  ['expires when it becomes valid', { nbf: NOW_SECONDS, exp: NOW_SECONDS }, {}, NOW_SECONDS],
+  ['has the lowest and the highest time', { iat: 0, exp: 8.64e12 }, {}, 8.64e12],
+  ['has any issuer, if none is expected', { iss: 'them' }, {}, CLAIMS.exp],
+  ['has one audience as a string', { aud: 'kafka' }, { audiences: ['web', 'kafka'] }, CLAIMS.exp],
+  ['has distinct scopes', { scope: ['a', 'b'] }, {}, CLAIMS.exp],
+] as const) {
+  test(`accepts a token that ${rule}`, () => {
+    assert.deepEqual(check(claims, rules), { user: 'ann', endMs: endSeconds * 1000 })
   })
 }
