@@ -1,7 +1,6 @@
 /** The gateway service, which exposes records and job queues over HTTP. See README.md for the design. */
 import { httpRequest } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
-import { permits } from '@ottla/client/gateway-token'
 import { fieldsIn, Masks } from '@ottla/insight/records'
 import { type Caller, HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { CallerSchemas, type RegistryAccess } from './caller-schemas.ts'
@@ -10,6 +9,7 @@ import { PerClient } from './per-client.ts'
 import { JobRoutes } from './queue/job-routes.ts'
 import { ReadRoutes } from './read/read-routes.ts'
 import { type Call, invalid, Query, type RouteDefinition } from './route.ts'
+import { accessCheck } from './route-access.ts'
 import { ACKNOWLEDGE_JOBS, READ_RECORDS, ROUTES, TAKE_JOBS, WRITE_RECORDS } from './routes.ts'
 import { WriteRoute } from './write/write-route.ts'
 
@@ -73,19 +73,6 @@ function addRoutes(
 
 function patternOf(path: string): string {
   return path.replace('{name}', ':name')
-}
-
-/** Returns the access check. By default the gateway is read-only if the console is, because both APIs are served on the same port. */
-function accessCheck(
-  settings: ServiceSettings,
-): (route: RouteDefinition, target: Pick<Caller, 'grant'> & { readonly name: string }) => void {
-  const isReadOnly = settings.boolean(settings.text('read.only') === null ? 'console.read.only' : 'read.only')
-  return ({ method, operation }, { name, grant }) => {
-    if (grant !== null && !permits(grant, [operation, name]))
-      throw new HttpError(403, `The scope of the token lacks ${operation}:${name}`)
-    if (isReadOnly && method !== 'GET')
-      throw new HttpError(403, 'The gateway is read-only: set gateway.read.only=false to allow this request')
-  }
 }
 
 function callerSchemas(settings: ServiceSettings): (client: Client, caller: Caller) => CallerSchemas {
