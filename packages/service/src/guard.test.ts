@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { systemClock } from '@ottla/base/time'
 import { gatewayToken } from '@ottla/client/gateway-token'
 import { type AccessRules, rulesAt } from './access-policy.ts'
 import { guard, isGuess } from './guard.ts'
-import { HttpError } from './http-error.ts'
+import { HttpError, INVALID_TOKEN } from './http-error.ts'
+import type { ServiceRequest } from './service-config.ts'
 
 const OPEN: AccessRules = {
   name: 'console',
@@ -229,3 +231,170 @@ test('with SASL, the holder of a signed token acts as the configured user', () =
   assert.equal(statusOf({ ...WITH_SASL, jwt: { secret, userInfo: null } }, SIGNED), 403)
   assert.equal(isGuess(request, { ...WITH_TOKEN, jwt: { secret, userInfo: null } }), false)
 })
+
+type Request = Partial<Omit<ServiceRequest, 'headers'>> & { readonly headers?: Record<string, string> }
+
+function requestOf({ headers, ...fields }: Request): ServiceRequest {
+  const request = { method: 'GET', url: '/', isLocal: true, body: new Uint8Array(), ...fields }
+  return { ...request, headers: { host: 'localhost:8092', ...headers } }
+}
+
+/** Returns the user and the scope with which the caller acts, or the status, code and message of the rejection. */
+function outcomeOf(rules: AccessRules, request: Request): string {
+  try {
+    const { login, grant } = guard(requestOf(request), rules)
+    return `${login === null ? 'no user' : `${login.user}/${login.password}`}, ${grant === null ? 'no limit' : grant.scope}`
+  } catch (error) {
+    assert.ok(error instanceof HttpError)
+    return `${error.status} ${error.code}: ${error.message}`
+  }
+}
+
+const JWT = SIGNED.authorization.slice('Bearer '.length)
+const jwt = { secret, userInfo: 'web:pw' }
+const WEB_APP: AccessRules = { ...WITH_TOKEN, isForWebApps: true, origins: ['https://app.example'] }
+const WITH_JWT: AccessRules = { ...WEB_APP, jwt }
+const NEEDS_CERTIFICATE = { ...WITH_TOKEN, cluster: { ...OPEN.cluster, bootstrap: 'a:1,b:2', lacksCertificate: true } }
+const CERTIFIED = { address: '192.0.2.7', principal: 'User:ann', told: new Uint8Array() }
+const FROM_APP = { origin: 'https://app.example', 'sec-fetch-site': 'cross-site' }
+const LINK = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document' }
+const ADMITTED = /^no user, no limit$/
+const BAD_TOKEN = new RegExp(`^401 ${INVALID_TOKEN}`)
+const auth = (authorization: string) => ({ headers: { authorization } })
+const typed = (type: string) => ({ body: Buffer.from('{}'), headers: { 'content-type': type } })
+
+const CASES: readonly (readonly [string, AccessRules, Request, RegExp])[] = [
+  ['an address without TLS serves nobody', { ...WITH_TOKEN, lacksTls: true }, { caller: CERTIFIED }, /^403.*no TLS/],
+  ['a token does not replace a certificate', NEEDS_CERTIFICATE, auth('Bearer secret'), /^403.*open https:..a:1 in/],
+  ['a certificate suffices', NEEDS_CERTIFICATE, { caller: CERTIFIED }, ADMITTED],
+  [
+    'a signed token limits a caller with a certificate',
+    WITH_JWT,
+    { caller: CERTIFIED, headers: SIGNED },
+    /^no user, read:a$/,
+  ],
+  ['a signed token limits its holder', WITH_JWT, { headers: SIGNED }, /^no user, read:a$/],
+  [
+    'a signed token limits a call from a service',
+    WITH_JWT,
+    { headers: SIGNED, isFromService: true },
+    /^no user, read:a$/,
+  ],
+  ['an altered token is invalid', WITH_JWT, auth(`Bearer ${JWT}x`), BAD_TOKEN],
+  ['a missing signed token is invalid', { ...OPEN, jwt, closedBy: 'gateway.jwt.secret' }, {}, BAD_TOKEN],
+  ['the token of the service has no limit', WITH_JWT, auth('Bearer secret'), ADMITTED],
+  ['the token of the service may look signed', { ...WITH_JWT, token: 'eyA.b.c' }, auth('Bearer eyA.b.c'), ADMITTED],
+  ['a password may have two dots', { ...WITH_SASL, jwt }, { headers: basic('ann:a.b.c') }, /^ann.a.b.c, no limit$/],
+  ['a password may begin as a JWT does', { ...WITH_SASL, jwt }, { headers: basic('ann:eye') }, /^ann.eye, no limit$/],
+  ['the user name may be empty', WITH_TOKEN, { headers: basic(':secret') }, ADMITTED],
+  ['credentials need a colon', WITH_SASL, { headers: basic('ann') }, /^401/],
+  ['Bearer may be in any case, before several spaces', WITH_TOKEN, auth('bearer  secret'), ADMITTED],
+  ['Basic may be in any case, before several spaces', WITH_TOKEN, auth(`basic  ${btoa('a:secret')}`), ADMITTED],
+  ...['xBearer secret', 'Bearer secret x', `xBasic ${btoa('a:secret')}`, `Basic ${btoa('a:secret')} x`].map(
+    (header) => [`"${header}" is no token`, WITH_TOKEN, auth(header), /^401/] as const,
+  ),
+  ['a web app may send the token in the URL', WEB_APP, { url: '/?access_token=secret' }, ADMITTED],
+  ['other services ignore a token in the URL', WITH_TOKEN, { url: '/?access_token=secret' }, /^401/],
+  [
+    'the header overrides an unsigned token in the URL',
+    WEB_APP,
+    { url: '/?access_token=old', ...auth('Bearer secret') },
+    ADMITTED,
+  ],
+  ['an invalid URL has no token', WEB_APP, { url: '//[?access_token=secret' }, /^401/],
+  [
+    'an allowed origin may cross sites',
+    WEB_APP,
+    { headers: { ...FROM_APP, authorization: 'Bearer secret' } },
+    ADMITTED,
+  ],
+  ['an allowed origin still needs the token', WEB_APP, { headers: FROM_APP }, /^401/],
+  [
+    'another origin may not cross sites',
+    WEB_APP,
+    { headers: { ...FROM_APP, origin: 'https://b.example' } },
+    /^403.*allowed.origins$/,
+  ],
+  ['a service without web apps allows no origin', OPEN, { headers: FROM_APP }, /^403.*not allowed$/],
+  [
+    'an allowed origin may use any host name of a public listener',
+    { ...FOR_CLIENTS, origins: [FROM_APP.origin] },
+    { headers: { ...FROM_APP, host: 'kafka1' } },
+    ADMITTED,
+  ],
+  [
+    'a page may not use any host name of a public listener',
+    FOR_CLIENTS,
+    { headers: { 'sec-fetch-site': 'same-origin', host: 'kafka1' } },
+    /^403.*host name kafka1/,
+  ],
+  ['a typed URL is not cross-site', OPEN, { headers: { 'sec-fetch-site': 'none' } }, ADMITTED],
+  ['a link may be followed with HEAD', OPEN, { method: 'HEAD', headers: LINK }, ADMITTED],
+  ['a fetch of a document is no link', OPEN, { headers: { ...LINK, 'sec-fetch-mode': 'cors' } }, /^403.*Cross-site/],
+  [
+    'the browser, not a rewritten Host, says what is the same origin',
+    WITH_TOKEN,
+    { headers: { 'sec-fetch-site': 'same-origin', origin: 'https://b.example', authorization: 'Bearer secret' } },
+    ADMITTED,
+  ],
+  [
+    'a link to the API reveals no proxy',
+    OPEN,
+    { url: '/api/v1', headers: { ...LINK, referer: 'https://b.example/' } },
+    ADMITTED,
+  ],
+  ['a body needs a media type', OPEN, { body: Buffer.from('{}') }, /^415/],
+  ['a streamed body needs a media type', OPEN, { body: { length: 0 } as never }, /^415/],
+  ['a media type may have spaces and parameters', OPEN, typed('application/json ; charset=utf-8'), ADMITTED],
+  ['a parameter is no media type', OPEN, typed('text/plain; application/json'), /^415/],
+  [
+    'a proxy may add every forwarding header',
+    OPEN,
+    { headers: { forwarded: 'for=::1', 'x-forwarded-for': '::1', 'x-real-ip': '::1', via: '1.1 a' } },
+    /^403.*came through a proxy/,
+  ],
+  [
+    'several headers may name this machine',
+    OPEN,
+    { headers: { 'x-forwarded-for': '::1', 'x-real-ip': '127.0.0.1' } },
+    ADMITTED,
+  ],
+  ['a request without a Host header is not from a browser', OPEN, { headers: { host: undefined as never } }, ADMITTED],
+  ['a local proxy is named as such', OPEN, { headers: { via: '1.1 proxy' } }, /^403.*came through a proxy/],
+  ...['127.10.20.30:4711', '[::1]:4711'].map(
+    (caller) => [`${caller} is this machine`, OPEN, { headers: { 'x-real-ip': caller } }, ADMITTED] as const,
+  ),
+  ...['2001:db8::1', '::1f', '127.0.0.1.example'].map(
+    (caller) => [`${caller} is remote`, OPEN, { headers: { 'x-real-ip': caller } }, /^403.*remote address/] as const,
+  ),
+  ...['', '192.168.10.20', 'a.b.localhost'].map(
+    (host) => [`the host "${host}" cannot be rebound`, OPEN, { headers: { host } }, ADMITTED] as const,
+  ),
+  ...['notlocalhost', 'a10.0.0.1', 'a[::1]', '[::1]a', 'local:1host'].map(
+    (host) => [`the host "${host}" could be rebound`, OPEN, { headers: { host } }, /^403.*host name/] as const,
+  ),
+]
+
+for (const [rule, rules, request, expected] of CASES)
+  test(rule, () => assert.match(outcomeOf(rules, request), expected))
+
+test('a signed token expires by the wall clock', (t) => {
+  const { grant } = guard(requestOf({ headers: SIGNED }), WITH_JWT)
+  t.mock.method(systemClock, 'wallMs', () => grant!.expiresMs)
+  assert.match(outcomeOf(WITH_JWT, { headers: SIGNED }), /^401.*has expired$/)
+})
+
+for (const [rule, rules, request, expected] of [
+  ['a token in the header', WITH_TOKEN, auth('Bearer a'), true],
+  ['a token in the URL', WEB_APP, { url: '/?access_token=a' }, true],
+  ['a request without a token', WEB_APP, { url: '/?from=0' }, false],
+  ['a signed token', WITH_JWT, { headers: SIGNED }, false],
+  ['a signed token for a service without a secret', WITH_TOKEN, { headers: SIGNED }, true],
+  ['a token for a service that has none', OPEN, auth('Bearer a'), false],
+  ['a password for SASL', { ...WITH_SASL, token: 'secret' }, auth('Bearer a'), false],
+  ['the token of a calling service', WITH_TOKEN, { ...auth('Bearer a'), isFromService: true }, false],
+] as const) {
+  test(`${rule} ${expected ? 'counts' : 'does not count'} as a guess`, () => {
+    assert.equal(isGuess(requestOf(request), rules), expected)
+  })
+}
