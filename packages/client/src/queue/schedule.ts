@@ -5,6 +5,7 @@
  * The compacted topic `NAME.schedules` is a claim log (claim-log.ts). A record's key is the schedule's name, and its value is the time up
  * to which slots have their jobs, in ms since the Unix epoch. A process moves that time forward in the transaction that adds the jobs.
  */
+import { assert } from '@ottla/base'
 import { pause } from '@ottla/base/time'
 import type { ConsumerRecord } from '../consumer/fetched-batch.ts'
 import type { NewRecord, ProducerRecord } from '../producer/producer-record.ts'
@@ -126,6 +127,7 @@ export class RunningSchedule implements Schedule {
     // A new schedule begins now, and has no missed slots.
     const untilMs = slots.at(-1) ?? lastMs ?? nowMs
     if (untilMs !== lastMs) {
+      assert(lastMs === undefined || untilMs > lastMs, 'A claim must move the time of its schedule forward')
       await prepare()
       const jobs = slots.map((slot) => ({
         ...record,

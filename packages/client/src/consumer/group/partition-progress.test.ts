@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { PartitionProgress } from './partition-progress.ts'
+import { type Lease, PartitionProgress } from './partition-progress.ts'
 
 const span = (fromOffset: number, nextOffset: number) => ({ fromOffset, nextOffset, leaderEpoch: 8 })
 const UNFINISHED = { isExhausted: false }
@@ -135,3 +135,175 @@ test('does not rewind the position while a transactional commit of a higher offs
   progress.learn({ offset: 5, leaderEpoch: 7 })
   assert.equal(progress.uncommitted()?.offset, 2, 'the commit was not stored')
 })
+
+/** Runs steps such as `begin 5 9, process 7, end` on a started partition. Batches have leader epoch 8, and other offsets have 9. */
+function run(script: string) {
+  const progress = started()
+  const results: unknown[] = []
+  let lease: Lease | null = null
+  const at = (offset: number) => ({ offset, leaderEpoch: 9 })
+  const { generation } = progress
+  const steps: Record<string, (...offsets: number[]) => unknown> = {
+    begin: (from, next) => {
+      lease = progress.begin(span(from!, next!))
+      results.push(lease?.fromOffset ?? null)
+    },
+    end: () => results.push(progress.end(lease!, UNFINISHED)),
+    exhaust: () => results.push(progress.end(lease!, { isExhausted: true })),
+    process: (offset) => progress.processedBelow(lease!, offset!),
+    yield: (offset) => progress.markYielded(lease!, offset!),
+    confirm: () => progress.confirmYielded(),
+    claim: (...offsets) => results.push(...offsets.map((offset) => progress.claim(lease!, offset))),
+    finish: (offset) => progress.processed(lease!, offset!),
+    drain: (offset) => progress.drained(at(offset!)),
+    seek: (offset) => progress.seek(offset ?? null),
+    recreate: () => progress.topicRecreated(),
+    pause: () => progress.pause(),
+    resume: () => progress.resume(),
+    stop: () => progress.stop(),
+    lose: () => progress.lose(),
+    store: (offset) => progress.stored(at(offset!), { generation, isDeclared: false }),
+    declare: (offset) => progress.stored(at(offset!), { generation, isDeclared: true }),
+    doubt: (offset) => progress.markInDoubt(offset!, { generation }),
+    learn: (offset) => progress.learn(offset === undefined ? undefined : at(offset)),
+    transact: (offset) => {
+      progress.group.sending(offset!)
+      progress.group.transactionCount++
+    },
+  }
+  for (const [name, ...offsets] of script.split(', ').map((step) => step.split(' ')))
+    steps[name!]!(...offsets.map(Number))
+  return { progress, results, lease: lease as Lease | null }
+}
+
+/** Describes the offset to commit as OFFSET@EPOCH, the state of the last lease, and the flags that differ from a started partition. */
+function stateOf({ progress, lease }: ReturnType<typeof run>): string {
+  const [own, yielded] = [progress.uncommitted(), progress.uncommittedWithYielded()].map((one) =>
+    one === null ? 'nothing' : `${one.offset}@${one.leaderEpoch}`,
+  )
+  const flags = {
+    [`yielded ${yielded}`]: yielded !== own,
+    [`${lease?.state}`]: lease !== null && lease.state !== 'void',
+    late: lease?.isProcessedLate,
+    dirty: progress.hasUncommittedRecords,
+    rest: progress.hasRest,
+    lookup: progress.needsLookup,
+    behind: progress.isBehindTransaction,
+    paused: progress.isPaused,
+    unreadable: !progress.isReadable,
+    lost: progress.isLost,
+  }
+  return [own, ...Object.keys(flags).filter((name) => flags[name])].join(', ')
+}
+
+/** The results are those of `begin` (the first offset to deliver), `claim`, and `end` and `exhaust` (whether to redeliver). */
+for (const [rule, script, results, state] of [
+  ['a leased batch is not committed', 'begin 5 9, confirm', [5], 'nothing, open'],
+  ['processed records are committed', 'begin 5 9, process 7', [5], '7@8, open, dirty'],
+  ['an exhausted batch is committed to its end', 'begin 5 9, process 7, exhaust', [5, false], '9@8, dirty'],
+  ['an unfinished batch is redelivered', 'begin 5 9, process 7, end', [5, true], '7@8, dirty, rest'],
+  [
+    'the rest begins after the processed records',
+    'begin 5 9, process 7, end, begin 5 9',
+    [5, true, 7],
+    '7@8, open, dirty',
+  ],
+  ['a rest without records is not leased', 'begin 5 9, process 9, end, begin 5 9', [5, true, null], '9@8, dirty'],
+  [
+    'a rest without records is committed to its end',
+    'begin 5 9, process 7, end, begin 9 9',
+    [5, true, null],
+    '9@8, dirty',
+  ],
+  ['a gap before a batch is not committed before its records', 'begin 7 9', [7], 'nothing, open'],
+  ['a batch below the offset moves it back', 'begin 2 4', [2], '2@7, open'],
+  ['a batch below a commit in doubt permits a lower commit', 'doubt 9, begin 2 4', [2], '2@7, open'],
+  ['a batch at the offset does not', 'doubt 9, begin 5 9', [5], 'nothing, open'],
+  ['a yielded record is committed only on request', 'begin 5 9, yield 6', [5], 'nothing, yielded 6@8, open, dirty'],
+  ['a yielded record is processed when the loop continues', 'begin 5 9, yield 6, confirm', [5], '6@8, open, dirty'],
+  ['a yielded record is not delivered again', 'begin 5 9, yield 6, end, begin 5 9', [5, true, 6], '6@8, open, dirty'],
+  ['an exhausted batch confirms its yielded records', 'begin 5 9, yield 8, exhaust', [5, false], '9@8, dirty'],
+  ['a pause interrupts the lease', 'begin 5 9, pause', [5], 'nothing, interrupted, paused'],
+  ['a pause does not revive a void lease', 'begin 5 9, seek 5, pause, resume, process 7', [5], 'nothing, late'],
+  ['a stop lets records in progress finish', 'begin 5 9, stop, process 6', [5], '6@8, interrupted, dirty, unreadable'],
+  ['a stopped partition is not redelivered', 'begin 5 9, stop, end', [5, false], 'nothing, unreadable'],
+  [
+    'a lost partition commits nothing',
+    'begin 5 9, process 6, yield 7, lose, stop',
+    [5],
+    'nothing, dirty, unreadable, lost',
+  ],
+  ['an idle partition can be lost', 'lose', [], 'nothing, unreadable, lost'],
+  [
+    'a void lease changes no offset',
+    'begin 5 9, claim 5, seek 2, yield 6, finish 5, exhaust',
+    [5, true, false],
+    '2@-1',
+  ],
+  ['an ended lease changes no offset', 'begin 5 9, end, process 7', [5, true], 'nothing, late, rest'],
+  [
+    'a seek drops the rest, the yielded records and the doubt',
+    'begin 5 9, yield 6, doubt 9, end, seek 2',
+    [5, true],
+    '2@-1',
+  ],
+  ['a seek past processed records leaves them to commit', 'begin 5 9, process 7, seek 20', [5], '20@-1, dirty'],
+  ['a seek to the committed offset leaves nothing to commit', 'begin 5 9, process 7, seek 5', [5], 'nothing'],
+  ['a seek forward passes no processed record', 'seek 20', [], '20@-1'],
+  ['an unknown position is not committed', 'begin 5 9, process 7, transact 9, seek', [5], 'nothing'],
+  ['an unknown position begins at the next batch', 'seek, begin 0 4', [0], '0@-1, open'],
+  ['the old offset of a recreated topic needs a commit', 'recreate, begin 5 9', [5], '5@-1, open'],
+  [
+    'an unfinished claim holds the offset',
+    'begin 5 9, claim 5 6, finish 6, exhaust',
+    [5, true, true, true],
+    'nothing, rest',
+  ],
+  [
+    'the offset passes the finished claims',
+    'begin 5 9, claim 5 7 8, finish 7, finish 5',
+    [5, true, true, true],
+    '8@8, open, dirty',
+  ],
+  [
+    'a finished record is not claimed again',
+    'begin 5 9, claim 5 6, finish 6, end, begin 5 9, claim 5 6, finish 5',
+    [5, true, true, true, 5, true, false],
+    '7@8, open, dirty',
+  ],
+  [
+    'a finished record is claimed again after a seek',
+    'begin 5 9, claim 5 6, finish 6, end, seek 5, begin 5 9, claim 5 6',
+    [5, true, true, true, 5, true, true],
+    'nothing, open',
+  ],
+  ['offsets without records are committed', 'drain 12', [], '12@9'],
+  ['a stopped partition passes no offsets', 'stop, drain 12', [], 'nothing, unreadable'],
+  ['a stored offset needs no commit', 'begin 5 9, process 7, store 7', [5], 'nothing, open'],
+  ['a declared offset counts as processed', 'declare 12', [], 'nothing'],
+  ['a declared offset does not move the offset back', 'begin 5 9, process 8, declare 6', [5], '8@8, open, dirty'],
+  ['a declared offset from before a seek is forgotten', 'seek 5, declare 12', [], '5@-1'],
+  ['a doubt from before a seek only forgets the committed offset', 'seek 5, doubt 12', [], '5@-1'],
+  ['a doubt alone needs no lookup', 'doubt 9', [], 'nothing'],
+  ['a rest after a doubt needs a lookup', 'begin 5 9, doubt 9, end', [5, true], 'nothing, rest, lookup'],
+  [
+    'a commit that was stored skips its records',
+    'begin 5 9, doubt 7, end, learn 7, begin 5 9',
+    [5, true, 7],
+    'nothing, open',
+  ],
+  [
+    'a commit that was not stored skips nothing',
+    'begin 5 9, doubt 7, end, learn, begin 5 9',
+    [5, true, 5],
+    '5@7, open',
+  ],
+  ['a foreign offset skips nothing', 'begin 5 9, doubt 7, end, learn 8, begin 5 9', [5, true, 5], '5@7, open'],
+  ['a record in an open transaction is not processed yet', 'begin 5 9, transact 6', [5], '5@7, open, behind'],
+  ['a processed record is not behind its transaction', 'begin 5 9, transact 6, process 6', [5], '6@8, open, dirty'],
+] as const) {
+  test(rule, () => {
+    const outcome = run(script)
+    assert.deepEqual([outcome.results, stateOf(outcome)], [results, state])
+  })
+}

@@ -192,6 +192,7 @@ export class PartitionProgress {
   processedBelow(lease: Lease, offset: number): void {
     lease.isProcessedLate = lease.state === 'void'
     if (lease.isProcessedLate) return
+    assert(lease === this.#lease && !this.isLost, 'Only the current lease of an owned partition may advance its offset')
     this.#doneOffset = offset
     this.#leaderEpoch = lease.leaderEpoch
   }
