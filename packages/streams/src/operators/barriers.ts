@@ -7,7 +7,7 @@
  * input. A complete epoch therefore has all effects of a prefix of the input, and no others. For an unordered call, the effect may be that its
  * record is stored (unordered-calls.ts).
  */
-import { getOrInsert } from '@ottla/base'
+import { assert, getOrInsert } from '@ottla/base'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type {
   Change,
@@ -120,13 +120,17 @@ export class Stage {
 
   #pass(): void {
     const { epoch } = this
+    assert(
+      epoch.next !== null && epoch.remainingCount > 0,
+      'A barrier must pass each operator once, after it has started',
+    )
     for (const flush of this.flushes) flush()
     if (this.#store !== undefined) {
       const store = this.#scope.store(this.#store.name)
       for (const state of epoch.inputStates) if (state.store === this.#store.name) store.put(state.key, state.value)
       epoch.addChanges(this.#store, this.#takeChanges(this.#store, epoch))
     }
-    this.epoch = epoch.next!
+    this.epoch = epoch.next
     epoch.remainingCount--
     for (const child of this.children) child()
     // All gates open before any is drained, because a drained gate may close again for the next barrier.

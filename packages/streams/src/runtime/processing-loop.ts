@@ -2,7 +2,7 @@
  * The loop of an instance: it processes the running tasks in slices, commits them together, and rolls them back if a commit fails. One
  * commit is in flight at a time, and processing continues meanwhile. A failed commit also discards the work that followed it.
  */
-import { aborted, type Deferred, deferred, type Notifier } from '@ottla/base'
+import { aborted, assert, type Deferred, deferred, type Notifier } from '@ottla/base'
 import { nextTurn, pause } from '@ottla/base/time'
 import type { MemberIdentity } from '@ottla/client/consumer'
 import { concatenated } from '../task/checkpoints.ts'
@@ -216,6 +216,7 @@ export class ProcessingLoop {
 
   /** Starts to commit the complete checkpoints. Returns false if they have nothing to commit. */
   #beginCommit(running: readonly ActiveTask[], { isUrgent }: { isUrgent: boolean }): boolean {
+    assert(this.commitInFlight === null, 'A commit must not begin while another is in flight')
     const nowMs = this.#context.client.ports.clock.wallMs()
     const taken = running.flatMap((task) => task.takeCommit() ?? [])
     const packs = this.#merger.merge(
