@@ -1,0 +1,226 @@
+/** Who is authenticated and authorized, and what clients and stream tasks deliver, skip and commit. */
+import type { DecidingFile } from '../deciding-files.ts'
+
+const SECURITY = 'packages/broker/src/security'
+const REQUEST = 'packages/broker/src/handlers/request'
+const CLIENT = 'packages/client/src'
+
+const ZERO = 'Bitwise operators treat a missing field as 0.'
+const SHORTCUT = 'The code that this shortcut skips has the same result.'
+const NO_MATCH = 'The placeholder matches nothing, as the empty string does.'
+const KNOWN_GROUP = '`hasEveryGroup` has rejected a replacement that refers to an unknown group.'
+const RECOMPUTED = 'ACLs are removed by identity, so the other patterns are rebuilt unchanged.'
+
+export const DECIDING_FILES: readonly DecidingFile[] = [
+  {
+    path: `${SECURITY}/acl-authorizer.ts`,
+    decides: ['authorized'],
+    functions: ['for', 'publish'],
+  },
+  {
+    path: `${SECURITY}/acl-rules.ts`,
+    decides: ['authorized'],
+    functions: ['allowed', 'allowsByResourceType', 'with'],
+    equivalent: [
+      ['{ allowed: 0, denied: 0 } → {}', ZERO],
+      ['{ allowed: 0, denied: 0 } → {}', ZERO],
+      ['this.prefixed === before?.prefixed → false', 'The lengths are computed again when they are needed.'],
+      ['{ allowed: 0, denied: 0 } → {}', ZERO],
+      ['name !== WILDCARD → true', 'Collecting the same permissions twice changes no bit.'],
+      ['length > name.length → false', 'A longer slice is the whole name, which is a prefix of itself.'],
+      ['{ allowed: 0, denied: 0 } → {}', ZERO],
+      ['{ allowed: 0, denied: 0 } → {}', ZERO],
+      ['removed.filter(isOfType) → removed', RECOMPUTED],
+      ['removed.filter(isOfKind) → removed', RECOMPUTED],
+      ['added.length === 0 && removed.length === 0 → false', SHORTCUT],
+      ['added.length === 0 && removed.length === 0 → false', SHORTCUT],
+      ['grants.size === 0 → false', 'A principal without grants has no permissions.'],
+      ['(grants.allowed & bit) === 0 → false', SHORTCUT],
+      ['(allowed & bit) !== 0 → true', 'The caller checks the permissions of each name again.'],
+      ['principal === WILDCARD_PRINCIPAL → false', 'Collecting the same permissions twice changes no bit.'],
+    ],
+  },
+  {
+    path: `${SECURITY}/address-range.ts`,
+    decides: ['authorized'],
+    functions: ['addressKey', 'parseRange', 'isInRange'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', '`split` returns at least one part.'],
+      ['\':\' → ""', 'A text without a colon has too few groups.'],
+      ['before === undefined → false', '`split` returns at least one part.'],
+    ],
+  },
+  {
+    path: `${SECURITY}/authorization-cache.ts`,
+    decides: ['authorized'],
+    functions: ['allows', 'allowsByResourceType'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'The first lookup replaces the principal, because the rules differ from null.'],
+    ],
+  },
+  {
+    path: `${SECURITY}/principal-rules.ts`,
+    decides: ['authorized'],
+    functions: ['nameOf'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'Both groups are set whenever the pattern is.'],
+      ['\'\' → "Stryker was here!"', 'Both groups are set whenever the pattern is.'],
+      ['!(error instanceof JavaPatternError) → false', '`javaPattern` throws no other error.'],
+      ['\'\' → "Stryker was here!"', 'The empty alternative matches any text, and the groups are the same.'],
+      ["typeof named === 'object' && name in named → true", KNOWN_GROUP],
+      ["typeof named === 'object' && name in named → typeof named === 'object' || name in named", KNOWN_GROUP],
+      ["typeof named === 'object' → true", KNOWN_GROUP],
+      ['\'\' → "Stryker was here!"', 'The remaining alternative always sets the literal.'],
+      ['length > 1 → true', KNOWN_GROUP],
+      ['length > 1 → length >= 1', KNOWN_GROUP],
+      ['group > groups → false', KNOWN_GROUP],
+    ],
+  },
+  {
+    path: `${SECURITY}/service-principal.ts`,
+    decides: ['authorized'],
+    functions: ['isService', 'isOwnedBy'],
+  },
+  {
+    path: `${SECURITY}/sasl/scram.ts`,
+    decides: ['authorized'],
+    functions: ['#first', '#final'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'A message that does not match has no nonce, and is rejected for that.'],
+    ],
+  },
+  {
+    path: `${SECURITY}/sasl/oauth/token-rules.ts`,
+    decides: ['authorized'],
+    functions: ['ownerOf'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'Any string is text.'],
+      ['nbf != null → true', 'Null compares as 0, and no time is negative.'],
+      ['nbf != null → true', 'Null compares as 0, and no time is negative.'],
+      ['aud === undefined → false', 'An undefined audience equals no expected one.'],
+    ],
+  },
+  {
+    path: `${SECURITY}/sasl/oauth/json-web-token.ts`,
+    decides: ['authorized'],
+    functions: ['readToken', 'isSignedBy', 'readKeySet'],
+  },
+  {
+    path: `${REQUEST}/client-identity.ts`,
+    decides: ['authorized'],
+    functions: ['authorize', 'authorizeByResourceType', 'impersonate'],
+    equivalent: [['this.#authorizer.rules === null → false', 'The cache also allows everything without rules.']],
+  },
+  {
+    path: `${REQUEST}/forwarded-principal.ts`,
+    decides: ['authorized'],
+    functions: ['verifyPrincipal'],
+    equivalent: [["typeof broker !== 'number' → false", 'Only a number is the id of a broker.']],
+  },
+  {
+    path: `${REQUEST}/permissions.ts`,
+    decides: ['authorized'],
+    functions: ['requireOnCluster', 'mayCreateTopic', 'authorizedOperations'],
+  },
+  {
+    path: `${REQUEST}/token-requests.ts`,
+    decides: ['authorized'],
+    functions: ['checkTokenClient', 'alterToken'],
+  },
+  {
+    path: `${CLIENT}/gateway-token.ts`,
+    decides: ['authorized'],
+    functions: ['verifyGatewayToken', 'permits'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', 'A token that does not match has no valid signature.'],
+      ['\'\' → "Stryker was here!"', 'A token that does not match has no valid signature.'],
+      ['\'\' → "Stryker was here!"', 'A token that does not match has no valid signature.'],
+    ],
+  },
+  {
+    path: 'packages/service/src/access-policy.ts',
+    decides: ['authorized'],
+    functions: ['rulesAt'],
+    equivalent: [
+      ['listener === undefined → false', 'No listener is named "undefined", because listener names are in upper case.'],
+    ],
+  },
+  {
+    path: 'packages/service/src/guard.ts',
+    decides: ['authorized'],
+    functions: ['guard', 'isGuess'],
+    equivalent: [
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['inUrl !== undefined → true', 'An absent token is not a JWT.'],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['rules.jwt === undefined → false', '`isSigned` is false without a secret.'],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['closedBy !== undefined → true', '`rulesAt` sets `closedBy` whenever it sets `jwt`.'],
+      ['\'?\' → ""', SHORTCUT],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['PROXY_HEADERS.every((name) => headers[name] === undefined) → false', SHORTCUT],
+      ['(name) => headers[name] === undefined → () => undefined', SHORTCUT],
+      ['headers[name] === undefined → false', SHORTCUT],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+    ],
+  },
+  {
+    path: 'packages/service/src/topic-access.ts',
+    decides: ['authorized'],
+    functions: ['authorizeTopic'],
+    equivalent: [['() => null → () => undefined', 'The optional chain treats both alike.']],
+  },
+  {
+    path: 'packages/gateway/src/route-access.ts',
+    decides: ['authorized'],
+    functions: ['accessCheck'],
+  },
+  {
+    path: 'packages/registry/src/permissions.ts',
+    decides: ['authorized'],
+    functions: ['isEnforced', 'require', 'requireAdministrator', '#permitted'],
+    equivalent: [
+      ['from < versions.length → from <= versions.length', 'An empty batch has no readable version.'],
+      [
+        'versions.slice(from, from + TOPICS_PER_REQUEST_MAX) → versions',
+        '`readable` also works in batches, and keeps the order.',
+      ],
+      ['items.length === 0 → false', SHORTCUT],
+      ['from < names.length → from <= names.length', 'An empty batch allows no topic.'],
+    ],
+  },
+  {
+    path: `${CLIENT}/queue/schedule.ts`,
+    decides: ['fenced'],
+    functions: ['#advance', 'applyClaim'],
+  },
+  {
+    path: `${CLIENT}/queue/slots.ts`,
+    decides: ['acknowledged'],
+    functions: ['dueSlots'],
+  },
+  {
+    path: `${CLIENT}/consumer/partition-position.ts`,
+    decides: ['acknowledged'],
+    functions: ['take', 'kindOf'],
+  },
+  {
+    path: `${CLIENT}/consumer/group/partition-progress.ts`,
+    decides: ['acknowledged'],
+    functions: ['begin', 'end', 'processedBelow', 'uncommitted'],
+  },
+  {
+    path: `${CLIENT}/consumer/group/group-offset.ts`,
+    decides: ['acknowledged'],
+    functions: ['needs', 'resolve'],
+  },
+  {
+    path: 'packages/streams/src/task/source-input.ts',
+    decides: ['deleted'],
+    functions: ['#emit', 'tick', '#idleAsOf', '#checkedTime'],
+  },
+]
