@@ -104,6 +104,20 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${SECURITY}/sasl/oauth/json-web-token.ts`,
     decides: ['authorized'],
     functions: ['readToken', 'isSignedBy', 'readKeySet'],
+    equivalent: [
+      ['!header || !claims → false', 'An empty part is not JSON, and is rejected with the same error.'],
+      ['!header || !claims → !header && !claims', 'An empty part is not JSON, and is rejected with the same error.'],
+      ['{ if (!(error instanceof SyntaxError)) throw error } → {}', 'JSON.parse throws only SyntaxError.'],
+      ['!(error instanceof SyntaxError) → false', 'JSON.parse throws only SyntaxError.'],
+      ['\'ES\' → ""', 'Only ECDSA uses `dsaEncoding`.'],
+      ['{ if (!(error instanceof SyntaxError)) throw error } → {}', 'JSON.parse throws only SyntaxError.'],
+      ['!(error instanceof SyntaxError) → false', 'JSON.parse throws only SyntaxError.'],
+      ["typeof jwk !== 'object' → false", 'A primitive has no key type, so it allows no algorithm.'],
+      [
+        'key.asymmetricKeyDetails?.modulusLength → key.asymmetricKeyDetails.modulusLength',
+        'Every public key has details.',
+      ],
+    ],
   },
   {
     path: `${REQUEST}/client-identity.ts`,
@@ -202,16 +216,41 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${CLIENT}/queue/slots.ts`,
     decides: ['acknowledged'],
     functions: ['dueSlots'],
+    equivalent: [
+      [
+        'next(lastMs) > nowMs → next(lastMs) >= nowMs',
+        'A slot at the current time is always due, so the search is not reached.',
+      ],
+      [
+        'next(found) <= nowMs → next(found) < nowMs',
+        'A slot at the current time is always due, so the search is not reached.',
+      ],
+      [
+        'next(middle) <= nowMs → next(middle) < nowMs',
+        'A slot at the current time is always due, so the search is not reached.',
+      ],
+    ],
   },
   {
     path: `${CLIENT}/consumer/partition-position.ts`,
     decides: ['acknowledged'],
     functions: ['take', 'kindOf'],
+    equivalent: [
+      ['\'control\' → ""', 'Every kind other than the two that are compared is a control batch.'],
+      ['\'control\' → ""', 'Every kind other than the two that are compared is a control batch.'],
+    ],
   },
   {
     path: `${CLIENT}/consumer/group/partition-progress.ts`,
     decides: ['acknowledged'],
     functions: ['begin', 'end', 'processedBelow', 'uncommitted'],
+    equivalent: [
+      ['this.#generation++ → this.#generation--', 'Generations are compared only for equality.'],
+      ['\'stopped\' → ""', 'Only the other two states are compared.'],
+      ['this.#processedAhead.size > 0 → true', SHORTCUT],
+      ['this.#processedAhead.size > 0 → this.#processedAhead.size >= 0', SHORTCUT],
+      ['committed === undefined → false', '`resolve` returns false without an offset.'],
+    ],
   },
   {
     path: `${CLIENT}/consumer/group/group-offset.ts`,
@@ -222,5 +261,13 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: 'packages/streams/src/task/source-input.ts',
     decides: ['deleted'],
     functions: ['#emit', 'tick', '#idleAsOf', '#checkedTime'],
+    equivalent: [
+      ['-Infinity → +Infinity', '`#decodeHead` sets the field before it is read.'],
+      ['false → true', '`#decodeHead` sets the field before it is read.'],
+      ['\'\' → "Stryker was here!"', NO_MATCH],
+      ['this.idleMs === Infinity → false', 'An infinite wait never elapses.'],
+      ['count > CHECKED_RECORDS → count >= CHECKED_RECORDS', 'The count 1,000 is also a sample.'],
+      ['\'\' → "Stryker was here!"', 'Only the words of a message differ.'],
+    ],
   },
 ]

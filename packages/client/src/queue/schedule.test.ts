@@ -114,6 +114,20 @@ const CASES: readonly (readonly [string, (processes: Processes) => Promise<unkno
     },
     [1, 2],
   ],
+  [
+    'a start retries a temporary failure, and a second process writes no claim while no slot is due',
+    async ({ start, pass }) => {
+      const errors = [new RequestTimeoutError('slow')]
+      await start({
+        prepare: async () => {
+          if (errors.length > 0) throw errors.pop()
+        },
+      })
+      await pass(1)
+      await start({ prepare: () => Promise.reject(new TypeError('no claim is needed')) })
+    },
+    [1],
+  ],
   ['a restart makes up the missed slots', restarting({}), [1, 2, 3, 4]],
   ['a restart makes up only the slots within catchUpMs', restarting({ catchUpMs: 1.5 * EVERY_MS }), [1, 3, 4]],
   ['a schedule with another name has no missed slots', restarting({ name: 'weekly' }), [1]],

@@ -47,6 +47,7 @@ const BASE_MS = 1_800_000_000_000
 
 for (const [rule, lastMs, nowMs, catchUpMs, due] of [
   ['a slot is due at its time', 1_000, 2_000, 0, [2_000]],
+  ['a slot at its time is due together with earlier ones', 1_000, 3_000, Infinity, [2_000, 3_000]],
   ['a slot that has its job is not due again', 2_000, 2_000, Infinity, []],
   ['no slot is due while the clock is behind the last claim', 5_000, 3_500, Infinity, []],
   ['a slot is made up if it is exactly catchUpMs late', 0, 4_500, 1_500, [3_000, 4_000]],
@@ -101,3 +102,8 @@ for (const [options, expected] of [
 ] as const) {
   test(`${JSON.stringify(options)} is no schedule`, () => assert.rejects(slotsOf(options), expected))
 }
+
+test('the newest missed slot is found before a long interval', () => {
+  const next = (afterMs: number) => [1_000, 2_000, 3_000, 900_000].find((slot) => slot > afterMs) ?? Infinity
+  assert.deepEqual(dueSlots(next, { lastMs: 1_000, nowMs: 800_000, catchUpMs: 0 }), [3_000])
+})

@@ -307,3 +307,16 @@ for (const [rule, script, results, state] of [
     assert.deepEqual([outcome.results, stateOf(outcome)], [results, state])
   })
 }
+
+test('a partition without a committed offset begins at its first batch, whatever was declared before', () => {
+  const progress = new PartitionProgress()
+  progress.stored({ offset: 12, leaderEpoch: 9 }, { generation: progress.generation, isDeclared: true })
+  assert.deepEqual([progress.doneOffset, progress.hasRest], [null, false])
+  progress.begin(span(5, 9))
+  assert.deepEqual(progress.uncommitted(), { offset: 5, leaderEpoch: -1 })
+})
+
+test('the offset passes a record that was finished under an earlier lease when it is claimed again', () => {
+  const { progress } = run('begin 5 9, claim 5 6, finish 6, end, begin 5 9, claim 5, finish 5, claim 6')
+  assert.equal(progress.doneOffset, 7)
+})
