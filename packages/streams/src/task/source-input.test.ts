@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setImmediate } from 'node:timers/promises'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { dateOf } from '@ottla/base/time'
 import { formats, TypedTopic } from '@ottla/client'
 import type { ConsumerRecord } from '@ottla/client/consumer'
@@ -363,7 +363,7 @@ const keyedBy = (format: object): Setup => ({
 /** Processes the queued records, which may be decoded asynchronously. */
 async function decoded(source: Source): Promise<Source> {
   source.input.peek()
-  await setImmediate()
+  await new FakeTime().settle()
   return source.process()
 }
 
