@@ -1,8 +1,7 @@
-/** The decisions of a log, and of the broker's retention and compaction. */
+/** The decisions of a log. */
 import type { DecidingFile } from '../deciding-files.ts'
 
 const STORAGE = 'packages/storage/src'
-const MAINTENANCE = 'packages/broker/src/partition/maintenance'
 
 export const DECIDING_FILES: readonly DecidingFile[] = [
   {
@@ -144,14 +143,4 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['truncated'],
     functions: ['restoreSegment', 'fittingBytes'],
   },
-  { path: `${MAINTENANCE}/deletion-gate.ts`, decides: ['deleted'], functions: ['permits'] },
-  { path: `${MAINTENANCE}/local-retention-rules.ts`, decides: ['deleted'], functions: ['localRetentionRules'] },
-  { path: `${MAINTENANCE}/tombstone-retention.ts`, decides: ['deleted'], functions: ['tombstonesDueMs'] },
-  { path: `${MAINTENANCE}/lost-files.ts`, decides: ['truncated'], functions: ['lostFileOf', 'mayStartEmpty'] },
-  {
-    path: `${MAINTENANCE}/log-retention.ts`,
-    decides: ['deleted'],
-    functions: ['#decide', '#remove', '#copiedEnd', 'isMovable'],
-  },
-  { path: `${MAINTENANCE}/log-cleaner.ts`, decides: ['deleted'], functions: ['#dirtiest', '#clean', '#noteRemoved'] },
 ]
