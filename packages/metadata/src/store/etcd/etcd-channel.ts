@@ -44,8 +44,8 @@ export class EtcdChannel implements Disposable {
   #current = 0
 
   static async open(options: ChannelOptions): Promise<EtcdChannel> {
-    const { tls, clock } = options
-    const connections = options.addresses.map((address) => openConnection({ address, tls, clock }))
+    const { tls, clock, timers } = options
+    const connections = options.addresses.map((address) => openConnection({ address, tls, clock, timers }))
     return new EtcdChannel(options, await Promise.all(connections))
   }
 

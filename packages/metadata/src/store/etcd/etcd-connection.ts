@@ -6,7 +6,8 @@ import { isIP } from 'node:net'
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { ChannelCredentials, Client, Metadata } from '@grpc/grpc-js'
 import { deferred } from '@ottla/base'
-import type { Clock } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
+import { CONNECT_ATTEMPT_MS_MAX, ConnectAttempts } from './connect-attempts.ts'
 import { EtcdError, GRPC_CODE } from './etcd-errors.ts'
 import { STATUS } from './etcd-messages.ts'
 import type { Method } from './grpc-schema.ts'
@@ -19,6 +20,7 @@ export interface ConnectionOptions {
   readonly address: string
   readonly tls: TlsFiles | null
   readonly clock: Clock
+  readonly timers: Timers
 }
 
 export interface CallOptions {
@@ -43,6 +45,8 @@ const REASON_MS_MAX = 50
 
 /** Extracts the reason, without its timestamp, from gRPC's error message for a failed connection. */
 const LAST_ERROR = /Last error: (?:Error: )?(.+?) ?(?:\(\d{4}-[\w:.-]+\))?(?:\. Resolution note|$)/
+/** Node's message for a socket that was aborted by its signal. */
+const ABORTED = 'The operation was aborted'
 const NAME_OF_ADDRESSES = 'ip-address.invalid'
 
 const CHANNEL_OPTIONS = {
@@ -71,13 +75,17 @@ export class EtcdConnection {
   readonly #grpc: Grpc
   readonly #client: Client
   readonly #clock: Clock
+  readonly #attempts: ConnectAttempts
 
-  constructor({ address, tls, clock }: ConnectionOptions, grpc: Grpc) {
+  constructor({ address, tls, clock, timers }: ConnectionOptions, grpc: Grpc) {
     this.endpoint = `${tls === null ? 'http' : 'https'}://${address}`
     this.#grpc = grpc
     this.#clock = clock
     const { credentials, options } = tls === null ? insecure(grpc) : secure(grpc, address, tls)
-    this.#client = new grpc.Client(address, credentials, { ...CHANNEL_OPTIONS, ...options })
+    const isConnected = () => this.#client.getChannel().getConnectivityState(false) === grpc.connectivityState.READY
+    this.#attempts = new ConnectAttempts(timers, isConnected)
+    const limited = this.#attempts.targetOf(address, grpc.experimental)
+    this.#client = new grpc.Client(limited.target, credentials, { ...CHANNEL_OPTIONS, ...options, ...limited.options })
   }
 
   /** Resolves when the connection is established. Rejects with EtcdError. */
@@ -98,6 +106,7 @@ export class EtcdConnection {
     } catch (error) {
       if (error instanceof EtcdError && error.code === GRPC_CODE.unavailable) {
         const details = error.details.replace(/\s+/g, ' ')
+        if (details.includes(ABORTED)) return `no connection (no response within ${CONNECT_ATTEMPT_MS_MAX} ms)`
         return `no connection (${LAST_ERROR.exec(details)?.[1] ?? details})`
       }
     }
@@ -154,6 +163,7 @@ export class EtcdConnection {
   }
 
   close(): void {
+    this.#attempts.close()
     this.#client.close()
   }
 
