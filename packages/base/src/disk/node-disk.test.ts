@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import childProcess, { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, mkdtempSync, rmSync, statSync } from 'node:fs'
+import fs, { chmodSync, mkdtempSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { after, describe, test } from 'node:test'
+import { after, describe, type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { diskContract } from '../testing/disk-contract.ts'
 import { NodeDisk } from './node-disk.ts'
@@ -86,5 +86,49 @@ describe('NodeDisk', () => {
       () => new NodeDisk().readFile(path),
       (error: Error) => error.message.startsWith(`Cannot read "${path}"`) && error.cause instanceof Error,
     )
+  })
+})
+
+describe('NodeDisk.space', () => {
+  const GIB = 2 ** 30
+  const VIRTIOFS = { bsize: 2 ** 20, blocks: 100 * 2 ** 18, bavail: 2 ** 18 }
+  const skip = process.platform !== 'linux'
+
+  /** Replaces the results of statfs and of `df`, and returns the mock of `df`. */
+  function reporting(t: TestContext, { statfs, df }: { statfs: object; df: () => string }) {
+    t.mock.method(fs, 'statfsSync', () => statfs)
+    return t.mock.method(childProcess, 'execFileSync', df).mock
+  }
+
+  for (const [what, statfs] of [
+    ['frsize', { ...VIRTIOFS, frsize: 4096 }],
+    ['bsize on a local file system, if Node omits frsize', { ...VIRTIOFS, bsize: 4096 }],
+  ] as const) {
+    test(`counts in ${what}, and starts no process`, (t) => {
+      const df = reporting(t, { statfs, df: () => '' })
+      assert.deepEqual([new NodeDisk().space(base), df.callCount()], [{ totalBytes: 100 * GIB, usableBytes: GIB }, 0])
+    })
+  }
+
+  test('derives the unit from this system’s df if Node omits frsize', { skip }, (t) => {
+    const { blocks, bavail, bsize } = fs.statfsSync(base)
+    const blockBytes = new NodeDisk().space(base).totalBytes / blocks
+    t.mock.method(fs, 'statfsSync', () => ({ blocks, bavail, bsize: 256 * bsize }))
+    assert.equal(Math.round(new NodeDisk().space(base).totalBytes / blocks / blockBytes), 1)
+  })
+
+  test('runs df once for each file system, and tolerates a size that has changed since', { skip }, (t) => {
+    const output = 'Filesystem 1024-blocks Used Available Capacity Mounted on\nshare 2 104000000 5 7 99% /my data\n'
+    const df = reporting(t, { statfs: VIRTIOFS, df: () => output })
+    const disk = new NodeDisk()
+    const sizes = [base, newRoot()].map((path) => disk.space(path).totalBytes)
+    assert.deepEqual([sizes, df.callCount()], [[100 * GIB, 100 * GIB], 1])
+  })
+
+  test('falls back to bsize if df fails, and does not run it again', { skip }, (t) => {
+    const df = reporting(t, { statfs: VIRTIOFS, df: () => assert.fail('df is not installed') })
+    const disk = new NodeDisk()
+    const sizes = [base, base].map((path) => disk.space(path).usableBytes)
+    assert.deepEqual([sizes, df.callCount()], [[256 * GIB, 256 * GIB], 1])
   })
 })

@@ -1,5 +1,5 @@
 /**
- * Implements Disk on the real file system. Its only state is the descriptors of open files.
+ * Implements Disk on the real file system. Its only state is the descriptors of open files, and the block sizes of file systems.
  *
  * Asynchronous reads and fsyncs use the callback API of `node:fs`, because the promise API costs about twice as much.
  */
@@ -7,6 +7,7 @@ import { dirname, resolve as fullPath } from 'node:path'
 import { assert } from '../assert.ts'
 import { deferred } from '../deferred.ts'
 import { fs } from '../node-modules.ts'
+import { BlockSizes } from './block-size.ts'
 import { lockDirectory } from './directory-lock.ts'
 import {
   type BlockingDisk,
@@ -29,6 +30,8 @@ function journalsDirectoryChanges(): boolean {
 }
 
 export class NodeDisk implements BlockingDisk {
+  readonly #blockSizes = new BlockSizes()
+
   open(path: string, { create = false, readOnly = false } = {}): BlockingDiskFile {
     assert(!(create && readOnly), `Cannot create "${path}" in read-only mode`)
     const { O_CREAT, O_RDWR, O_RDONLY } = fs.constants
@@ -144,8 +147,11 @@ export class NodeDisk implements BlockingDisk {
   }
 
   space(path: string): { totalBytes: number; usableBytes: number } {
-    const { blocks, bavail, bsize } = attempt('measure', path, () => fs.statfsSync(path))
-    return { totalBytes: blocks * bsize, usableBytes: bavail * bsize }
+    return attempt('measure', path, () => {
+      const counts = fs.statfsSync(path)
+      const blockBytes = this.#blockSizes.of(path, counts)
+      return { totalBytes: counts.blocks * blockBytes, usableBytes: counts.bavail * blockBytes }
+    })
   }
 
   lockDirectory(path: string): DirectoryLock {
