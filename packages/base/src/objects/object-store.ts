@@ -29,7 +29,7 @@ export interface ObjectStore extends AsyncDisposable {
   /**
    * Deletes any number of objects. Missing objects are not an error. If the call rejects, some objects may be deleted: retry with all keys.
    */
-  delete(keys: readonly string[]): Promise<void>
+  delete(keys: readonly string[], options?: RemovalOptions): Promise<void>
   /**
    * Lists the first objects whose keys start with `prefix` and sort after `after`, in bytewise key order. Returns at most
    * `LIST_LENGTH_MAX`; an empty list means that there are no more.
@@ -40,7 +40,12 @@ export interface ObjectStore extends AsyncDisposable {
    * Their parts are billed like objects, and `list` does not show them. Uploads outside `prefix` are left alone, because other applications
    * may share the bucket.
    */
-  removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void>
+  removeUploads(options: RemovalOptions & { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void>
+}
+
+export interface RemovalOptions {
+  /** Aborts the requests to a remote store, including their retries. A request that was already sent may still take effect. */
+  readonly signal?: AbortSignal
 }
 
 export const LIST_LENGTH_MAX = 1_000

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deferred } from '@ottla/base'
-import { bytesSource } from '@ottla/base/objects'
+import { bytesSource, type ObjectStore, type RemovalOptions } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { TimedStore } from './timed-store.ts'
@@ -57,4 +57,23 @@ test('a slow download is hedged only after it has stopped making progress', asyn
     new TimedStore(objects, { clock: time, timers: time }).get('a', { position: 0, bytesMax: 1_000_000 }),
   )
   assert.deepEqual(startsMs, [0, 11_000])
+})
+
+test('a timeout aborts a deletion and a removal of uploads', async () => {
+  const time = new FakeTime()
+  const signals: (AbortSignal | undefined)[] = []
+  const hang = (options?: RemovalOptions): Promise<never> => {
+    signals.push(options?.signal)
+    return deferred<never>().promise
+  }
+  const objects: ObjectStore = new MemoryObjectStore({ clock: time })
+  objects.delete = (_, options) => hang(options)
+  objects.removeUploads = hang
+  const store = new TimedStore(objects, { clock: time, timers: time })
+  await assert.rejects(time.until(store.delete(['a'])), /did not respond/)
+  await assert.rejects(time.until(store.removeUploads({ beganBeforeMs: 0 })), /did not respond/)
+  assert.deepEqual(
+    signals.map((signal) => signal?.aborted),
+    [true, true],
+  )
 })

@@ -72,7 +72,7 @@ export class TimedStore implements AsyncDisposable {
   }
 
   delete(keys: readonly string[]): Promise<void> {
-    return this.#within(this.#limits, () => this.#store.delete(keys))
+    return this.#within(this.#limits, (signal) => this.#store.delete(keys, { signal }))
   }
 
   list(prefix: string, options?: Omit<ListOptions, 'signal'>): Promise<readonly ObjectEntry[]> {
@@ -82,7 +82,7 @@ export class TimedStore implements AsyncDisposable {
   }
 
   removeUploads(options: { readonly beganBeforeMs: number; readonly prefix?: string }): Promise<void> {
-    return this.#within(this.#limits, () => this.#store.removeUploads(options))
+    return this.#within(this.#limits, (signal) => this.#store.removeUploads({ ...options, signal }))
   }
 
   async #within<T>({ timeoutMs, signal }: Limits, run: (signal: AbortSignal) => Promise<T>): Promise<T> {

@@ -36,6 +36,7 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
   const { region, endpoint, pathStyle, authorities, idleTimeoutMs } = location
   const connections = { keepAlive: true, maxSockets: CONNECTIONS_MAX }
   const chosen = region ?? (endpoint === null ? null : process.env['AWS_REGION'] || OTHER_REGION)
+  const timeouts = { connectionTimeout: Math.min(CONNECT_MS_MAX, idleTimeoutMs), socketTimeout: idleTimeoutMs }
   const client = new library.S3Client({
     ...(chosen === null ? {} : { region: chosen }),
     ...(endpoint === null ? {} : { endpoint }),
@@ -48,11 +49,13 @@ export function makeClient(library: S3Library, location: S3Location): S3Client {
     // Disable `Expect: 100-continue`, because it would require a new connection for each large request.
     expectContinueHeader: false,
     requestHandler: {
-      connectionTimeout: Math.min(CONNECT_MS_MAX, idleTimeoutMs),
-      socketTimeout: idleTimeoutMs,
+      ...timeouts,
       httpAgent: connections,
       httpsAgent: { ...connections, rejectUnauthorized: true, ...(authorities === null ? {} : { ca: authorities }) },
     },
+    // The credential chain creates its clients with `clientConfig`. Without it, a request to AWS SSO has no timeout, and all other requests
+    // wait for it. With private CAs it is omitted, so that the client of the store's STS inherits the handler above.
+    ...(authorities === null ? { clientConfig: { requestHandler: timeouts } } : {}),
   })
   client.middlewareStack.add(
     (next, context) => (args) => {

@@ -1,7 +1,8 @@
 /** Tests the sources of S3 credentials. All AWS services are stubbed by small servers on 127.0.0.1. */
 import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { join } from 'node:path'
 import { after, afterEach, type TestContext, test } from 'node:test'
 import { locationOf, useKeys, useVariables } from '../../testing/s3-fixture.ts'
 import { S3Server } from '../../testing/s3-server.ts'
+import { SilentServer } from '../../testing/silent-server.ts'
 import type { S3Location } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
 
@@ -124,4 +126,35 @@ test('with a custom endpoint, takes the region from the option, then from AWS_RE
 test('missing credentials cause a descriptive error', async () => {
   useVariables({})
   await assert.rejects(keyUsed(), { name: 'ObjectStoreError', message: /Could not load credentials/ })
+})
+
+async function assertTimesOut(silent: SilentServer): Promise<void> {
+  await using server = await S3Server.start()
+  await assert.rejects(signedWith(server, { idleTimeoutMs: 30 }), { name: 'ObjectStoreError', message: /30 ms/ })
+  await silent.abandoned()
+}
+
+test('a request to STS that gets no response times out', async () => {
+  using silent = await SilentServer.start()
+  useVariables({
+    AWS_ENDPOINT_URL_STS: `http://${silent.address}`,
+    AWS_REGION: 'eu-west-1',
+    AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/ottla',
+    AWS_WEB_IDENTITY_TOKEN_FILE: file('token', 'identity'),
+  })
+  await assertTimesOut(silent)
+})
+
+test('a request to AWS SSO that gets no response times out', async (t) => {
+  using silent = await SilentServer.start()
+  const url = `http://${silent.address}`
+  const home = process.env['HOME']
+  t.after(() => (home === undefined ? delete process.env['HOME'] : Object.assign(process.env, { HOME: home })))
+  process.env['HOME'] = folder
+  mkdirSync(join(folder, '.aws/sso/cache'), { recursive: true })
+  const cached = `.aws/sso/cache/${createHash('sha1').update(url).digest('hex')}.json`
+  file(cached, JSON.stringify({ accessToken: 'token', expiresAt: SOON }))
+  const profile = `[default]\nsso_start_url=${url}\nsso_region=eu-west-1\nsso_account_id=123456789012\nsso_role_name=ottla\n`
+  useVariables({ AWS_CONFIG_FILE: file('sso-config', profile), AWS_ENDPOINT_URL_SSO: url })
+  await assertTimesOut(silent)
 })

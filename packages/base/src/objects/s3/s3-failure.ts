@@ -5,7 +5,7 @@ interface S3Error {
   readonly name: string
   readonly message: string
   readonly code?: unknown
-  readonly $metadata?: { readonly httpStatusCode?: number; readonly attempts?: number }
+  readonly $metadata?: { readonly httpStatusCode?: number }
 }
 
 /** Errors that are transient, although their HTTP status suggests a configuration problem. */
@@ -29,9 +29,13 @@ export function failureOf(error: unknown): ObjectFailure {
   return status >= 300 && status < 500 ? 'denied' : 'unavailable'
 }
 
-/** Whether an earlier attempt may have been applied although its response was lost. */
-export function wasRetried(error: unknown): boolean {
-  return ((error as S3Error).$metadata?.attempts ?? 1) > 1
+/**
+ * Whether the store has certainly not applied a failed attempt, for example because it throttled it with 429. A timeout or a server error
+ * leaves that open. So does `503 Slow Down`, which MinIO also returns for a write that has reached too few disks.
+ */
+export function wasRejected(error: unknown): boolean {
+  const status = (error as S3Error).$metadata?.httpStatusCode ?? 0
+  return status >= 400 && status < 500 && status !== 408
 }
 
 export function isNamed(error: unknown, ...names: readonly string[]): boolean {

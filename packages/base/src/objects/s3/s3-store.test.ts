@@ -4,6 +4,7 @@ import { selfSigned } from '../../testing/certificates.ts'
 import { objectContract } from '../../testing/object-contract.ts'
 import { locationOf, useKeys } from '../../testing/s3-fixture.ts'
 import { type Fault, S3Server } from '../../testing/s3-server.ts'
+import { SilentServer } from '../../testing/silent-server.ts'
 import { bytesSource, type ObjectStore } from '../object-store.ts'
 import type { S3Location } from './s3-client.ts'
 import { S3ObjectStore } from './s3-store.ts'
@@ -79,6 +80,44 @@ describe('S3ObjectStore', () => {
       failure: 'unavailable',
       message: /Cannot determine whether object "cluster-1\/a" was stored/,
     })
+  })
+
+  for (const [status, code, failure] of [
+    [429, 'TooManyRequests', 'precondition-failed'],
+    [400, 'RequestTimeout', 'precondition-failed'],
+    [408, 'RequestTimeout', 'unavailable'],
+    [500, 'InternalError', 'unavailable'],
+    [503, 'SlowDown', 'unavailable'],
+  ] as const) {
+    test(`a put whose condition fails after a retry of ${status} ${code} reports "${failure}"`, async (t) => {
+      const { server, store } = await fixture(t)
+      server.fill(['cluster-1/a'])
+      server.failNext(rejection(status, code))
+      await assert.rejects(store.put('a', SMALL, { onlyIfAbsent: true }), { failure })
+    })
+  }
+
+  for (const [size, source, request] of [
+    ['small', SMALL, /^PUT.*\/a\?/],
+    ['large', LARGE, /^POST.*uploadId/],
+  ] as const) {
+    test(`a throttled attempt does not hide an earlier unknown outcome of a ${size} put`, async (t) => {
+      const { server, store } = await fixture(t)
+      server.fill(['cluster-1/a'])
+      server.failNext({ request, kind: 'refuse' }, { ...rejection(429, 'TooManyRequests'), request })
+      await assert.rejects(store.put('a', source, { onlyIfAbsent: true }), { message: /Cannot determine/ })
+    })
+  }
+
+  test('a store that throttles repeated writes to a key passes the probe', async (t) => {
+    const { server, store } = await unprobedFixture(t)
+    const throttleNext = () => server.failNext({ ...rejection(429, 'TooManyRequests'), request: /^PUT/ })
+    server.delayMs = (method) => {
+      if (method === 'PUT' && server.requests.length === 1) throttleNext()
+      return 0
+    }
+    await store.probe()
+    assert.equal(server.requests.filter(({ line }) => line.startsWith('PUT')).length, 5)
   })
 
   test('retries a request when the store is overloaded', async (t) => {
@@ -199,6 +238,25 @@ describe('S3ObjectStore', () => {
     const { server, store } = await unprobedFixture(t, { idleTimeoutMs: 30 })
     server.failNext(...Array.from({ length: 5 }, (): Fault => ({ request: /^GET/, kind: 'hang' })))
     await assert.rejects(store.get('a', WHOLE), { failure: 'unavailable', message: /after 30 ms/ })
+  })
+
+  test('closes each connection whose TLS handshake gets no response', async (t) => {
+    using silent = await SilentServer.start()
+    const { store } = await unprobedFixture(t, { endpoint: `https://${silent.address}`, idleTimeoutMs: 30 })
+    await assert.rejects(store.list(''), { failure: 'unavailable', message: /30 ms/ })
+    await silent.abandoned()
+  })
+
+  test('aborting a deletion or a removal of uploads closes its connection', async (t) => {
+    using silent = await SilentServer.start()
+    const { store } = await unprobedFixture(t, { endpoint: `http://${silent.address}`, idleTimeoutMs: 1_000_000 })
+    const caller = new AbortController()
+    const { signal } = caller
+    const calls = [store.delete(['a'], { signal }), store.removeUploads({ beganBeforeMs: 0, signal })]
+    await silent.heard(2)
+    caller.abort(new Error('Timed out'))
+    await Promise.all(calls.map((call) => assert.rejects(call, /Timed out/)))
+    await silent.abandoned()
   })
 
   test('reports a store that refuses connections as unavailable', async (t) => {

@@ -18,6 +18,7 @@ import {
   type ObjectStore,
   ObjectStoreError,
   type PutOptions,
+  type RemovalOptions,
 } from '../object-store.ts'
 import { makeClient, type S3Library, type S3Location } from './s3-client.ts'
 import { S3Download } from './s3-download.ts'
@@ -120,9 +121,9 @@ export class S3ObjectStore implements ObjectStore {
     })
   }
 
-  async delete(keys: readonly string[]): Promise<void> {
+  async delete(keys: readonly string[], { signal: callers }: RemovalOptions = {}): Promise<void> {
     for (const key of keys) assertKey(key)
-    await this.#attempt('delete objects', undefined, (signal) => this.#delete(keys, signal))
+    await this.#attempt('delete objects', callers, (signal) => this.#delete(keys, signal))
   }
 
   async #delete(keys: readonly string[], signal: AbortSignal): Promise<void> {
@@ -167,13 +168,14 @@ export class S3ObjectStore implements ObjectStore {
   async removeUploads({
     beganBeforeMs,
     prefix = '',
-  }: {
+    signal: callers,
+  }: RemovalOptions & {
     readonly beganBeforeMs: number
     readonly prefix?: string
   }): Promise<void> {
     const { bucket: Bucket, prefix: own } = this.#location
     const Prefix = own + prefix
-    await this.#attempt('remove uploads', undefined, async (signal) => {
+    await this.#attempt('remove uploads', callers, async (signal) => {
       let next: { KeyMarker?: string; UploadIdMarker?: string } = {}
       for (;;) {
         const command = new this.#library.ListMultipartUploadsCommand({ Bucket, Prefix, ...next })

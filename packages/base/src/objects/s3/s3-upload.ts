@@ -6,13 +6,19 @@
  */
 
 import { createHash } from 'node:crypto'
-import type { PutObjectCommand, PutObjectCommandInput, S3Client, UploadPartCommand } from '@aws-sdk/client-s3'
+import type {
+  CompleteMultipartUploadCommand,
+  PutObjectCommand,
+  PutObjectCommandInput,
+  S3Client,
+  UploadPartCommand,
+} from '@aws-sdk/client-s3'
 import { allocateForReads } from '../../read-memory.ts'
 import { systemTimers } from '../../time/node-timers.ts'
 import { nextTurn } from '../../time/timers.ts'
 import { type ObjectSource, ObjectSourceError, ObjectStoreError, type PutOptions, readSource } from '../object-store.ts'
 import type { S3Library } from './s3-client.ts'
-import { failureOf, isNamed, wasRetried } from './s3-failure.ts'
+import { failureOf, isNamed, wasRejected } from './s3-failure.ts'
 import { PART_BYTES, type PartBuffers } from './s3-part-buffers.ts'
 
 const PARTS_AT_ONCE_MAX = 3
@@ -48,8 +54,8 @@ export class Upload {
   readonly #options: UploadOptions
   readonly #location: Pick<Target, 'Bucket' | 'Key'>
   readonly #conditions: Pick<PutObjectCommandInput, 'IfNoneMatch' | 'IfMatch'>
-  /** Whether an attempt may have succeeded although its response was lost. */
-  #wasRetried = false
+  /** Whether a failed attempt may have stored the object. */
+  #mayHaveStored = false
 
   constructor(options: UploadOptions) {
     this.#options = options
@@ -70,7 +76,6 @@ export class Upload {
         return await (isWhole ? this.#putWhole() : buffers.during(() => this.#putParts()))
       } catch (error) {
         if (this.#options.signal.aborted || error instanceof ObjectSourceError) throw error
-        this.#wasRetried ||= wasRetried(error)
         const version = await this.#storedVersion()
         if (version !== null) return version
         if (!isNamed(error, 'ConditionalRequestConflict') || conflicts === CONFLICTS_MAX)
@@ -86,6 +91,7 @@ export class Upload {
     const request = { ...target, ...this.#conditions, Body: content, Metadata: { [UPLOAD_ID_HEADER]: id } }
     const command = new library.PutObjectCommand(request)
     await signContent(command, content)
+    this.#watchAttempts(command)
     const { ETag } = await client.send(command, { abortSignal: signal })
     return versionOf(ETag)
   }
@@ -98,7 +104,9 @@ export class Upload {
     try {
       const parts = await this.#sendParts(upload)
       const end = { ...upload, ...this.#conditions, MultipartUpload: { Parts: parts } }
-      const { ETag } = await client.send(new library.CompleteMultipartUploadCommand(end), { abortSignal: signal })
+      const complete = new library.CompleteMultipartUploadCommand(end)
+      this.#watchAttempts(complete)
+      const { ETag } = await client.send(complete, { abortSignal: signal })
       return versionOf(ETag)
     } catch (error) {
       // If the abort fails too, `removeUploads` removes the parts later.
@@ -106,6 +114,21 @@ export class Upload {
       await client.send(command, { abortSignal: AbortSignal.timeout(END_MS_MAX) }).catch(() => {})
       throw error
     }
+  }
+
+  /** Observes each attempt of the command that stores the object, because the SDK reports only the error of the last one. */
+  #watchAttempts(command: PutObjectCommand | CompleteMultipartUploadCommand): void {
+    // The cast is safe, because the middleware uses neither the input nor the output.
+    const { middlewareStack } = command as PutObjectCommand
+    middlewareStack.add(
+      (next) => (args) =>
+        next(args).catch((error: unknown) => {
+          this.#mayHaveStored ||= !wasRejected(error)
+          throw error
+        }),
+      // The SDK's retries are in the same step, with a high priority.
+      { step: 'finalizeRequest', priority: 'low', name: 'watchAttempts' },
+    )
   }
 
   /** Uploads all parts. If a part fails, rejects only after the other parts in flight have completed. */
@@ -162,7 +185,7 @@ export class Upload {
   }
 
   /**
-   * Translates the error of a failed precondition. After a retry the outcome is unknown, because the first attempt may have stored the
+   * Translates the error of a failed precondition. After a lost response the outcome is unknown, because that attempt may have stored the
    * object and another client may have replaced it since.
    */
   #translateConditionError(error: unknown): unknown {
@@ -171,7 +194,7 @@ export class Upload {
     const isUnfit = failure === 'precondition-failed' || (failure === 'absent' && IfMatch !== undefined)
     if (!isUnfit) return error
     const key = this.#options.target.Key
-    if (this.#wasRetried) {
+    if (this.#mayHaveStored) {
       const reason = 'the response was lost, and the object has since been modified'
       return new ObjectStoreError(`Cannot determine whether object "${key}" was stored: ${reason}`, 'unavailable')
     }
