@@ -45,3 +45,17 @@ test('fails immediately with an error that includes the host name if all of its 
     await assert.rejects(connecting, { name: 'NetworkError', message: /broker\.test/ })
   })
 })
+
+test('attempts that time out share one pending DNS lookup, and its result is not cached', async (t) => {
+  const lookups: ((error: Error) => void)[] = []
+  t.mock.method(dns, 'lookup', (...call: unknown[]) => lookups.push(call.at(-1) as (error: Error) => void))
+  const network = new NodeNetwork()
+  const connect = (timeoutMs: number) => network.connect({ host: 'broker.test', port: 9092, timeoutMs })
+  for (let attempt = 0; attempt < 3; attempt++) await assert.rejects(connect(1), { code: 'ETIMEDOUT' })
+  const waiting = connect(1_000_000)
+  assert.equal(lookups.length, 1)
+  lookups[0]!(Object.assign(new Error('No response'), { code: 'EAI_AGAIN' }))
+  await assert.rejects(waiting, { code: 'EAI_AGAIN' })
+  await assert.rejects(connect(1), { code: 'ETIMEDOUT' })
+  assert.equal(lookups.length, 2)
+})

@@ -15,7 +15,7 @@ const HEAD_START_MS = 250
 /** Returns the first socket from `dial` that connects. Rejects with NetworkError or the abort reason, after closing all sockets. */
 export async function firstToConnect(
   { host, port, timeoutMs, signal }: ConnectOptions,
-  dial: (address: string) => Socket,
+  { lookups, dial }: { lookups: HostLookups; dial: (address: string) => Socket },
 ): Promise<Socket> {
   signal?.throwIfAborted()
   const what = `Cannot connect to ${host}:${port}`
@@ -28,7 +28,7 @@ export async function firstToConnect(
     timeoutMs,
   )
   signal?.addEventListener('abort', abort, { once: true })
-  addressesOf(host).then((addresses) => race.start(addresses), failed)
+  lookups.addressesOf(host).then((addresses) => race.start(addresses), failed)
   let first: Socket | null = null
   try {
     first = await promise
@@ -86,9 +86,23 @@ class AddressRace {
   }
 }
 
-/** Resolves the host, preserving the resolver's address order. Rejects with the resolver's error if the host has no address. */
-async function addressesOf(host: string): Promise<readonly string[]> {
-  if (isIP(host) !== 0) return [host]
+/**
+ * Runs one lookup at a time for each host. A lookup cannot be aborted, and occupies a thread of libuv's pool, so attempts that time out
+ * would otherwise queue lookups faster than an unresponsive DNS server lets them fail.
+ */
+export class HostLookups {
+  readonly #pending = new Map<string, Promise<readonly string[]>>()
+
+  /** Resolves the host, preserving the resolver's address order. Rejects with the resolver's error if the host has no address. */
+  async addressesOf(host: string): Promise<readonly string[]> {
+    if (isIP(host) !== 0) return [host]
+    const addresses = this.#pending.get(host) ?? lookUp(host).finally(() => this.#pending.delete(host))
+    this.#pending.set(host, addresses)
+    return await addresses
+  }
+}
+
+async function lookUp(host: string): Promise<readonly string[]> {
   const { promise, resolve, reject } = deferred<readonly string[]>()
   // Load the module lazily, because most brokers use IP addresses.
   process.getBuiltinModule('node:dns').lookup(host, { all: true }, (error, found) => {

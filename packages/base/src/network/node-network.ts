@@ -14,7 +14,7 @@ import { realTime } from '../time/clock.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import { PerTurnQueue } from '../time/per-turn-queue.ts'
 import { FreeDescriptors } from './free-descriptors.ts'
-import { firstToConnect } from './happy-eyeballs.ts'
+import { firstToConnect, HostLookups } from './happy-eyeballs.ts'
 import { listenAddress } from './listen-address.ts'
 import {
   type Connection,
@@ -61,6 +61,7 @@ export class NodeNetwork implements Network {
   readonly #readBuffers: ReadBuffers | null
   readonly #filesMax: () => number | null
   readonly #handshakeMsMax: number
+  readonly #lookups = new HostLookups()
   readonly #closings = new PerTurnQueue({ perTurnMax: CLOSED_PER_TURN_MAX, timers: systemTimers })
 
   constructor(options: NodeNetworkOptions = {}) {
@@ -99,9 +100,9 @@ export class NodeNetwork implements Network {
     const { port, tls, timeoutMs } = options
     const tlsClient = tls && (await import('./tls/tls-client.ts'))
     const startMs = realTime.performance.now()
-    const carrier = await firstToConnect(options, (host) =>
-      net.connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }),
-    )
+    const dial = (host: string) =>
+      net.connect({ host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS })
+    const carrier = await firstToConnect(options, { lookups: this.#lookups, dial })
     const leftMs = Math.max(1, timeoutMs - (realTime.performance.now() - startMs))
     const socket = tlsClient ? await tlsClient.securedSocket(carrier, { ...options, tls, timeoutMs: leftMs }) : carrier
     const connection = new ConnectionOnSocket(socket, { buffers: this.#readBuffers, carrier })
