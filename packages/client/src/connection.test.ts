@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
 import { type Connection, MemoryNetwork } from '@ottla/base/network'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
+import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
 import { DescribeCluster } from '@ottla/protocol/apis/60-describe-cluster.ts'
 import { BrokerConnection, type BrokerConnectionOptions } from './connection.ts'
@@ -172,6 +174,35 @@ test('times out after connectTimeoutMs if a broker accepts the connection but do
   const failure = assert.rejects(open({ connectTimeoutMs: 1000 }), RequestTimeoutError)
   await time.run(1000)
   await failure
+})
+
+/** A token function whose identity provider never responds. */
+async function hungTokenFixture() {
+  const { time, broker, open } = await fixture()
+  broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['OAUTHBEARER'] }))
+  const called = deferred<void>()
+  const token = (): Promise<string> => {
+    called.resolve()
+    return deferred<string>().promise
+  }
+  await import('./sasl.ts')
+  const caller = new AbortController()
+  const opening = open({ sasl: { mechanism: 'oauthbearer', token }, signal: caller.signal })
+  await settled(time, called.promise)
+  return { time, caller, opening }
+}
+
+test('a token function that never settles fails the connection with a retriable error', async () => {
+  const { time, opening } = await hungTokenFixture()
+  const failure = assert.rejects(opening, { name: 'RequestTimeoutError', message: /token function timed out/ })
+  await time.run(30_000)
+  await failure
+})
+
+test('a connection that waits for its token function can be aborted', async () => {
+  const { caller, opening } = await hungTokenFixture()
+  caller.abort(new Error('The client is closing'))
+  await assert.rejects(opening, /The client is closing/)
 })
 
 test('the connection fails with a descriptive error if the server does not speak the Kafka protocol', async () => {

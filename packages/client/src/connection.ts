@@ -8,7 +8,7 @@
  */
 import { asError, deferred } from '@ottla/base'
 import { HandshakeError, type Connection as Stream } from '@ottla/base/network'
-import type { Clock } from '@ottla/base/time'
+import type { Clock, Timers } from '@ottla/base/time'
 import {
   type AnyApi,
   correlationIdOf,
@@ -19,6 +19,7 @@ import {
   Writer,
 } from '@ottla/protocol'
 import { ApiVersions } from '@ottla/protocol/apis/18-api-versions.ts'
+import { unlessAborted } from './abort.ts'
 import { ApiVersionTable, negotiateVersions, type RequestVersions, responseVersion } from './api-versions.ts'
 import { addressText } from './bootstrap.ts'
 import type { BrokerConnectionOptions, RequestOptions } from './connection-options.ts'
@@ -51,6 +52,7 @@ export class BrokerConnection {
   readonly #stream: Stream
   readonly #frames: FrameReader
   readonly #clock: Clock
+  readonly #timers: Timers
   readonly #clientId: string
   readonly #requestTimeoutMs: number
   readonly #pending: PendingRequests
@@ -80,7 +82,7 @@ export class BrokerConnection {
       const requestVersions: RequestVersions = async (version, value) =>
         await connection.requestAt(ApiVersions, version, { timeoutMs: leftMs, ...abort, value })
       connection.#versions = await negotiateVersions(connection.address, requestVersions, options.caller)
-      await connection.#logIn({ timeoutMs: leftMs, ...abort })
+      await unlessAborted(connection.#logIn({ timeoutMs: leftMs, ...abort }), signal)
       connection.#firstRequestId = connection.#correlationId
       return connection
     } catch (error) {
@@ -96,6 +98,7 @@ export class BrokerConnection {
     this.address = addressText(options)
     this.#stream = stream
     this.#clock = options.clock
+    this.#timers = options.timers
     this.#clientId = options.clientId
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS
     this.#correlationId = options.firstCorrelationId ?? 0
@@ -245,7 +248,7 @@ export class BrokerConnection {
     const beganMs = this.#clock.monotonicMs()
     const request: BrokerConnection['request'] = (api, value, own) =>
       this.request(api, value, { ...options, ...own, isLogin: true })
-    this.#reauthDueMs = beganMs + (await logIn({ address: this.address, request }, this.#sasl))
+    this.#reauthDueMs = beganMs + (await logIn({ address: this.address, timers: this.#timers, request }, this.#sasl))
   }
 
   /**

@@ -1,10 +1,12 @@
 /** Client-side SASL authentication: one exchange on a new connection, and re-authentication before the session expires (KIP-368). */
 import { systemRandom } from '@ottla/base'
+import type { Timers } from '@ottla/base/time'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/protocol/sasl'
 import { AuthenticationError } from './errors.ts'
+import { tokenFrom } from './token-function.ts'
 
 export interface SaslOptions {
   /** The SASL mechanism, in upper or lower case. PLAIN sends the password in cleartext, so use it only with `ssl`. */
@@ -27,6 +29,7 @@ export interface SaslTokenOptions {
 /** The connection that is being authenticated. Its other requests wait until the requests sent through this interface have completed. */
 interface SaslChannel {
   readonly address: string
+  readonly timers: Timers
   request<A extends AnyApi>(api: A, value: RequestInputOf<A>, options?: { versionMin: number }): Promise<ResponseOf<A>>
 }
 
@@ -43,7 +46,7 @@ type SendToken = (token: string) => Promise<string>
  */
 export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTokenOptions): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
-  const { address } = connection
+  const { address, timers } = connection
   await negotiateMechanism(connection, mechanism)
   let sessionMs = 0
   const sendToken: SendToken = async (token) => {
@@ -56,7 +59,11 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
     )
   }
   try {
-    if ('token' in sasl) await authenticateOAuthBearer(sasl, sendToken)
+    if ('token' in sasl)
+      await authenticateOAuthBearer(
+        { token: await tokenFrom(sasl.token, timers), extensions: sasl.extensions ?? {} },
+        sendToken,
+      )
     else if (isScram(mechanism)) await authenticateScram(mechanism, sasl, sendToken)
     else await sendToken(`\0${sasl.username}\0${sasl.password}`)
   } catch (error) {
@@ -92,10 +99,10 @@ async function authenticateScram(mechanism: ScramMechanism, user: SaslOptions, s
  * acknowledged the reason.
  */
 async function authenticateOAuthBearer(
-  { token, extensions = {} }: SaslTokenOptions,
+  { token, extensions }: { token: string; extensions: Readonly<Record<string, string>> },
   sendToken: SendToken,
 ): Promise<void> {
-  const fields = Object.entries({ auth: `Bearer ${await token()}`, ...extensions })
+  const fields = Object.entries({ auth: `Bearer ${token}`, ...extensions })
   const rejection = await sendToken(`n,,\x01${fields.map(([name, value]) => `${name}=${value}\x01`).join('')}\x01`)
   if (rejection === '') return
   await sendToken('\x01')

@@ -2,11 +2,12 @@
  * A client for the REST API shared by the schema registries of Confluent, Karapace, Redpanda and Apicurio. Each request is sent to one
  * address after another until one responds, and is not retried.
  */
-import { deferred, errorMessageOf } from '@ottla/base'
+import { errorMessageOf } from '@ottla/base'
 import { type HttpClient, type HttpReply, httpRequest } from '@ottla/base/http'
 import { systemTimers, type Timers } from '@ottla/base/time'
 import type { ClientTls } from '@ottla/base/tls'
 import { SchemaRegistryError } from '../errors.ts'
+import { tokenFrom } from '../token-function.ts'
 
 export interface RegistryAddress {
   /** The http or https URLs of one registry, optionally with a path. */
@@ -34,8 +35,6 @@ const MEDIA_TYPE = 'application/vnd.schemaregistry.v1+json'
 const BUSY: readonly number[] = [408, 425, 429]
 /** The maximum response size, which is enough for the names of several hundred thousand subjects. */
 const REPLY_BYTES_MAX = 32 * 1024 * 1024
-/** Records share one schema lookup, so a token function that never settles would otherwise block all later records. */
-const TOKEN_TIMEOUT_MS = 30_000
 
 type JsonObject = Readonly<Record<string, unknown>>
 
@@ -126,17 +125,11 @@ async function headersOf(
 
 async function tokenOf(token: string | (() => string | Promise<string>), timers: Timers): Promise<string> {
   if (typeof token === 'string') return token
-  const timeout = deferred<never>()
-  const timer = timers.after(TOKEN_TIMEOUT_MS, () =>
-    timeout.reject(new Error(`timed out after ${TOKEN_TIMEOUT_MS} ms`)),
-  )
   try {
-    return await Promise.race([token(), timeout.promise])
+    return await tokenFrom(token, timers)
   } catch (cause) {
     const reason = errorMessageOf(cause)
     throw new SchemaRegistryError(`Cannot get a token for the registry: ${reason}`, 'away', { cause })
-  } finally {
-    timer.cancel()
   }
 }
 
