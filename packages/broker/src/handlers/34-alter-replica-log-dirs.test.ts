@@ -98,6 +98,38 @@ test('AlterReplicaLogDirs rejects an unknown, cordoned or full directory, an unk
   assert.deepEqual([await w.assign(TWO), await w.places()], ['KAFKA_STORAGE_ERROR', [ONE]])
 })
 
+test('the length of a topic name is checked before the directory', async () => {
+  await using w = await start()
+  assert.equal(await w.assign('/unknown', 'l'.repeat(249)), 'INVALID_TOPIC_EXCEPTION')
+})
+
+test('the response lists each topic and partition once, and the last directory of a partition applies', async () => {
+  await using w = await start()
+  await w.fixture.createTopic(w.client, 't', { partitions: 2 })
+  const { results } = await w.client.request(AlterReplicaLogDirs, 2, {
+    dirs: [
+      {
+        path: '/unknown',
+        topics: [
+          { name: 't', partitions: [0, 1] },
+          { name: 'u', partitions: [0] },
+        ],
+      },
+      { path: TWO, topics: [{ name: 't', partitions: [0] }] },
+    ],
+  })
+  assert.deepEqual(
+    results.map(({ topicName, partitions }) => [
+      topicName,
+      ...partitions.map(({ partitionIndex, errorCode }) => `${partitionIndex} ${errorName(errorCode)}`),
+    ]),
+    [
+      ['t', '0 NONE', '1 LOG_DIR_NOT_FOUND'],
+      ['u', '0 LOG_DIR_NOT_FOUND'],
+    ],
+  )
+})
+
 test('a replica that does not exist yet is later created in the requested directory', async () => {
   await using w = await start()
   assert.equal(await w.assign(TWO), 'UNKNOWN_TOPIC_OR_PARTITION')

@@ -37,38 +37,39 @@ export function alterReplicaLogDirs(parts: Parts): ServedApi<typeof AlterReplica
       const some = placements.slice(at, at + STARTED_TOGETHER_MAX)
       errors.push(...(await Promise.all(some.map((placement) => place(parts, placement)))))
     }
-    return resultsOf(request, (position) => errorCode(errors[position]!))
+    return resultsOf(placements, (position) => errorCode(errors[position]!))
   }
-  return serve(AlterReplicaLogDirs, handle, (request, { code }) => resultsOf(request, () => code))
+  return serve(AlterReplicaLogDirs, handle, (request, { code }) => resultsOf(placementsOf(request), () => code))
 }
 
+/** As in Kafka, the last directory applies to a replica that the request names more than once. */
 function placementsOf({ dirs }: Request): Placement[] {
-  return dirs.flatMap(({ path, topics }) =>
+  const named = dirs.flatMap(({ path, topics }) =>
     topics.flatMap(({ name: topicName, partitions }) => partitions.map((index) => ({ path, topicName, index }))),
   )
+  return [...new Map(named.map((one) => [`${one.index} ${one.topicName}`, one])).values()]
 }
 
-/** `codeAt` receives the position of the replica in `placementsOf`. */
-function resultsOf({ dirs }: Request, codeAt: (position: number) => number) {
-  let position = 0
-  const results = dirs.flatMap(({ topics }) =>
-    topics.map(({ name, partitions }) => ({
-      topicName: name,
-      partitions: partitions.map((index) => ({ partitionIndex: index, errorCode: codeAt(position++) })),
-    })),
-  )
+/** Lists each topic once. `codeAt` receives the position of the replica in `placements`. */
+function resultsOf(placements: readonly Placement[], codeAt: (position: number) => number) {
+  const byTopic = Map.groupBy(placements.entries(), ([, { topicName }]) => topicName)
+  const results = Array.from(byTopic, ([topicName, entries]) => ({
+    topicName,
+    partitions: entries.map(([position, { index }]) => ({ partitionIndex: index, errorCode: codeAt(position) })),
+  }))
   return { results }
 }
 
 async function place({ image, config, partitions, logger }: Parts, placement: Placement): Promise<ErrorName> {
   const { path, topicName, index } = placement
   const directory = partitions.directories.find((one) => resolve(one.path) === path)
-  if (directory === undefined) return 'LOG_DIR_NOT_FOUND'
-  if (directory.isOffline || directory.journal?.isRead === false) return 'KAFKA_STORAGE_ERROR'
   const partition = findNamedPartition({ image, partitions }, topicName, index)
   // Unlike in Kafka, a move can always be cancelled, even if the replica's current directory is cordoned.
-  const isThere = typeof partition !== 'string' && partitions.directoryOf(partition) === directory
+  const isThere =
+    directory !== undefined && typeof partition !== 'string' && partitions.directoryOf(partition) === directory
   if (!isThere && !isMovable(placement)) return 'INVALID_TOPIC_EXCEPTION'
+  if (directory === undefined) return 'LOG_DIR_NOT_FOUND'
+  if (directory.isOffline || directory.journal?.isRead === false) return 'KAFKA_STORAGE_ERROR'
   if (!isThere && config().isCordoned(directory.path)) return 'INVALID_REPLICA_ASSIGNMENT'
   if (typeof partition === 'string') {
     partitions.prefer(placement, directory)

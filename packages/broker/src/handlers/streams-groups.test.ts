@@ -79,6 +79,19 @@ test('describing a nonexistent streams group returns a null assignor name', asyn
   )
 })
 
+test('a requested topology description is reported as not stored, except for a group with an error', async () => {
+  const { fixture, client } = await started()
+  await using _ = fixture
+  await beat(client, JOIN)
+  const statuses = async (includeTopologyDescription: boolean) => {
+    const request = { groupIds: [GROUP, 'none'], includeAuthorizedOperations: false, includeTopologyDescription }
+    const { groups } = await client.request(StreamsGroupDescribe, 1, request)
+    return Object.fromEntries(groups.map((group) => [group.groupId, group.topologyDescriptionStatus]))
+  }
+  assert.deepEqual(await statuses(true), { app: 1, none: 0 })
+  assert.deepEqual(await statuses(false), { app: 0, none: 0 })
+})
+
 test('a failure to create an internal topic is reported to the members', async () => {
   const { fixture, client } = await started()
   await using _ = fixture
