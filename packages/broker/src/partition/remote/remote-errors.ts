@@ -32,8 +32,8 @@ const PROBLEMS = {
   conflict: "lists other records than the leader's log",
 } as const
 
-const DIVERGED_COPY =
-  'The log of a partition has diverged from the records that a newer copy of this cluster has uploaded. Give a clone its own copy of the bucket. If this cluster replaces the other, stop the other and claim the bucket first'
+const FOREIGN =
+  'The objects of a partition do not match its log, because a newer copy of this cluster owns the bucket and changes them. Do not repair the bucket from this cluster. Give a clone its own copy of the bucket. If this cluster replaces the other, stop the other and claim the bucket first'
 
 const UNSAVED =
   'A partition is unavailable: its leader cannot back up the local records that diverge from the object store before truncating them. Free disk space, or set unclean.leader.election.enable=true on the topic to discard them without a copy'
@@ -69,7 +69,7 @@ export class RemoteErrors {
   /** Logs the gap, and returns the error for the caller. */
   gap(range: { readonly firstOffset: number; readonly endOffset: number }): RemoteLogError {
     const { firstOffset, endOffset } = range
-    this.#report('error', GAP, { event: 'tiering.gap-found', ...range })
+    this.#report('error', this.#unlessForeign(GAP), { event: 'tiering.gap-found', ...range })
     return new GapError(
       `The object store has no manifest for "${nameOf(this.#partition)}" that covers offsets ${firstOffset} to ${endOffset - 1}: check "object.store", and run "ottla bucket verify". If they are lost, delete the records below ${endOffset}`,
     )
@@ -77,7 +77,12 @@ export class RemoteErrors {
 
   /** Logs the loss, and returns the error for the caller. */
   missing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
-    this.#report('error', MISSING, { event: 'tiering.object-missing', firstOffset, endOffset, key })
+    this.#report('error', this.#unlessForeign(MISSING), {
+      event: 'tiering.object-missing',
+      firstOffset,
+      endOffset,
+      key,
+    })
     return new RemoteLogError(
       `The remote segment for offsets ${firstOffset} to ${endOffset - 1} of "${nameOf(this.#partition)}" is missing from the object store: run "ottla bucket verify". If it is lost, delete the records below ${endOffset}`,
     )
@@ -85,9 +90,13 @@ export class RemoteErrors {
 
   /** Logs that the leader cannot read the producer state that it needs to reset its log, and returns the error for the caller. */
   lastMissing({ startOffset: firstOffset, endOffset }: RemoteSegment, key: string): RemoteLogError {
-    this.#report('error', LAST_MISSING, { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key })
+    const fields = { event: 'tiering.log-restart-blocked', firstOffset, endOffset, key }
+    this.#report('error', this.#unlessForeign(LAST_MISSING), fields)
+    const remedy = this.#parts.isForeign()
+      ? 'the bucket belongs to a newer copy of this cluster'
+      : 'restore it, or run "ottla bucket rebuild --skip-lost"'
     return new StoppedError(
-      `"${nameOf(this.#partition)}" is unavailable because the remote segment for offsets ${firstOffset} to ${endOffset - 1} is missing: restore it, or run "ottla bucket rebuild --skip-lost"`,
+      `"${nameOf(this.#partition)}" is unavailable because the remote segment for offsets ${firstOffset} to ${endOffset - 1} is missing: ${remedy}`,
       { problem: 'last segment', missingOffsets: endOffset - firstOffset },
     )
   }
@@ -100,16 +109,16 @@ export class RemoteErrors {
     const { topicName, index, isRecovering } = this.#partition
     this.#parts.probes?.reach('manifest.stopped')
     const name = nameOf(this.#partition)
-    // The remedy would discard the records of the cluster that owns the bucket.
-    if (problem === 'conflict' && this.#parts.isForeign()) {
-      this.#report('error', DIVERGED_COPY, { event: 'tiering.stopped', problem, ...details })
+    // The remedy would rewrite the manifest of the cluster that owns the bucket.
+    if (this.#parts.isForeign()) {
+      this.#report('error', FOREIGN, { event: 'tiering.stopped', problem, ...details })
       return new StoppedError(`The manifest of "${name}" belongs to a newer copy of this cluster`, { problem })
     }
     const discard = problem === 'conflict' && 'firstOffset' in details ? ` --discard-from ${details.firstOffset}` : ''
     const flags = `--cluster ${this.#parts.clusterId()} --topic ${topicName} --partition ${index}`
     const remedy = `ottla bucket rebuild STORE ${flags}${discard}`
     const effect = isRecovering ? 'The partition is unavailable' : 'Uploads and deletions have stopped'
-    const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy"`
+    const message = `The manifest of a partition ${PROBLEMS[problem]}. ${effect} until you run the command in "remedy". Do not run it for a clone that shares its original's bucket`
     this.#report('error', message, { event: 'tiering.stopped', problem, ...details, remedy })
     const cause = 'error' in details ? ` (${details.error.message})` : ''
     return new StoppedError(`The manifest of "${name}" ${PROBLEMS[problem]}${cause}: run "${remedy}"`, { problem })
@@ -143,6 +152,11 @@ export class RemoteErrors {
     if (error instanceof NotOwnerError) return
     if (hasFailed(error, 'full')) this.#report('warn', FULL, { event: 'object-store.full', error })
     else this.#report('warn', UNUSABLE, { event: 'object-store.request-failed', error })
+  }
+
+  /** The owner's uploads and deletions look like damage to a clone, and a repair would change the owner's objects. */
+  #unlessForeign(message: string): string {
+    return this.#parts.isForeign() ? FOREIGN : message
   }
 
   /** Logs a message at a limited rate. A recent warning does not suppress an error. */
