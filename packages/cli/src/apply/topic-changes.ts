@@ -10,6 +10,7 @@ import {
   listTopics,
   type TopicDescription,
 } from '@ottla/client/admin'
+import { canonical, TOPIC_KEYS } from '@ottla/config'
 import { CLUSTER_SPECIFIC_SETTINGS } from '../commands/topic-like.ts'
 import { replicationOf } from '../commands/topic-list.ts'
 import { CommandError, throwFirst } from '../exit-codes.ts'
@@ -63,7 +64,7 @@ async function alterations(declared: DeclaredTopic, found: TopicDescription, pla
         `To move its data, run: ottla topic alter ${name} --replication-factor ${replicationFactor} --execute`,
     )
   }
-  return [...(await settingChanges(declared, planning)), ...(await growth(declared, found, planning))]
+  return [...(await settingChanges(declared, found, planning)), ...(await growth(declared, found, planning))]
 }
 
 async function growth(
@@ -89,12 +90,15 @@ async function growth(
 
 async function settingChanges(
   { name, settings }: DeclaredTopic,
+  found: TopicDescription,
   { client, signal, prune }: Planning,
 ): Promise<Change[]> {
   const resource = { type: 'topic', name } as const
   const overrides = await overridesOf(name, { client, signal })
-  const differing = [...settings].filter(([key, value]) => overrides.get(key) !== value)
-  const unlisted = [...overrides.keys()].filter((key) => !settings.has(key) && !CLUSTER_SPECIFIC_SETTINGS.test(key))
+  const differing = [...settings].filter(([key, value]) => !isSame(key, overrides.get(key), value))
+  const unlisted = [...overrides]
+    .filter((setting) => !settings.has(setting[0]) && !isSetByCluster(setting, found))
+    .map(([key]) => key)
   const changes = [
     ...differing.map(([key, value]): ConfigChange => ({ name: key, operation: 'set', value })),
     ...(prune.has('settings') ? unlisted : []).map(
@@ -111,6 +115,19 @@ async function settingChanges(
     .map(({ name: key, value }) => `${key}: ${overrides.get(key) ?? '(default)'} -> ${value ?? '(default)'}`)
     .join(', ')
   return [{ action: 'alter', kind: 'topic', name, detail, execute: () => alter(false) }]
+}
+
+/** Brokers may report a value in its canonical form, such as `true` for `True`. */
+function isSame(name: string, reported: string | null | undefined, declared: string): boolean {
+  const key = TOPIC_KEYS.get(name)
+  return reported === declared || (key !== undefined && reported === canonical(key, declared))
+}
+
+/** Whether the cluster adds this setting by itself. Pruning it would make a second run of the same file change the topic. */
+function isSetByCluster([key, value]: [string, string | null], { isInternal, partitions }: TopicDescription): boolean {
+  if (key === 'min.insync.replicas') return value === '2' && replicationOf(partitions) >= 3
+  if (key === 'cleanup.policy') return value === 'compact' && isInternal
+  return CLUSTER_SPECIFIC_SETTINGS.test(key)
 }
 
 async function overridesOf(

@@ -14,6 +14,7 @@ import { keyOf, readCluster, type Snapshot } from '../balance/snapshot.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, type Cell, countOf, json, table } from '../output.ts'
+import { registeredBrokers } from '../registered-brokers.ts'
 
 export interface BalanceOptions extends BrokerOptions {
   readonly execute?: boolean
@@ -49,7 +50,9 @@ async function planAndMove(context: CommandContext, options: BalanceOptions, dra
   const { execute = false, throttle } = options
   if (throttle !== undefined && !execute) throw new UsageError('--throttle needs --execute')
   await using client = await context.openClient(options.bootstrap)
-  const work = await readAndPlan(context, { client, drained })
+  const snapshot = await readCluster(client, context)
+  if (drained !== null) await checkExists(context, { client, snapshot, drained })
+  const work = { snapshot, plan: planOf(snapshot, drained) }
   if (options.json === true && !execute) await print(context, json({ executed: false, ...shownOf(work) }))
   if (options.json !== true) await show(context, work, { execute, drained })
   if (!execute) return
@@ -58,6 +61,17 @@ async function planAndMove(context: CommandContext, options: BalanceOptions, dra
   const outcome = { executed: true, ...shownOf(work), rounds, moves, after: last.plan.before }
   if (options.json === true) await print(context, json(outcome))
   if (drained !== null) checkEmpty(last, drained)
+}
+
+/** A snapshot omits a stopped broker without replicas, so this is checked only before the first move. */
+async function checkExists(
+  { signal }: CommandContext,
+  { client, snapshot, drained }: { readonly client: Client; readonly snapshot: Snapshot; readonly drained: number },
+): Promise<void> {
+  const { brokers, partitions } = snapshot.state
+  if (brokers.some(({ id }) => id === drained) || partitions.some(({ replicas }) => replicas.includes(drained))) return
+  if ((await registeredBrokers(client, signal)).has(drained)) return
+  throw new NotFoundError(`Broker ${drained} does not exist: run "ottla cluster" to list the brokers`)
 }
 
 /** Throws if the drained broker still has replicas, so that a script can rely on the exit code before it stops the broker. */
@@ -128,10 +142,6 @@ async function moveAll(
 
 function planOf({ state }: Snapshot, drained: number | null): BalancePlan {
   if (drained === null) return planBalance(state)
-  const isKnown =
-    state.brokers.some(({ id }) => id === drained) ||
-    state.partitions.some(({ replicas }) => replicas.includes(drained))
-  if (!isKnown) throw new NotFoundError(`Broker ${drained} does not exist: run "ottla cluster" to list the brokers`)
   try {
     return planBalance(state, { drain: drained })
   } catch (error) {

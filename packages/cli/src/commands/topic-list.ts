@@ -2,12 +2,15 @@
 
 import { errorMessageOf } from '@ottla/base'
 import type { Client } from '@ottla/client'
-import { describeConfigs, listTopics, type TopicDescription } from '@ottla/client/admin'
+import { describeConfigs, listLeaderless, listTopics, type TopicDescription } from '@ottla/client/admin'
 import { UsageError } from '../arguments.ts'
+import { keyOf } from '../balance/snapshot.ts'
 import { type BrokerOptions, type CommandContext, print } from '../context.ts'
 import { json, table } from '../output.ts'
 
 const MIN_IN_SYNC = 'min.insync.replicas'
+/** A leader that has just died is listed until its session expires, and must not delay the command for long. */
+const LEADER_RESPONSE_MS_MAX = 3_000
 
 export interface ListOptions extends BrokerOptions {
   readonly internal?: boolean
@@ -56,9 +59,10 @@ async function listUnhealthy(
   { topics, options }: { readonly topics: readonly TopicDescription[]; readonly options: ListOptions },
 ): Promise<void> {
   const least = options.underMinIsr === true ? await minInSyncByTopic(client, topics, context.signal) : null
-  const rows = topics.flatMap(({ name: topic, partitions }) =>
+  const listed = topics.flatMap(({ name: topic, partitions }) =>
     partitions.map(({ partition, leader, replicas, isr }) => ({ topic, partition, leader, replicas, isr })),
   )
+  const rows = options.withoutLeader === true ? await withConfirmedLeaders(context, client, listed) : listed
   const found = rows.filter(({ topic, leader, replicas, isr }) => {
     return (
       (least !== null && isr.length < (least.get(topic) ?? 0)) ||
@@ -71,6 +75,25 @@ async function listUnhealthy(
     return [row.topic, row.partition, row.leader < 0 ? null : row.leader, row.replicas.join(','), row.isr.join(',')]
   })
   await print(context, table(['TOPIC', 'PARTITION', 'LEADER', 'REPLICAS', 'ISR'], cells))
+}
+
+/** Asks each leader, because only its own broker knows that the log of a sole replica is offline. */
+async function withConfirmedLeaders<Row extends { topic: string; partition: number; leader: number }>(
+  { signal, streams }: CommandContext,
+  client: Client,
+  rows: readonly Row[],
+): Promise<Row[]> {
+  const ask = async (id: number): Promise<[number, Set<string>]> => {
+    const found = await listLeaderless(client, id, { signal, timeoutMs: LEADER_RESPONSE_MS_MAX }).catch((error) => {
+      signal.throwIfAborted()
+      streams.writeError(`Cannot check the partitions that broker ${id} leads: ${errorMessageOf(error)}\n`)
+      return []
+    })
+    return [id, new Set(found.map(keyOf))]
+  }
+  const leaders = new Set(rows.map(({ leader }) => leader).filter((id) => id >= 0))
+  const offline = new Map(await Promise.all(Array.from(leaders, ask)))
+  return rows.map((row) => (offline.get(row.leader)?.has(keyOf(row)) ? { ...row, leader: -1 } : row))
 }
 
 /** The min.insync.replicas of each topic. */

@@ -70,7 +70,7 @@ export async function runInMemory(
   }
   const ports = { network: network.join('operator'), clock: time, timers: time, random: seededRandom(1) }
   const context = {
-    streams: fakeStreams({ write, writeError: write }),
+    streams: fakeStreams({ write, writeError: write, wholeFile: async (path) => disk.readFile(path) }),
     clock: time,
     disk,
     signal: new AbortController().signal,

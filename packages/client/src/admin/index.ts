@@ -2,6 +2,7 @@
 export * from '../admin.ts'
 export { adminRequest, groupBounds } from './call.ts'
 export { listConfigResources } from './configs.ts'
+export { listLeaderless } from './leaderless.ts'
 export {
   FETCH_BY_NAME_MAX,
   hasError,

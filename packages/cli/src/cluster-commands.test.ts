@@ -1,0 +1,104 @@
+/** Tests commands whose outcome depends on a cluster of three machines, in fake time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk } from '@ottla/base/disk'
+import { MemoryNetwork } from '@ottla/base/network'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { Broker } from '@ottla/broker'
+import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
+import { MemoryStore, StoreView } from '@ottla/metadata/memory'
+import { runInMemory } from './testing/cli-fixture.ts'
+
+/** Commands are bootstrapped at broker 1. */
+async function threeMachines() {
+  await loadedApis()
+  const [time, store, files] = [new FakeTime(), new MemoryStore(), new MemoryDisk()]
+  const network = new MemoryNetwork({ timers: time })
+  const brokers = new Map<number, Broker>()
+  let starts = 0
+  /** Starts a broker with an empty disk. */
+  const start = async (id: number) => {
+    const host = id === 1 ? 'own' : `host-${id}`
+    const ports = {
+      ...{ clock: time, timers: time, random: seededRandom(++starts), logger: new MemoryLogger() },
+      ...{ network: network.join(host), bootId: () => host, openStore: async () => new StoreView(store) },
+    }
+    const settings = { 'node.id': `${id}` }
+    brokers.set(id, await time.until(Broker.start({ storage: 'memory', host, port: 9092, settings, ports })))
+  }
+  const stop = (id: number) => time.until(brokers.get(id)![Symbol.asyncDispose]())
+  for (const id of [1, 2, 3]) await start(id)
+  const run = (line: string) => runInMemory({ time, network }, line.split(' '), files)
+  const ottla = async (line: string) => {
+    const { code, text } = await run(line)
+    assert.equal(code, 0, text)
+    return text
+  }
+  return {
+    ...{ time, network, start, stop, run, ottla },
+    apply(topics: string) {
+      files.replaceFile('/cluster.yaml', Buffer.from(`topics: [${topics}]`))
+      return ottla('apply /cluster.yaml --prune settings --execute')
+    },
+    async [Symbol.asyncDispose]() {
+      for (const id of brokers.keys()) await stop(id)
+    },
+  }
+}
+
+for (const [what, topic] of [
+  ['the min.insync.replicas that the cluster has added', '{ name: orders }'],
+  ['the cleanup policy of an internal topic', '{ name: __consumer_offsets, partitions: 1 }'],
+  [
+    'values that brokers report in another form',
+    '{ name: orders, settings: { cleanup.policy: "compact, delete", preallocate: "True" } }',
+  ],
+] as const) {
+  test(`applying a file again does not change ${what}`, async () => {
+    await using cluster = await threeMachines()
+    assert.match(await cluster.apply(topic), /Made 1 change/)
+    assert.equal(await cluster.apply(topic), 'Nothing to change.\n')
+  })
+}
+
+test('apply prunes a min.insync.replicas that the cluster cannot have added', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create three -r 3 --config min.insync.replicas=3')
+  await cluster.ottla('topic create two -r 2 --config min.insync.replicas=2')
+  const text = await cluster.apply('{ name: three }, { name: two }')
+  assert.match(text, /three +min\.insync\.replicas: 3 -> \(default\)\n.*two +min\.insync\.replicas: 2 -> \(default\)/)
+})
+
+test('draining a stopped broker succeeds, also when it is repeated, but an unknown broker is an error', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create orders -p 3 -r 2')
+  await cluster.stop(3)
+  assert.match(await cluster.ottla('cluster drain 3 --execute'), /All 2 moves are done/)
+  assert.match(await cluster.ottla('cluster drain 3 --execute'), /No moves are needed/)
+  const { code, text } = await cluster.run('cluster drain 4 --execute')
+  assert.deepEqual([code, /Broker 4 does not exist/.test(text)], [4, true])
+})
+
+test('a partition whose only replica was lost is listed as without a leader by any broker', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create single -p 3 -r 1')
+  const leaderless = async () => JSON.parse(await cluster.ottla('topic list --without-leader --json'))
+  assert.deepEqual(await leaderless(), [])
+  await cluster.stop(3)
+  await cluster.start(3)
+  await cluster.time.run(5_000)
+  assert.deepEqual(
+    (await leaderless()).map(({ leader, replicas }: { leader: number; replicas: number[] }) => [leader, replicas]),
+    [[-1, [3]]],
+  )
+})
+
+test('listing the partitions without a leader names a leader that does not respond', async () => {
+  await using cluster = await threeMachines()
+  await cluster.ottla('topic create single -p 3 -r 1')
+  cluster.network.cut('host-3')
+  assert.match(await cluster.ottla('topic list --without-leader'), /Cannot check the partitions that broker 3 leads/)
+  cluster.network.heal('host-3')
+})
