@@ -292,7 +292,7 @@ function makeLogs(
       openSegments,
       decoder,
       remoteStorage: () => remoteStorage,
-      metadataDirectory: isAlone ? directories[0] : undefined,
+      metadataDirectory: isAlone ? storage.metadataDirectory : undefined,
       onGone: (partition) => cleaner.forget(partition),
       onFailure: (error) =>
         lifetime.fail(

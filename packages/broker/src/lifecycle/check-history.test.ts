@@ -21,8 +21,10 @@ interface Given {
   readonly own?: Copy
   /** Whether the second directory belongs to broker 2 of the cluster `ours`. Default: true. */
   readonly isUsed?: boolean
-  /** The store that a standalone broker has left in the first directory. */
+  /** The store that a standalone broker has left. */
   readonly embedded?: Documents
+  /** The directory of `embedded`. Default: the first. */
+  readonly embeddedIn?: string
   readonly nodeId?: number
 }
 
@@ -32,11 +34,13 @@ async function storeWith(documents: Documents): Promise<ScriptedStore> {
   return store
 }
 
-async function broker({ store: documents = {}, isExternal = true, own, isUsed = true, embedded, nodeId }: Given) {
+async function broker(given: Given) {
+  const { store: documents = {}, isExternal = true, own, isUsed = true, embedded, embeddedIn = '/new', nodeId } = given
   const [disk, timers, random] = [new MemoryDisk(), new FakeTime({ isAlone: true }), seededRandom('history')]
-  const openEmbeddedStore = async (path: string) => (embedded && path === PATHS[0] ? await storeWith(embedded) : null)
+  const openEmbeddedStore = async (path: string) => (embedded && path === embeddedIn ? await storeWith(embedded) : null)
   const ports = { disk, timers, random, logger: new MemoryLogger(), openEmbeddedStore }
   for (const path of PATHS) disk.makeDirectory(path)
+  if (embedded) disk.replaceFile(`${embeddedIn}/metadata.sqlite`, Buffer.alloc(0))
   if (isUsed) disk.replaceFile('/used/meta.properties', Buffer.from('version=1\ncluster.id=ours\nnode.id=2\n'))
   if (own) {
     await using copy = new MetadataCopy({ ...ports, directories: ['/used'], found: null, history: own.history })
@@ -45,7 +49,7 @@ async function broker({ store: documents = {}, isExternal = true, own, isUsed = 
   const directories = PATHS.map((path) => LogDirectory.open(disk, path, { random, syncs: new SyncQueue(disk) }))
   const store = Object.assign(await storeWith(documents), { isExternal })
   const lifetime = { parts: new AsyncDisposableStack(), restartsAfter: (_: unknown) => false }
-  const options = { directories, nodeId: nodeId ?? null, ports, lifetime }
+  const options = { directories, nodeId: nodeId ?? null, etcdPrefix: '/otla', ports, lifetime }
   return { store, disk, timers, lifetime, check: () => timers.until(checkHistory(store, options), { withinMs: 1_000 }) }
 }
 
@@ -101,6 +105,11 @@ const OUTCOMES: [rule: string, Given, Outcome][] = [
     holds(MISSING, 3, 2),
   ],
   [
+    'a standalone broker offers its metadata from any directory',
+    { embedded: documentsAfter('a a a'), embeddedIn: '/used' },
+    holds(MISSING, 3, 2),
+  ],
+  [
     'a copy takes precedence over an embedded store',
     { own: copyAfter('a'), embedded: documentsAfter('a a a') },
     holds(MISSING, 1, 2),
@@ -148,6 +157,16 @@ const THEIRS = documentsAfter('x', { clusterId: 'theirs' })
 const REJECTED: [rule: string, Given, message: RegExp][] = [
   ['a broker of another cluster', { own: copyAfter('a'), store: THEIRS }, /belongs to cluster ours, but .* theirs/],
   ['a broker of another cluster without a copy', { store: THEIRS }, /belongs to cluster ours, but .* theirs/],
+  [
+    'a standalone broker whose prefix a new broker has taken',
+    { embedded: documentsAfter('a'), store: THEIRS },
+    /prefix "\/otla" already has cluster theirs\. A new broker .* start this broker first/,
+  ],
+  [
+    'a broker that was once standalone, on the prefix of another cluster',
+    { own: copyAfter('a a'), embedded: documentsAfter('a'), store: THEIRS },
+    /prefix "\/otla" has cluster theirs\. Check metadata\.store/,
+  ],
   ['a broker with the wrong id on a lost store', { own: copyAfter('a'), nodeId: 7 }, /belongs to node 2/],
   ['a candidate of an abandoned history', between('a x', 'a b r1'), /"\/new".* has given up/],
   ['a standalone broker below level 5', { embedded: documentsAfter('') }, /ottla.metadata=5/],
@@ -161,6 +180,11 @@ for (const [rule, given, message] of REJECTED) {
     assert.deepEqual(store.commits, [])
   })
 }
+
+test('a hold says whether the store is empty, because the URL may then have a typo', async () => {
+  const isEmpty = async (given: Given) => (await (await broker(given)).check()).held!.isStoreEmpty
+  assert.deepEqual([await isEmpty({ own: copyAfter('a') }), await isEmpty(between('a a', 'a'))], [true, false])
+})
 
 test('a hold is retried with a backoff until the store has it', async () => {
   const { store, timers, check } = await broker(between('a a', 'a'))

@@ -21,7 +21,9 @@ import { isOfAbandonedHistory, mayHaveDiverged } from '../cluster/history/recove
 import { type LogDirectory, LogDirectoryError } from '../partition/storage/log-directories.ts'
 import { readMetaProperties } from '../partition/storage/meta-properties.ts'
 import type { BrokerPorts } from '../start-options.ts'
+import { checkOwners, storeName } from './directory-owners.ts'
 import type { BrokerLifetime } from './lifetime.ts'
+import { findMetadataDirectory } from './metadata-directory.ts'
 
 export interface HistoryCheck {
   /** The store, with the revisions of the current timeline. */
@@ -37,19 +39,22 @@ export interface Held {
   readonly own: Copy | null
   /** Null for a new broker that has no id yet. */
   readonly brokerId: number | null
+  /** Whether the store has no history at all, which a typo in its URL explains as well as a loss. */
+  readonly isStoreEmpty: boolean
 }
 
 interface CheckOptions {
   readonly directories: readonly LogDirectory[]
   /** The configured broker id. */
   readonly nodeId: number | null
+  readonly etcdPrefix: string | null
   readonly ports: Pick<BrokerPorts, 'disk' | 'timers' | 'random' | 'logger' | 'openEmbeddedStore'>
   readonly lifetime: Pick<BrokerLifetime, 'parts' | 'restartsAfter'>
 }
 
 /** Rejects with LogDirectoryError, DiskError, DocumentError or StoreUnavailable. */
 export async function checkHistory(store: MetadataStore, options: CheckOptions): Promise<HistoryCheck> {
-  const { directories, ports, lifetime } = options
+  const { directories, etcdPrefix, ports, lifetime } = options
   const paths = directories.map(({ path }) => path)
   const owners = paths.map((path) => readMetaProperties(ports.disk, path).entries.get('cluster.id'))
   const clusterId = owners.find((id) => id !== undefined) ?? ''
@@ -60,15 +65,16 @@ export async function checkHistory(store: MetadataStore, options: CheckOptions):
     return { store, copy: null, held: null }
   }
   const stored = copyOf(await store.read(CLUSTER_KEY)).clusterId
-  const own = found ?? (stored === '' && clusterId !== '' ? await standaloneCopy(paths[0]!, ports) : null)
+  const own = found ?? (stored !== clusterId && clusterId !== '' ? await standaloneCopy(paths, ports) : null)
+  if (own !== found && stored !== '') throw prefixTaken(etcdPrefix, { clusterId, stored })
   // Check the owner first, so that a misconfigured broker neither holds another cluster nor overwrites its own copy.
   if (brokerId !== null && (stored !== '' || own !== null))
-    for (const directory of directories) directory.checkOwner({ clusterId: stored || clusterId, nodeId: brokerId })
+    checkOwners(directories, { clusterId: stored || clusterId, nodeId: brokerId, etcdPrefix, disk: ports.disk })
   const history = await holdIfBehind(store, { ...ports, own, brokerId })
   const canRestart = (error: unknown) => error instanceof HistoryBroken || error instanceof StoreRolledBack
   if (history.hold !== null) {
     lifetime.restartsAfter = canRestart
-    return { store, copy: null, held: { hold: history.hold, own, brokerId } }
+    return { store, copy: null, held: { hold: history.hold, own, brokerId, isStoreEmpty: history.terms.length === 0 } }
   }
   if (own !== null && isOfAbandonedHistory(own.history, history) && mayHaveDiverged(brokerId!, own))
     throw abandoned(paths[0]!)
@@ -94,13 +100,25 @@ async function holdIfBehind(
 }
 
 /** Returns the metadata of a broker that has so far been standalone, or null. */
-async function standaloneCopy(directory: string, ports: CheckOptions['ports']): Promise<Copy | null> {
+async function standaloneCopy(paths: readonly string[], ports: CheckOptions['ports']): Promise<Copy | null> {
+  const directory = await findMetadataDirectory(paths, ports)
   await using embedded = await ports.openEmbeddedStore(directory)
   const copy = embedded === null ? null : copyOf(await embedded.read(''))
   if (copy === null || copy.clusterId === '') return null
   if (positionOf(copy.history) !== null) return copy
   throw new LogDirectoryError(
     `Cannot move the metadata in "${directory}" to etcd: start the broker without metadata.store, and run "ottla cluster features --set ottla.metadata=5" first`,
+  )
+}
+
+function prefixTaken(
+  etcdPrefix: string | null,
+  { clusterId, stored }: { readonly clusterId: string; readonly stored: string },
+): LogDirectoryError {
+  return new LogDirectoryError(
+    `Cannot move this standalone broker's cluster ${clusterId} to etcd: ${storeName(etcdPrefix)} already has cluster ${stored}. ` +
+      'A new broker creates a cluster if it starts on an empty prefix before this broker. Set metadata.store to an unused prefix, ' +
+      'start this broker first, and run "ottla cluster recover". Then start the new brokers with that prefix and empty data directories',
   )
 }
 

@@ -13,6 +13,7 @@ import { Registration } from '../cluster/membership/registration.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { Assembly } from './assembly.ts'
+import { checkOwners, etcdPrefixOf } from './directory-owners.ts'
 import { endUse } from './open-storage.ts'
 
 const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
@@ -25,7 +26,7 @@ export async function register(parts: Assembly): Promise<Registration> {
   const { random, logger } = ports
   const { directories, store } = storage
   const { clusterId } = image()
-  for (const directory of directories) directory.checkOwner({ clusterId, nodeId: brokerId })
+  checkOwners(directories, { clusterId, nodeId: brokerId, etcdPrefix: etcdPrefixOf(storage.config), disk: ports.disk })
   const broker = registrationOf(parts)
   const missing = missingDirectories(image(), broker)
   partitions.missing.are(missing)
@@ -67,19 +68,14 @@ export async function register(parts: Assembly): Promise<Registration> {
 }
 
 function registrationOf(parts: Assembly): RegisterBroker {
-  const { ports, storage, brokerId, incarnation, current, listeners, controlsAccess } = parts
+  const { ports, storage, brokerId, incarnation, current, controlsAccess } = parts
   const { directories } = storage
   const { config } = current
   return {
     id: brokerId,
     incarnation,
     rack: config.rack,
-    listeners: config.listeners.map((listener, i) => ({
-      name: listener.name,
-      host: listener.advertisedHost,
-      port: listener.advertisedPort || listeners.ports[i]!,
-      securityProtocol: listener.securityProtocol,
-    })),
+    listeners: advertisedListeners(parts),
     directories: directories.map(({ id }) => id),
     generations: new Map(directories.map(({ id, generation }) => [id, generation])),
     hasLog: logsIn(directories, ports.disk),
@@ -91,6 +87,16 @@ function registrationOf(parts: Assembly): RegisterBroker {
     machine: ports.bootId(),
     cordoned: config.cordonedDirectories,
   }
+}
+
+/** Returns the addresses of this process. The listeners must be bound, because a configured port may be 0. */
+export function advertisedListeners({ current, listeners }: Assembly): RegisterBroker['listeners'] {
+  return current.config.listeners.map((listener, i) => ({
+    name: listener.name,
+    host: listener.advertisedHost,
+    port: listener.advertisedPort || listeners.ports[i]!,
+    securityProtocol: listener.securityProtocol,
+  }))
 }
 
 /** Lists each log directory once, when it is first needed. Throws DiskError. */

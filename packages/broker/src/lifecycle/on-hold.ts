@@ -1,8 +1,12 @@
 /**
  * A broker on hold. It opens no log and does not register. It reports its copy of the metadata to the store, and restarts when the hold
- * ends. Meanwhile it authenticates clients against its copy, and tells them that no partition has a leader, so that they keep retrying and
+ * ends. Meanwhile it authenticates clients against its copy, and reports that no partition has a leader, so that they keep retrying and
  * operators can see the reason.
+ *
+ * The disk may be a clone, and the addresses in its copy then lead to the original cluster. So the image of a broker on hold has no address
+ * but those of this process, and no handler can return or contact another.
  */
+import { assert } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
 import { pause } from '@ottla/base/time'
 import {
@@ -22,6 +26,8 @@ import { HistoryBroken } from '../cluster/history/metadata-copy.ts'
 import { servedOnHold } from '../handlers/dispatch/served-on-hold.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import type { Held } from './check-history.ts'
+import { etcdPrefixOf, storeName } from './directory-owners.ts'
+import { advertisedListeners } from './join-cluster.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
 const POLL_MS = 250
@@ -33,8 +39,11 @@ export async function assembleOnHold(
   storage: BrokerStorage,
   { held, ports, lifetime }: HoldOptions,
 ): Promise<Assembly> {
+  const start = held.isStoreEmpty
+    ? `First check metadata.store for a typo: ${storeName(etcdPrefixOf(storage.config))} has no metadata. If the URL is right, start`
+    : 'Start'
   ports.logger.error(
-    `The cluster is on hold, because ${held.hold.reason}. Brokers serve no records and delete nothing. Start all brokers, and run "ottla cluster recover"`,
+    `The cluster is on hold, because ${held.hold.reason}. Brokers serve no records and delete nothing. ${start} all brokers, and run "ottla cluster recover"`,
     { event: 'cluster.on-hold', ...taskFields('metadata-hold') },
   )
   const parts = await assemble(
@@ -53,8 +62,25 @@ export async function assembleOnHold(
   return parts
 }
 
-/** Returns a store with the broker's copy, in which this broker is alive and no partition has a leader. */
-function leaderlessStore({ own, brokerId }: Held): MetadataStore {
+/** Adds the addresses of this process to its image. Called when the listeners are bound, and before they serve. */
+export async function advertiseOnHold(parts: Assembly): Promise<void> {
+  const { storage, watcher, brokerId, incarnation, config, image } = parts
+  const unregistered = { incarnation, epoch: null, directories: [], lostData: false }
+  const present = { rack: config().rack, listeners: advertisedListeners(parts), fenced: false }
+  // The copied incarnation is kept, because the other brokers on hold verify the console's principals with it.
+  const value = encodeBroker({ ...(image().brokers.get(brokerId) ?? unregistered), ...present })
+  const puts = [{ key: brokerKey(brokerId), value }]
+  const outcome = await storage.store.commit({ ifRevision: [], puts, deletes: [] })
+  assert(outcome.type === 'committed', 'The store of a broker on hold is in memory, and has no other writer')
+  await watcher.reached(outcome.revision)
+  const isAlone = image()
+    .brokers.values()
+    .every(({ id, listeners }) => id === brokerId || listeners.length === 0)
+  assert(isAlone, 'A broker on hold must know no address of another broker')
+}
+
+/** Returns a store with the broker's copy, in which no broker has an address and no partition has a leader. */
+function leaderlessStore({ own }: Held): MetadataStore {
   const content = memoryContent()
   const snapshot = own?.snapshot ?? { revision: 0, entries: [] }
   const { revision } = snapshot
@@ -62,8 +88,8 @@ function leaderlessStore({ own, brokerId }: Held): MetadataStore {
   content.revision = revision
   for (const { key, value } of snapshot.entries) put(key, value)
   const { brokers, partitionsDocuments } = imageOf(snapshot)
-  const self = brokers.get(brokerId ?? -1)
-  if (self !== undefined) put(brokerKey(self.id), encodeBroker({ ...self, fenced: false }))
+  for (const broker of brokers.values())
+    put(brokerKey(broker.id), encodeBroker({ ...broker, listeners: [], fenced: true }))
   for (const [topicId, documents] of partitionsDocuments) {
     for (const { first, partitions } of documents)
       put(partitionsKey(topicId, first), encodePartitions(partitions.map((one) => ({ ...one, leader: NO_LEADER }))))

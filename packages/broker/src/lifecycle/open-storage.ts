@@ -20,7 +20,9 @@ import { copyPathsIn } from '../cluster/history/copy-paths.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { HistoryCheck } from './check-history.ts'
+import { etcdPrefixOf } from './directory-owners.ts'
 import type { BrokerLifetime } from './lifetime.ts'
+import { findMetadataDirectory } from './metadata-directory.ts'
 
 /** The maximum number of attempts to claim a broker id. An attempt fails if a concurrently starting broker claims the same id first. */
 const CLAIMS_MAX = 100
@@ -28,8 +30,9 @@ const CLAIMS_MAX = 100
 export interface BrokerStorage extends HistoryCheck {
   readonly directories: readonly LogDirectory[]
   readonly syncs: SyncQueue
-  /** Whether this is the cluster's only broker: its metadata store is then in the first log directory. */
+  /** Whether this is the cluster's only broker: its metadata store is then in `metadataDirectory`. */
   readonly isAlone: boolean
+  readonly metadataDirectory: LogDirectory
   /** The static settings, including the broker id. */
   readonly config: BrokerConfig
   /** This stack is disposed after the logs are closed, and before the metadata store is closed. */
@@ -43,13 +46,15 @@ export async function openStorage(
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const opened = await lifetime.open(ports.openStore(directories[0]!.path, config))
+  const [paths, etcdPrefix] = [directories.map(({ path }) => path), etcdPrefixOf(config)]
+  const storePath = etcdPrefix === null ? await findMetadataDirectory(paths, ports) : paths[0]!
+  const opened = await lifetime.open(ports.openStore(storePath, config))
   const isAlone = !opened.isShared
   let checked: HistoryCheck = { store: opened, copy: null, held: null }
   if (opened.isExternal === true || config.logDirs.flatMap(copyPathsIn).some((path) => disk.exists(path))) {
     const { checkHistory } = await import('./check-history.ts')
     const nodeId = config.isNodeIdGiven ? config.nodeId : null
-    checked = await lifetime.step(checkHistory(opened, { directories, nodeId, ports, lifetime }))
+    checked = await lifetime.step(checkHistory(opened, { directories, nodeId, etcdPrefix, ports, lifetime }))
   }
   const { store, held } = checked
   let nodeId = held?.brokerId ?? null
@@ -61,6 +66,7 @@ export async function openStorage(
     syncs,
     ...checked,
     isAlone,
+    metadataDirectory: directories[paths.indexOf(storePath)]!,
     config: nodeId === null ? config : config.withNodeId(nodeId),
     afterLogs,
   }

@@ -50,9 +50,10 @@ export async function startServing(
   const users = await usersToAdd(options, ports)
   const storage = await openStorage(loaded, { ports, lifetime })
   if (storage.held !== null) {
-    const { assembleOnHold } = await import('./on-hold.ts')
+    const { advertiseOnHold, assembleOnHold } = await import('./on-hold.ts')
     const parts = await assembleOnHold(storage, { held: storage.held, ports, lifetime })
     const serving = await bind(parts, { options, previous })
+    await lifetime.step(advertiseOnHold(parts))
     parts.listeners.serve()
     return serving
   }

@@ -24,6 +24,11 @@ const WAIT_MS = 30_000
 const NOT_ON_HOLD =
   'The cluster is not on hold, so there is nothing to recover. If you have restored the disks of all brokers, add --force.\n'
 
+/** A broker with a typo in its URL finds an empty store too, and its peers then never report. */
+const MAY_BE_TYPO =
+  'This etcd prefix has no metadata, and not every broker has reported. First check this URL and metadata.store on every broker for a typo: ' +
+  'if the cluster is running under another URL, correct the setting, and do not recover.\n\n'
+
 const STATES = {
   ready: 'ready',
   missing: 'has not reported: start it, or give it up with --without',
@@ -36,7 +41,8 @@ export async function recoverCluster(context: CommandContext, url: string, optio
   const { execute = false, without = [], force = false, wait: waitMs = WAIT_MS } = options
   const logger = new NodeLogger({ clock, level: 'error', format: 'human', write: (line) => streams.writeError(line) })
   const ports = { clock, timers: systemTimers }
-  await using store = await openConfiguredEtcd(locationOf(url), {
+  const location = locationOf(url)
+  await using store = await openConfiguredEtcd(location, {
     ...ports,
     disk,
     logger,
@@ -47,14 +53,19 @@ export async function recoverCluster(context: CommandContext, url: string, optio
       ids.length === 0 ? 'Waiting for a broker to report a hold.\n' : `Waiting for broker ${ids.join(', ')}.\n`,
     )
   const run = execute ? recover : describeRecovery
-  const summary = await run({ ...ports, store, random: systemRandom, signal, without, force, waitMs, onWait })
+  const { prefix } = location
+  const summary = await run({ ...ports, store, prefix, random: systemRandom, signal, without, force, waitMs, onWait })
   if (options.json === true)
     return await print(context, json({ recovered: execute && summary !== null, plan: summary }))
   if (summary === null) return await print(context, NOT_ON_HOLD)
   const outcome = execute
     ? `The cluster continues in timeline ${summary.timeline}. The brokers resume by themselves, and clients need no restart.`
     : 'Nothing was changed. To recover, run the command again with --execute.'
-  await print(context, `${planText(summary)}\n${outcome}\n`)
+  await print(context, `${execute ? '' : typoWarning(summary)}${planText(summary)}\n${outcome}\n`)
+}
+
+export function typoWarning({ store, brokers }: Pick<RecoverySummary, 'store' | 'brokers'>): string {
+  return store === null && brokers.some(({ state }) => state === 'missing' || state === 'given-up') ? MAY_BE_TYPO : ''
 }
 
 function locationOf(url: string): EtcdLocation {

@@ -64,7 +64,7 @@ async function cluster(documents: Documents = RESTORED, reports: Copies = REPORT
   time.advance(50_000)
   const defaults: RecoveryOptions = {
     ...{ store, clock: time, timers: time, random: seededRandom('recovery'), signal: new AbortController().signal },
-    ...{ without: [], force: false, waitMs: WAIT_MS, onWait: (ids) => waits.push(ids) },
+    ...{ prefix: '/otla', without: [], force: false, waitMs: WAIT_MS, onWait: (ids) => waits.push(ids) },
   }
   const bounded = <Result>(running: Promise<Result>) => time.until(running, { withinMs: 2 * WAIT_MS })
   return {
@@ -214,7 +214,7 @@ for (const [documents, force, message] of [
 }
 
 const OVERWRITTEN = documentsAfter('a a', { hold: { ...HOLD, isOverwritten: true } })
-const NO_REPORT = /no broker has reported a copy/
+const NO_REPORT = /no broker has reported a copy of the metadata to the etcd prefix "\/otla"/
 const UNCHANGED: [rule: string, Documents, Copies, force: boolean, waits: number[][], outcome: RegExp | null][] = [
   ['a cluster that is not on hold', RUNNING, {}, false, [[]], null],
   [
@@ -223,7 +223,15 @@ const UNCHANGED: [rule: string, Documents, Copies, force: boolean, waits: number
     { 2: NEWEST },
     false,
     [[1, 3]],
-    /broker 1, 3 has not .* --without 1,3$/,
+    /broker 1, 3 has not reported, and may have .* --without 1,3$/,
+  ],
+  [
+    'an empty store with unreported brokers, whose URL may have a typo',
+    { [HOLD_KEY]: encodeHold(HOLD) },
+    { 2: NEWEST },
+    false,
+    [[1, 3]],
+    /prefix "\/otla" has no metadata\. First check .* typo.* --without 1,3$/,
   ],
   ['an empty store', {}, {}, false, [[]], NO_REPORT],
   ['an empty store, even by force', {}, {}, true, [[]], NO_REPORT],

@@ -44,6 +44,8 @@ export interface RecoveryOptions {
   readonly timers: Timers
   readonly random: Random
   readonly signal: AbortSignal
+  /** The store's prefix in etcd, for messages. */
+  readonly prefix?: string
   /** The ids of the brokers to give up. */
   readonly without: readonly number[]
   /** Whether to start a new timeline even if the cluster is not on hold. */
@@ -98,7 +100,7 @@ export async function recover(options: RecoveryOptions): Promise<RecoverySummary
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const survey = await awaitReports({ ...options, force: false })
     if (survey === null) return null
-    if (survey.plan.awaited.length > 0) throw missingBrokers(survey.plan.awaited)
+    if (survey.plan.awaited.length > 0) throw unreported(survey, options)
     if (await load(survey, { ...options, termId })) return summaryOf(survey)
     // The last commit may have been applied although its response was lost.
     if ((await readHistory(options.store)).terms.some(({ id }) => id === termId)) return summaryOf(survey)
@@ -137,7 +139,7 @@ async function awaitReports(options: RecoveryOptions): Promise<Survey | null> {
     const isOver = clock.monotonicMs() >= endMs
     if (plan !== null && (isOver || hold === null || plan.awaited.length === 0)) return { ...input, plan, holdRevision }
     if (isOver && hold === null && content.history.terms.length > 0) return null
-    if (isOver) throw nothingToLoad(content)
+    if (isOver) throw nothingToLoad(content, options)
     const awaited = plan?.awaited ?? []
     if (announced !== `${awaited}`) onWait?.(awaited)
     announced = `${awaited}`
@@ -220,18 +222,32 @@ function summaryOf({ store, reports, without, plan }: Survey): RecoverySummary {
   }
 }
 
+/** A broker with a typo in its URL finds an empty store too. Its peers are then still serving, and giving them up splits the cluster. */
+function unreported({ store, plan: { awaited: ids } }: Survey, options: RecoveryOptions): RecoveryError {
+  if (store.history.terms.length > 0) return missingBrokers(ids)
+  return new RecoveryError(
+    `Cannot recover yet: broker ${ids.join(', ')} has not reported, and ${nameOf(options)} has no metadata. ` +
+      'First check this URL and metadata.store on every broker for a typo: if the cluster is running under another URL, correct the setting, and do not recover. ' +
+      `If the URL is right, start that broker, or give it up with --without ${ids.join(',')}`,
+  )
+}
+
+function nameOf({ prefix }: RecoveryOptions): string {
+  return prefix === undefined ? 'the metadata store' : `the etcd prefix "${prefix}"`
+}
+
 function missingBrokers(ids: readonly number[]): RecoveryError {
   return new RecoveryError(
     `Cannot recover yet: broker ${ids.join(', ')} has not reported, and may have the newest metadata. Start it, or give it up with --without ${ids.join(',')}`,
   )
 }
 
-function nothingToLoad({ clusterId, history }: Copy): RecoveryError {
+function nothingToLoad({ clusterId, history }: Copy, options: RecoveryOptions): RecoveryError {
   if (clusterId !== '' && history.hold === null)
     return new RecoveryError(
       'Cannot recover: this cluster is below level 5 of ottla.metadata, so its brokers keep no copy of the metadata',
     )
   return new RecoveryError(
-    'Cannot recover: no broker has reported a copy of the metadata. Start the brokers, and check that their metadata.store is this URL',
+    `Cannot recover: no broker has reported a copy of the metadata to ${nameOf(options)}. Check that their metadata.store is this URL, and start the brokers`,
   )
 }

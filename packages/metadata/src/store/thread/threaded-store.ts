@@ -9,7 +9,7 @@ import { type MetadataStore, StoreBroken } from '../metadata-store.ts'
 import { SharedStore } from './shared-store.ts'
 import type { FromStoreThread, OpenStoreFile, ToStoreThread } from './store-thread.ts'
 
-/** The name of the SQLite file in the first log directory. */
+/** The name of the SQLite file in one of the log directories. */
 export const STORE_FILE_NAME = 'metadata.sqlite'
 
 export interface ThreadedStoreOptions {

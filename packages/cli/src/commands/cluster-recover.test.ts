@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { typoWarning } from './cluster-recover.ts'
+
+const POSITION = { timeline: 0, counter: 3 }
+
+for (const [rule, store, state, warns] of [
+  ['an empty store and a missing broker', null, 'missing', true],
+  ['an empty store and a broker that is given up', null, 'given-up', true],
+  ['an empty store to which all brokers have reported', null, 'ready', false],
+  ['a restored store and a missing broker', POSITION, 'missing', false],
+] as const) {
+  test(`the plan for ${rule} ${warns ? 'suspects a' : 'suspects no'} typo`, () => {
+    const brokers = [{ id: 1, state: 'ready', position: POSITION } as const, { id: 2, state, position: null }]
+    assert.equal(/metadata\.store .* typo/.test(typoWarning({ store, brokers })), warns)
+  })
+}
