@@ -124,6 +124,11 @@ const OUTCOMES: [rule: string, Given, Outcome][] = [
     { isUsed: false, embedded: documentsAfter('a') },
     NO_POSITION,
   ],
+  [
+    'an embedded store in a directory without an owner does not keep a broker from joining',
+    { isUsed: false, embedded: documentsAfter('a'), store: documentsAfter('x', { clusterId: 'theirs' }) },
+    STARTS,
+  ],
   ['without a cluster or a copy, the owner is left to a later step of the startup', { nodeId: 7 }, NO_POSITION],
   ['an empty embedded store is ignored', { embedded: {} }, NO_POSITION],
   ['a broker with neither a copy nor an embedded store places no hold', {}, NO_POSITION],
