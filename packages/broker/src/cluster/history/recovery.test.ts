@@ -250,6 +250,12 @@ for (const [rule, documents, reports, force, waits, outcome] of UNCHANGED) {
   })
 }
 
+test('without a prefix, a message names the store in general', async () => {
+  const { time, defaults } = await cluster({}, {})
+  const { prefix: _, ...options } = defaults
+  await assert.rejects(time.until(recover(options)), rejection(/metadata to the metadata store\./))
+})
+
 test('a recovery waits for each broker, and starts with the last report', async () => {
   const one = await cluster(RESTORED, { 1: REPORTS[1]! })
   one.time.after(600, () => void one.report({ 3: null }))
