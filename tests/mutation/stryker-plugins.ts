@@ -37,6 +37,8 @@ class Runner {
   readonly #testsByFile: TestsByFile
   readonly #instrumentation: Instrumentation = {}
   readonly #loaded = new Map<string, Map<string, CollectedTest>>()
+  /** The ids of the tests that have killed a mutant, the latest last. */
+  readonly #killers: string[] = []
   #failRunningTest: (error: unknown) => void = () => {}
 
   constructor({ testsByFile }: { readonly testsByFile: TestsByFile }) {
@@ -93,9 +95,13 @@ class Runner {
     if (typeof all === 'string') return killed(all, [])
     Object.assign(this.#instrumentation, activation)
     const tests = [...all].filter(([id]) => testFilter?.includes(id) ?? true)
+    // Mutants arrive in the order of the source, and the same test often kills the next one too.
+    tests.sort(([a], [b]) => this.#killers.lastIndexOf(b) - this.#killers.lastIndexOf(a))
     for (const [id, test] of tests) {
       const failure = await this.#failureOf(test)
-      if (failure !== null) return killed(failure, [id])
+      if (failure === null) continue
+      this.#killers.push(id)
+      return killed(failure, [id])
     }
     return { status: 'survived', nrOfTests: tests.length }
   }
