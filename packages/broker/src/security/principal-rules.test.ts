@@ -51,6 +51,7 @@ for (const [rules, name] of [
   ['RULE:.*/x/', 'xx'],
   [`RULE:^CN=(?<host>\\w+),.*$/\${other}/,DEFAULT`, null],
   [`RULE:^CN=(\\w+),.*$/\${host}/`, null],
+  [`RULE:^CN=(\\w+),.*$/\${constructor}/`, null],
   [`RULE:^CN=(?<zone>x)?(?<host>\\w+),.*$/\${zone}\${host}/`, 'kafka1'],
   // These rules use Java-specific regular expression syntax.
   ['RULE:^(?i)cn=(.*?),ou=server.*$/$1/', 'kafka1'],

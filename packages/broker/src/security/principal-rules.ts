@@ -67,7 +67,7 @@ function ruleOf(pattern: string, rest: Pick<Rule, 'replacement' | 'letters'>): R
 function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
   const found = new RegExp(`${pattern.source}|`, pattern.flags).exec('')!
   const isKnown = ([, digit, name]: readonly string[]): boolean =>
-    name === undefined ? Number(digit) < found.length : name in (found.groups ?? {})
+    name === undefined ? Number(digit) < found.length : Object.hasOwn(found.groups ?? {}, name)
   return replacement
     .replace(/\\./g, '-')
     .matchAll(/\$(?:(\d)|\{(\w+)\})?/g)
@@ -80,9 +80,9 @@ function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
  */
 function expanded(replacement: string, found: readonly unknown[]): string {
   const groups = found.findIndex((item) => typeof item === 'number') - 1
-  const named = found.at(-1) as Readonly<Record<string, string | undefined>> | string
+  const named = found.at(-1) as Readonly<Record<string, string | undefined>>
   return replacement.replace(/\\(.)|\$(\d+)|\$\{(\w+)\}/g, (text, literal?: string, digits?: string, name?: string) => {
-    if (name !== undefined) return typeof named === 'object' && name in named ? (named[name] ?? '') : text
+    if (name !== undefined) return named[name] ?? ''
     if (digits === undefined) return literal ?? ''
     let length = digits.length
     while (length > 1 && Number(digits.slice(0, length)) > groups) length--
