@@ -282,6 +282,7 @@ const CASES: readonly (readonly [string, AccessRules, Request, RegExp])[] = [
   ],
   ['an altered token is invalid', WITH_JWT, auth(`Bearer ${JWT}x`), BAD_TOKEN],
   ['a missing signed token is invalid', { ...OPEN, jwt, closedBy: 'gateway.jwt.secret' }, {}, BAD_TOKEN],
+  ['a secret alone closes the service', { ...OPEN, jwt }, {}, BAD_TOKEN],
   ['the token of the service has no limit', WITH_JWT, auth('Bearer secret'), ADMITTED],
   ['the token of the service may look signed', { ...WITH_JWT, token: 'eyA.b.c' }, auth('Bearer eyA.b.c'), ADMITTED],
   ['a password may have two dots', { ...WITH_SASL, jwt }, { headers: basic('ann:a.b.c') }, /^ann.a.b.c, no limit$/],

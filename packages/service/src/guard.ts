@@ -112,8 +112,7 @@ function rejectAnonymous(
   { rules, isAllowedOrigin }: { rules: AccessRules; isAllowedOrigin: boolean },
 ): void {
   const { name, closedBy } = rules
-  if (closedBy !== undefined && rules.jwt !== undefined)
-    throw new HttpError(401, `The ${name} requires a signed token`, { code: INVALID_TOKEN })
+  if (rules.jwt !== undefined) throw new HttpError(401, `The ${name} requires a signed token`, { code: INVALID_TOKEN })
   if (closedBy !== undefined) {
     const advice = `set ${name}.token, or open it to every client with ${name}.allow.anonymous=true`
     throw new HttpError(403, `The ${name} is closed because ${closedBy} is set: ${advice}`)
