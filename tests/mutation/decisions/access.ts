@@ -9,6 +9,8 @@ const ZERO = 'Bitwise operators treat a missing field as 0.'
 const SHORTCUT = 'The code that this shortcut skips has the same result.'
 const NO_MATCH = 'The placeholder matches nothing, as the empty string does.'
 const KNOWN_GROUP = '`hasEveryGroup` has rejected a replacement that refers to an unknown group.'
+const NEVER_ZERO = '`nextBatchAt` returns the end of a batch or a negative code, never 0.'
+const OTHERWISE_LIVE = '`isVisible` compares only the other two visibilities.'
 const RECOMPUTED = 'ACLs are removed by identity, so the other patterns are rebuilt unchanged.'
 
 export const DECIDING_FILES: readonly DecidingFile[] = [
@@ -34,7 +36,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['removed.filter(isOfKind) → removed', RECOMPUTED],
       ['added.length === 0 && removed.length === 0 → false', SHORTCUT],
       ['added.length === 0 && removed.length === 0 → false', SHORTCUT],
-      ['grants.size === 0 → false', 'A principal without grants has no permissions.'],
+      ['grants.size === 0 → false', 'A principal without grants has no permissions. The deletion only frees memory.'],
       ['(grants.allowed & bit) === 0 → false', SHORTCUT],
       ['(allowed & bit) !== 0 → true', 'The caller checks the permissions of each name again.'],
       ['principal === WILDCARD_PRINCIPAL → false', 'Collecting the same permissions twice changes no bit.'],
@@ -67,9 +69,6 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['\'\' → "Stryker was here!"', 'Both groups are set whenever the pattern is.'],
       ['!(error instanceof JavaPatternError) → false', '`javaPattern` throws no other error.'],
       ['\'\' → "Stryker was here!"', 'The empty alternative matches any text, and the groups are the same.'],
-      ["typeof named === 'object' && name in named → true", KNOWN_GROUP],
-      ["typeof named === 'object' && name in named → typeof named === 'object' || name in named", KNOWN_GROUP],
-      ["typeof named === 'object' → true", KNOWN_GROUP],
       ['\'\' → "Stryker was here!"', 'The remaining alternative always sets the literal.'],
       ['length > 1 → true', KNOWN_GROUP],
       ['length > 1 → length >= 1', KNOWN_GROUP],
@@ -172,7 +171,6 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['rules.jwt === undefined → false', '`isSigned` is false without a secret.'],
       ['\'\' → "Stryker was here!"', NO_MATCH],
       ['\'\' → "Stryker was here!"', NO_MATCH],
-      ['closedBy !== undefined → true', '`rulesAt` sets `closedBy` whenever it sets `jwt`.'],
       ['\'?\' → ""', SHORTCUT],
       ['\'\' → "Stryker was here!"', NO_MATCH],
       ['PROXY_HEADERS.every((name) => headers[name] === undefined) → false', SHORTCUT],
@@ -181,6 +179,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['\'\' → "Stryker was here!"', NO_MATCH],
       ['\'\' → "Stryker was here!"', NO_MATCH],
     ],
+  },
+  {
+    path: 'packages/service/src/token-guesses.ts',
+    decides: ['authorized'],
+    functions: ['areTooMany', 'wait'],
+    equivalent: [['left === 0 → false', 'A count of 0 is read as a missing one. The deletion only frees memory.']],
   },
   {
     path: 'packages/service/src/topic-access.ts',
@@ -208,9 +212,24 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     ],
   },
   {
+    path: 'packages/registry/src/rules/deletion.ts',
+    decides: ['deleted'],
+    functions: ['deleteVersion', 'deleteSubject', 'deleteContext', 'checkUnreferenced'],
+    equivalent: [
+      ['\'live\' → ""', OTHERWISE_LIVE],
+      ['\'live\' → ""', OTHERWISE_LIVE],
+    ],
+  },
+  {
     path: `${CLIENT}/queue/schedule.ts`,
     decides: ['fenced'],
     functions: ['#advance', 'applyClaim'],
+    equivalent: [['schedule.#nextMs < 0 → schedule.#nextMs <= 0', 'The next slot is after the Unix epoch.']],
+  },
+  {
+    path: `${CLIENT}/queue/claim-log.ts`,
+    decides: ['fenced'],
+    functions: ['commit', '#awaitEarlierClaims'],
   },
   {
     path: `${CLIENT}/queue/slots.ts`,
@@ -236,6 +255,9 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['acknowledged'],
     functions: ['take', 'kindOf'],
     equivalent: [
+      ['next > 0 → next >= 0', NEVER_ZERO],
+      ['next > 0 → next >= 0', NEVER_ZERO],
+      ['next > 0 → next >= 0', NEVER_ZERO],
       ['\'control\' → ""', 'Every kind other than the two that are compared is a control batch.'],
       ['\'control\' → ""', 'Every kind other than the two that are compared is a control batch.'],
     ],
@@ -246,6 +268,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['begin', 'end', 'processedBelow', 'uncommitted'],
     equivalent: [
       ['this.#generation++ → this.#generation--', 'Generations are compared only for equality.'],
+      ['offset !== null → true', 'Null compares as 0, which is above no offset.'],
+      [
+        'offset > (this.#cleanOffset ?? offset) → offset >= (this.#cleanOffset ?? offset)',
+        'An equal offset is assigned unchanged, and there are no uncommitted records while the clean offset is null.',
+      ],
       ['\'stopped\' → ""', 'Only the other two states are compared.'],
       ['this.#processedAhead.size > 0 → true', SHORTCUT],
       ['this.#processedAhead.size > 0 → this.#processedAhead.size >= 0', SHORTCUT],
@@ -258,6 +285,16 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['needs', 'resolve'],
   },
   {
+    path: `${CLIENT}/consumer/group/offset-commits.ts`,
+    decides: ['fenced', 'acknowledged'],
+    functions: ['#commit', '#attempt', '#shouldRetry'],
+    equivalent: [
+      ['this.#losses++ → this.#losses--', 'The counts are compared only for equality.'],
+      ['false → true', 'A successful attempt is not retried.'],
+      ['!(error instanceof Error) → false', 'Such a value is not retriable, so `#commit` throws it unchanged.'],
+    ],
+  },
+  {
     path: 'packages/streams/src/task/source-input.ts',
     decides: ['deleted'],
     functions: ['#emit', 'tick', '#idleAsOf', '#checkedTime'],
@@ -267,7 +304,6 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['\'\' → "Stryker was here!"', NO_MATCH],
       ['this.idleMs === Infinity → false', 'An infinite wait never elapses.'],
       ['count > CHECKED_RECORDS → count >= CHECKED_RECORDS', 'The count 1,000 is also a sample.'],
-      ['\'\' → "Stryker was here!"', 'Only the words of a message differ.'],
     ],
   },
 ]

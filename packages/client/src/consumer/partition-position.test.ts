@@ -28,6 +28,13 @@ function marker(offset: number, producerId: number, commit: boolean): Buffer {
   )
 }
 
+/** A control batch in a transaction, of a type that is neither commit nor abort. */
+function unknownControl(offset: number, producerId: number): Buffer {
+  const builder = new BatchBuilder()
+  builder.append({ timestampMs: 1, key: Buffer.of(0, 0, 0, 99), value: null })
+  return placed(builder.build({ producerId, producerEpoch: 0, transactional: true, control: true }), offset)
+}
+
 function withByte(batch: Buffer, at: number, value: number): Buffer {
   return Buffer.from(batch).fill(value, at, at + 1)
 }
@@ -96,6 +103,11 @@ const CASES: readonly (readonly [string, Fetch, string])[] = [
   [
     'a commit marker does not end an aborted transaction',
     { log: [marker(10, 7, true), data(11, 7)], aborted: [[7, 4]] },
+    'next 13',
+  ],
+  [
+    'an unknown control record does not end an aborted transaction',
+    { log: [unknownControl(10, 7), data(11, 7)], aborted: [[7, 4]] },
     'next 13',
   ],
   [

@@ -158,6 +158,47 @@ const CASES: readonly (readonly [string, (processes: Processes) => Promise<unkno
     [100],
   ],
   [
+    'a start resolves after its first claim, and the other missed slots follow',
+    async ({ start, time }) => {
+      await (await start()).stop()
+      time.jumpWall(21 * EVERY_MS)
+      assert.equal((await start()).nextMs, FIRST_MS + 21 * EVERY_MS)
+      await time.sleep(500)
+    },
+    Array.from({ length: 21 }, (_, i) => i + 1),
+  ],
+  [
+    'a process wakes up less than 50 ms after a slot, and does not wait if it is awake at the slot',
+    async ({ start, pass, time }) => {
+      const [slots, lateMs] = [[4, 5].map((slot) => FIRST_MS + slot * EVERY_MS), [] as number[]]
+      const next = (afterMs: number) => {
+        // The first slot is one longest sleep away.
+        if (time.wallMs() < slots[0]!) time.jumpWall(slots[0]! - 10_000 - time.wallMs())
+        return slots.find((ms) => ms > afterMs) ?? Infinity
+      }
+      await start({ next, prepare: async () => lateMs.push(time.wallMs() % EVERY_MS) })
+      await pass(5)
+      assert.ok(lateMs[1] === 0 && lateMs[2]! > 0 && lateMs[2]! < 50, `${lateMs}`)
+    },
+    [4, 5],
+  ],
+  [
+    'a temporary failure is reported when it has lasted exactly for the delivery timeout',
+    async ({ start, pass, time, failures }) => {
+      let [calls, failedMs] = [0, 0]
+      const prepare = async () => {
+        if (++calls === 2) failedMs = time.monotonicMs()
+        else if (calls === 3) await time.sleep(failedMs + 30_000 - time.monotonicMs())
+        else return
+        throw new RequestTimeoutError('slow')
+      }
+      await start({ next: (afterMs) => (afterMs < FIRST_MS + EVERY_MS ? FIRST_MS + EVERY_MS : Infinity), prepare })
+      await pass(9)
+      assert.deepEqual(failures, ['q: slow'])
+    },
+    [1],
+  ],
+  [
     'a permanent failure is reported at once, and the slot gets its job afterwards',
     async ({ start, pass, failures }) => {
       await start({ prepare: failing(new TypeError('broken'), () => failures.length === 0) })

@@ -107,3 +107,14 @@ test('the newest missed slot is found before a long interval', () => {
   const next = (afterMs: number) => [1_000, 2_000, 3_000, 900_000].find((slot) => slot > afterMs) ?? Infinity
   assert.deepEqual(dueSlots(next, { lastMs: 1_000, nowMs: 800_000, catchUpMs: 0 }), [3_000])
 })
+
+test('a cron expression is in UTC, whatever the time zone of the process', async (t) => {
+  const zone = process.env['TZ']
+  t.after(() => (zone === undefined ? delete process.env['TZ'] : Object.assign(process.env, { TZ: zone })))
+  process.env['TZ'] = 'Asia/Tokyo'
+  const next = await slotsOf({ cron: '0 3 * * *' })
+  assert.equal(next(parseIsoTime('2026-01-01T00:00:00Z')!), parseIsoTime('2026-01-01T03:00:00Z'))
+})
+
+test('an invalid cron expression is reported with its cause', () =>
+  assert.rejects(slotsOf({ cron: '61 3 * * *' }), (error: Error) => error.cause instanceof Error))

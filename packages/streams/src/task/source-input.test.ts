@@ -334,6 +334,7 @@ const TURNS: readonly (readonly [string, Setup, (source: Source) => Source, numb
   ['by its event time', {}, (s) => s.add([500]), 500],
   ['first if its time is far in the future', {}, (s) => s.add([FUTURE_MS]), -Infinity],
   ['first if it has no valid time', {}, (s) => s.process(500).add([-1]), -Infinity],
+  ['first if it cannot be decoded', { typed: topicOf({ value: formats.json }) }, (s) => s.add([{}]), -Infinity],
   ['first while a table has queued records to load', LOADING, (s) => s.add([500]).tick(0), -Infinity],
   [
     'first while a table has more records to fetch',
@@ -372,6 +373,12 @@ for (const [what, setup, reason] of [
   ['value', { typed: topicOf({ value: JSON_TEXT }) }, /the value of the record/],
   ['asynchronous value', { typed: topicOf({ value: later(JSON_TEXT) }) }, /value/],
   ['event time', BY_VALUE, /the event time of the record.*NaN is not a Date/],
+  ['numeric text as its time', { timeOf: () => '500' as never }, /the event time of the record.*500 is not a Date/],
+  [
+    'asynchronous value and a checked key',
+    { ...keyedBy(JSON_TEXT), typed: topicOf({ key: NUMBER, value: later(JSON_TEXT) }) },
+    /the value of the record/,
+  ],
   ['Date', { timeOf: () => dateOf(Number.NaN) }, /the event time of the record/],
   ['key that is encoded differently', keyedBy(NUMBER), /the key of the record.*encodes it as 1/],
   ['key that is encoded differently later', keyedBy(later(NUMBER)), /the key of the record.*encodes it as 1/],
@@ -389,6 +396,33 @@ for (const [what, setup, reason] of [
     await assert.rejects(decoded(new Source(setup).add([{ key, value }])), isExplained)
   })
 }
+
+test('the reason why a record is diverted names no key if the record has none', () => {
+  const { items } = new Source({ diverts: true }).process(-1)
+  assert.match(
+    (items[0]!.value as { reason: string }).reason,
+    /-1 is not a Date or a number of ms since the Unix epoch$/,
+  )
+})
+
+test('a record is decoded once, however often it is compared with other inputs', async () => {
+  const source = new Source({ typed: topicOf({ value: later(NUMBER) }) }).add([500, 300])
+  source.input.peek()
+  await new FakeTime().settle()
+  assert.deepEqual([source.input.peek(), source.input.peek()], [500, 500])
+  assert.deepEqual(
+    source.process().items.map((item) => item.value),
+    [500, 300],
+  )
+})
+
+test('a decoding that ends after the task has failed does not wake the task again', async () => {
+  const source = new Source({ typed: topicOf({ value: later(NUMBER) }) }).add([500])
+  source.input.peek()
+  source.scope.fail(new Error('broken'))
+  await new FakeTime().settle()
+  assert.deepEqual(source.log, ['wake'])
+})
 
 test('a format gets the topic and the part, and a missing key is not decoded', async () => {
   const format = {

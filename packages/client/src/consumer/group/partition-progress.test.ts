@@ -277,6 +277,12 @@ for (const [rule, script, results, state] of [
     [5, true, true, true, 5, true, true],
     'nothing, open',
   ],
+  [
+    'the offset does not pass a finished record before it is claimed again',
+    'begin 0 4, claim 0 1, finish 1, end, begin 0 4, claim 0, finish 0',
+    [0, true, true, true, 0, true],
+    '1@8, open, dirty',
+  ],
   ['offsets without records are committed', 'drain 12', [], '12@9'],
   ['a stopped partition passes no offsets', 'stop, drain 12', [], 'nothing, unreadable'],
   ['a stored offset needs no commit', 'begin 5 9, process 7, store 7', [5], 'nothing, open'],
@@ -297,6 +303,12 @@ for (const [rule, script, results, state] of [
     'begin 5 9, doubt 7, end, learn, begin 5 9',
     [5, true, 5],
     '5@7, open',
+  ],
+  [
+    'a lookup that skips no record does not acknowledge the processed ones',
+    'begin 5 9, process 7, doubt 7, learn 7',
+    [5],
+    'nothing, open, dirty',
   ],
   ['a foreign offset skips nothing', 'begin 5 9, doubt 7, end, learn 8, begin 5 9', [5, true, 5], '5@7, open'],
   ['a record in an open transaction is not processed yet', 'begin 5 9, transact 6', [5], '5@7, open, behind'],
@@ -319,4 +331,13 @@ test('a partition without a committed offset begins at its first batch, whatever
 test('the offset passes a record that was finished under an earlier lease when it is claimed again', () => {
   const { progress } = run('begin 5 9, claim 5 6, finish 6, end, begin 5 9, claim 5, finish 5, claim 6')
   assert.equal(progress.doneOffset, 7)
+})
+
+test('a commit in doubt that was stored before the first batch is not repeated', () => {
+  const progress = new PartitionProgress()
+  progress.group.sending(0)
+  progress.markInDoubt(0, progress)
+  progress.learn({ offset: 0, leaderEpoch: 9 })
+  progress.begin(span(0, 4))
+  assert.equal(progress.uncommitted(), null)
 })

@@ -92,3 +92,8 @@ for (const [rule, algorithm, fields, algorithms] of [
     assert.deepEqual(readKeySet(JSON.stringify({ keys }))[0]!.algorithms, algorithms)
   })
 }
+
+test('the errors are named after their classes', () => {
+  assert.throws(() => readToken(''), { name: 'TokenError' })
+  assert.throws(() => readKeySet(''), { name: 'KeySetError' })
+})
