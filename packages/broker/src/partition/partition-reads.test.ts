@@ -115,6 +115,12 @@ for (const [kind, fails, outcome] of [
   })
 }
 
+test('batchAt does not wait for the deletion of another segment', async () => {
+  const { log, reads } = await readable()
+  Object.defineProperty(log.changes, 'removal', { get: () => assert.fail() })
+  assert.equal(batchBaseOffset((await reads.batchAt(4))!, 0), 4)
+})
+
 const ABORTED = [{ producerId: 7, firstOffset: 6 }]
 
 for (const [what, localStart, offset, from, expected] of [

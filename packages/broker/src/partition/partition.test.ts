@@ -4,12 +4,15 @@ import type { PartitionImage } from '@ottla/metadata'
 import { assignOffset } from '@ottla/protocol/records'
 import { LogOfflineError } from '@ottla/storage'
 import { UNWRITTEN_BYTES_MAX } from '@ottla/storage/testing/internals.ts'
-import { DIRECTORY, LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
+import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../testing/broker-fixture.ts'
 import { LEADER, PartitionFixture, type Produced } from '../testing/partition-fixture.ts'
+import { OutOfSpaceError } from './follower/followed-partition.ts'
+import { rejectBatch } from './leader/batch-validation.ts'
 import { sequenceOf } from './leader/rejected-batches.ts'
 import type { RemoteRecords } from './remote/remote-records.ts'
 import { DiskReserve } from './storage/disk-reserve.ts'
+import type { DisklessRecords, StoringBatch } from './storage/diskless-records.ts'
 import { NEVER_FAILED } from './storage/leading-epochs.ts'
 import { partitionRules } from './topic-rules.ts'
 
@@ -523,6 +526,7 @@ const TIERED = rulesOf({ 'remote.storage.enable': 'true' })
 /** Opens a log with the offsets 4 to 9, as after a restart. */
 async function reopened(options: Options) {
   const parts = new LogFixture()
+  parts.time.advance(70_000)
   const log = await parts.finished(parts.open())
   for (let count = 0; count < 5; count++)
     parts.append(log, { count: 2, leaderEpoch: Math.min(count, options.image?.leaderEpoch ?? 0) })
@@ -532,12 +536,12 @@ async function reopened(options: Options) {
 }
 
 /** An object store that records what the partition asks of it. */
-function remoteOf(calls: string[]) {
+function remoteOf(calls: string[], diskless: Partial<DisklessRecords> | null = null) {
   const remote = { recover: () => void calls.push('now'), recoverSoon: () => void calls.push('soon'), close: () => {} }
   return {
-    rules: TIERED,
+    rules: { ...TIERED, isDiskless: diskless !== null },
     remoteStartOffset: 0,
-    remoteStorage: { open: () => ({ remote: remote as RemoteRecords, diskless: null }) },
+    remoteStorage: { open: () => ({ remote: remote as RemoteRecords, diskless: diskless as DisklessRecords | null }) },
   }
 }
 
@@ -883,8 +887,14 @@ test('a transaction that was open before a restart still holds back the last sta
   before.parts.append(before.partition.log, { producerId: 7, producerEpoch: 0, baseSequence: 0, transactional: true })
   await before.parts.finished(before.partition[Symbol.asyncDispose]())
   assert.equal(before.partition.isLeader, false)
-  const log = { ...before.parts.options, cleanShutdown: true, recoveryPoint: 2 }
+  const log = {
+    ...before.parts.options,
+    cleanShutdown: true,
+    recoveryPoint: 2,
+    remembered: before.partition.log.summary,
+  }
   const { partition } = await PartitionFixture.open({ ...{ log }, parts: before.parts })
+  assert.equal(partition.knownStableOffset, 2, 'the producer state is not read until it is needed')
   assert.deepEqual([partition.highWatermark, partition.lastStableOffset], [2, 1])
 })
 
@@ -902,14 +912,155 @@ for (const [what, rules, inspection, isTracked] of [
   })
 }
 
-test("a follower's failed log is reported once", async () => {
+test("a follower's failed log is reported once, and only then may it be closed", async () => {
   const reported: unknown[] = []
   const { parts, partition } = await PartitionFixture.open({
     image: FOLLOWING,
     onOffline: (failed) => void reported.push(failed === partition),
   })
+  await assert.rejects(partition.closeFailedLog(), /Only a failed log/)
   parts.disk.failNext({ operation: 'write', code: 'EIO' })
   parts.append(partition.log)
   await parts.time.settle()
+  await parts.finished(partition.closeFailedLog())
   assert.deepEqual(reported, [true])
+})
+
+for (const [what, rules, baseOffset, leaderEpoch, logEndOffset] of [
+  ['the current leader epoch', {}, 2, 4, 4],
+  ['a leader epoch that has not begun', {}, 2, 5, 2],
+  ['a gap before it', {}, 20, 4, 2],
+  ['a gap before it in a compacted topic', { compacted: true }, 20, 4, 22],
+  ["a gap and the leader epoch of a mirror's source", { isMirror: true }, 20, 5, 22],
+] as const) {
+  test(`after a crash, a last batch with ${what} is ${logEndOffset === 2 ? 'truncated' : 'kept'}`, async () => {
+    const parts = new LogFixture()
+    const [first, last] = [testBatch({ count: 2 }), testBatch({ count: 2 })]
+    assignOffset(first, 0, 0, 3)
+    assignOffset(last, 0, baseOffset, leaderEpoch)
+    parts.disk.makeDirectory(DIRECTORY)
+    parts.disk.replaceFile(`${DIRECTORY}/${'0'.repeat(20)}.log`, Buffer.concat([first, last]))
+    const options = { log: { ...parts.options, isReplicated: true }, rules: { ...rulesOf({}), ...rules } }
+    const { partition } = await PartitionFixture.open({ ...options, parts, image: FOLLOWING })
+    assert.equal(partition.logEndOffset, logEndOffset)
+  })
+}
+
+test('a partition counts as moved only if it was opened after a move, and has no tiers by default', async () => {
+  for (const options of [{}, { wasMoved: true }]) {
+    const { wasMoved, remote, knownStartOffset } = (await PartitionFixture.open(options)).partition
+    assert.deepEqual([wasMoved, remote, knownStartOffset], ['wasMoved' in options, null, null])
+  }
+})
+
+test('the backup of a diskless log has the records instead of the references', async () => {
+  const resolveAll = async function* () {
+    yield Buffer.from('records')
+  }
+  const { parts, partition } = await reopened({ ...remoteOf([], { resolveAll }), image: FOLLOWING, highWatermark: 10 })
+  await parts.finished(partition.followerRole.truncateToShared({ epoch: 3, endOffset: 8 }))
+  const backups = '/data/.ottla_truncated/committed/t-0'
+  const contents = parts.disk.list(backups).map(({ name }) => `${parts.disk.readFile(`${backups}/${name}`)}`)
+  assert.deepEqual(contents, ['records'])
+})
+
+for (const [what, outcomes] of [
+  ['succeeds', ['appended', 'appended']],
+  ['fails', ['KAFKA_STORAGE_ERROR', 'OUT_OF_ORDER_SEQUENCE_NUMBER']],
+  ['ends during a recovery', ['NOT_LEADER_OR_FOLLOWER', 'OUT_OF_ORDER_SEQUENCE_NUMBER']],
+] as const) {
+  test(`if the upload of a diskless batch ${what}, it and its successor are ${outcomes.join(' and ')}`, async () => {
+    const uploads: StoringBatch[] = []
+    const { partition } = await PartitionFixture.open(
+      remoteOf([], { admit: () => 0, store: (one) => uploads.push(one) > 0 }),
+    )
+    const results = [0, 1].map(async (baseSequence) => {
+      const buffer = testBatch({ producerId: 7, producerEpoch: 0, baseSequence })
+      const storing = partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+      const result = storing.kind === 'storing' ? await storing.result : storing
+      return result.kind === 'rejected' ? result.error : result.kind
+    })
+    if (what === 'ends during a recovery') partition.beginRecovery()
+    uploads[0]!.onResult(what === 'fails' ? new Error('No bucket') : uploads[0]!.bytes)
+    partition.endRecovery()
+    uploads[1]!.onResult(uploads[1]!.bytes)
+    assert.deepEqual(await Promise.all(results), outcomes)
+  })
+}
+
+test('only the leader of a diskless partition names the missing object store', async () => {
+  const follower = await PartitionFixture.open({ rules: { ...TIERED, isDiskless: true }, image: FOLLOWING })
+  const failed = await PartitionFixture.open()
+  failed.parts.disk.failNext({ operation: 'write', code: 'EIO' })
+  failed.append(1)
+  await failed.settle()
+  assert.deepEqual(
+    [follower.append(1), failed.append(1)],
+    [rejectBatch('NOT_LEADER_OR_FOLLOWER'), rejectBatch('KAFKA_STORAGE_ERROR')],
+  )
+})
+
+test('a recovery that ends after the leader was deposed commits nothing', async () => {
+  const { partition } = await reopened({ ...remoteOf([]), image: REPLICATED })
+  partition.update(next(FOLLOWING, { leaderEpoch: 5 }))
+  partition.endRecovery()
+  assert.deepEqual([partition.highWatermark, partition.appendError], [4, 'NOT_LEADER_OR_FOLLOWER'])
+})
+
+test('a leader knows which followers have its committed records, and reports its start offset to no other broker', async () => {
+  const { partition } = await reopened({ image: REPLICATED, cluster: { logStartMoved: () => assert.fail() } })
+  partition.leaderRole!.observeFollower({ replicaId: 2, brokerEpoch: 1, fetchOffset: 10, logStartOffset: 4 })
+  partition.logStart.advance(6)
+  assert.deepEqual([partition.isNearlyInSync(2), partition.logStartOffset], [true, 6])
+})
+
+test('a lost transaction marker is logged', async () => {
+  const { parts, partition } = await PartitionFixture.open()
+  const marker = { producerId: 7, epoch: 1, coordinatorEpoch: 0, version: 2, replacesLost: true } as const
+  partition.transactions.end({ ...marker, outcome: 'abort' }, 'internal')
+  await parts.time.settle()
+  assert.deepEqual(
+    parts.logger.lines.map(({ fields }) => fields.event),
+    ['transaction.marker-lost'],
+  )
+})
+
+test('expired appends are counted until the retention changes, and new settings reach the log', async () => {
+  const events: unknown[] = []
+  const expiredAppends = {
+    add: (topic: string, batch: object) => void events.push({ topic, ...batch }),
+    forget: (topic: string) => void events.push(`forget ${topic}`),
+  }
+  const one = await PartitionFixture.open({ rules: rulesOf({ 'retention.ms': '1000' }), cluster: { expiredAppends } })
+  one.partition.configure(rulesOf({ 'retention.ms': '1000' }), { ...one.parts.settings, writeCaching: true })
+  assert.equal(one.partition.log.isCaching, true)
+  one.append(1, { timestampsMs: [NOW_MS - 5000] })
+  one.partition.configure(rulesOf({ 'retention.ms': '9000' }), one.parts.settings)
+  assert.deepEqual(events, [{ topic: 't', records: 1, ageMs: 5000 }, 'forget t'])
+})
+
+test('the disk reserve and the traffic count only the batch, not the rest of its request', async () => {
+  const charged: number[] = []
+  const reserve = { admitProduced: (bytes: number) => charged.push(bytes) > 0 } as DiskReserve
+  const { partition } = await PartitionFixture.open({ reserve })
+  const batch = testBatch()
+  const buffer = Buffer.concat([Buffer.alloc(30), batch, Buffer.alloc(5)])
+  partition.append({ buffer, at: 30, end: 30 + batch.length, acks: 1, timeoutMs: 1000 })
+  assert.deepEqual([charged, partition.traffic.inBytes], [[batch.length], batch.length])
+})
+
+test('a follower is out of space once the disk reserve has refused its records', async () => {
+  const reserve = { admitReplicated: (_: number) => false } as DiskReserve
+  const { parts, partition } = await reopened({ image: FOLLOWING, reserve, cluster: { outOfSpace: () => {} } })
+  assert.equal(partition.isOutOfSpace, false)
+  const appending = partition.followerRole.appendFetched([testBatch()], { highWatermark: 10, logStartOffset: 4 })
+  await assert.rejects(parts.finished(appending), OutOfSpaceError)
+  assert.deepEqual([partition.isOutOfSpace, partition.logEndOffset], [true, 10])
+})
+
+test('closing a removed partition does not wake its readers again', async () => {
+  const { parts, partition } = await PartitionFixture.open()
+  partition.resign()
+  partition.waiters.add({ wake: () => assert.fail() })
+  await parts.finished(partition[Symbol.asyncDispose]())
 })

@@ -24,10 +24,12 @@ interface Disks {
   readonly remembering?: readonly string[]
   readonly cordoned?: readonly string[]
   readonly low?: readonly string[]
+  /** Whether /b is missing from `log.dirs`. */
+  readonly isAlone?: boolean
 }
 
 /** Starts a broker with the log directories /a and /b. */
-async function started({ copies = {}, newer, remembering = [], cordoned = [], low = [] }: Disks = {}) {
+async function started({ copies = {}, newer, remembering = [], cordoned = [], low = [], isAlone }: Disks = {}) {
   const parts = new LogFixture()
   const { disk, syncs, removals, logger, time } = parts
   const write = (path: string, text = '') => disk.replaceFile(path, Buffer.from(text))
@@ -48,7 +50,7 @@ async function started({ copies = {}, newer, remembering = [], cordoned = [], lo
   for (const { path, checkpoints } of [a, b])
     if (remembering.includes(path)) checkpoints.highWatermarks.set('t', 10, 40)
   const directories = new PartitionDirectories({
-    ...{ disk, syncs, removals, logger, random, directories: [a, b] },
+    ...{ disk, syncs, removals, logger, random, directories: isAlone ? [a] : [a, b] },
     deleteDelayMs: () => DELAY_MS,
     isCordoned: ({ path }) => cordoned.includes(path),
     isLow: ({ path }) => low.includes(path),
@@ -145,6 +147,12 @@ const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: st
     'ENOENT',
     [],
   ],
+  ...['t-10.x-delete.y-delete', 'old\nt-10.x-delete'].map((name): (typeof PLACES)[number] => [
+    `the deletion of ${JSON.stringify(name)} does not explain a loss`,
+    { copies: { [`/a/${name}`]: 'own' }, remembering: ['/a'] },
+    'ENOENT',
+    [],
+  ]),
   ['a new partition goes to the least used directory', { copies: { '/a/u-0': 'other' } }, '/b', ['/a/u-0', B]],
   ['a new partition avoids a cordoned directory', { cordoned: ['/a'], low: ['/b'] }, '/b', [B]],
   ['a new partition avoids a full directory', { low: ['/a'] }, '/b', [B]],
@@ -185,7 +193,7 @@ for (const [checkpoint, offset, isLost] of [
 }
 
 test('a startup removes only deleted directories, and preserves every directory that no partition claims', async () => {
-  const others = ['/a/backup', '/a/u-1.x-stray', '/a/u-1-copy', '/a/u-delete-x']
+  const others = ['/a/backup', '/a/u-1.x-stray', '/a/u-1-copy', '/a/u-delete-x', '/a/old\nu-1']
   const copies = {
     [A]: 'own',
     '/a/u-0': 'other',
@@ -206,7 +214,8 @@ test('a startup removes only deleted directories, and preserves every directory 
   disk.crash()
   const strays = ['/a/u-0', '/a/v-delete-0', '/b/t-11', '/b/u-0'].map((path) => `${path}.#-stray`)
   assert.deepEqual(broker.paths(), [A, ...others, ...strays].sort())
-  assert.deepEqual(broker.strays().sort(), ['known topic', 'known topic', 'known topic', 'reassigned'])
+  assert.deepEqual(broker.strays(), ['known topic', 'known topic', 'known topic', 'reassigned'])
+  assert.equal(parts.logger.lines.length, 4)
   assert.equal(b.checkpoints.highWatermarks.get('t', 11), undefined)
 })
 
@@ -387,7 +396,11 @@ test('new partitions alternate between the log directories, and avoid a failed o
 test('names are recognized for any length of topic name, and only for directories', async () => {
   const hex = `${'0'.repeat(31)}5`
   const { disk, a, directories } = await started({
-    copies: { [`/a/orders-3.${hex}-delete`]: 'own', [`/b/orders-4.${hex}-future`]: 'own' },
+    copies: {
+      [`/a/orders-3.${hex}-delete`]: 'own',
+      [`/b/orders-4.${hex}-future`]: 'own',
+      [`/b/old\n${FUTURE}`]: 'own',
+    },
   })
   a.checkpoints.highWatermarks.set('orders', 3, 40)
   assert.equal(directories.misses({ topicName: 'orders', index: 3 }), false)
@@ -427,3 +440,192 @@ for (const [what, copies, change, isSummarized, isClaimed] of [
     )
   })
 }
+
+type Broker = Awaited<ReturnType<typeof started>>
+type Step = (broker: Broker) => unknown
+
+const U = { topicName: 'u', index: 0 }
+const placedIn =
+  (expected: string, partition = T): Step =>
+  async ({ place }) =>
+    assert.equal(await place(partition), expected)
+const leaves =
+  (...expected: string[]): Step =>
+  ({ paths }) =>
+    assert.deepEqual(paths(), expected)
+const fails =
+  (operation: 'rename' | 'syncDirectory', path: string): Step =>
+  ({ disk }) =>
+    disk.failNext({ operation, path, code: 'EIO' })
+const created =
+  (path: string): Step =>
+  ({ disk }) => {
+    disk.makeDirectory(path)
+    disk.replaceFile(`${path}/partition.metadata`, Buffer.from(`version: 0\ntopic_id: ${IDS.own}`))
+  }
+const renamed =
+  (from: string, to: string): Step =>
+  ({ disk }) =>
+    disk.rename(from, to)
+const removedFrom =
+  (where: 'a' | 'b'): Step =>
+  ({ parts, directories, [where]: directory }) =>
+    parts.finished(directories.remove([{ partition: T, directory, log: null }], { delayMs: DELAY_MS, isStray: false }))
+const movedTo =
+  (where: 'a' | 'b'): Step =>
+  (broker) => {
+    const future = broker.directories.createFuture({ ...T, topicId: IDS.own }, broker[where])
+    created(future.path)(broker)
+    return broker.parts.finished(broker.directories.promote(future))
+  }
+const journalOfA =
+  (journal: object): Step =>
+  ({ a }) =>
+    Object.defineProperty(a, 'journal', { value: journal })
+/** After the startup, `place` no longer creates the directory. */
+const running: Step = ({ parts, a, b }) => parts.finished(Promise.all([a.noteGeneration(1), b.noteGeneration(1)]))
+const opened: Step = ({ directories }) => directories.opened(T)
+const otherTopicDeleted: Step = ({ directories }) => directories.find({ id: IDS.other, name: 't' }, [10])
+const straysRenamed: Step = ({ parts, directories }) => parts.finished(directories.renameStrays(() => true))
+const IN_A = { copies: { [A]: 'own' }, newer: '/a' } as const
+
+/** Partition `u-0` shows which log directory counts as the least used. If they are equal, it goes to /a. */
+const SEQUENCES: [rule: string, Disks, ...Step[]][] = [
+  [
+    'a log that could not be opened is not counted twice',
+    {},
+    running,
+    placedIn('/a'),
+    placedIn('/a'),
+    placedIn('/b', U),
+  ],
+  [
+    'a deleted partition that was never created is not counted',
+    {},
+    running,
+    placedIn('/a'),
+    otherTopicDeleted,
+    placedIn('/a', U),
+  ],
+  ['an open log stays counted', {}, placedIn('/a'), created(A), opened, otherTopicDeleted, placedIn('/b', U)],
+  [
+    'a log that a second attempt has found stays counted',
+    {},
+    placedIn('/a'),
+    created(A),
+    placedIn('/a'),
+    otherTopicDeleted,
+    placedIn('/b', U),
+  ],
+  ['a directory that has appeared is preferred to the least used one', {}, created(B), placedIn('/b')],
+  [
+    'a preference applies only once',
+    {},
+    ({ directories, b }) => directories.prefer(T, b),
+    placedIn('/b'),
+    opened,
+    removedFrom('b'),
+    placedIn('/a'),
+  ],
+  ['a directory whose journal is unread gets no partition', {}, journalOfA({ isRead: false }), placedIn('/b')],
+  ['a directory whose journal is read gets partitions', {}, journalOfA({ isRead: true }), placedIn('/a')],
+  [
+    'a partition that is removed during the startup leaves no stray',
+    IN_A,
+    placedIn('/a'),
+    removedFrom('a'),
+    straysRenamed,
+    leaves(`${A}.#-delete`),
+  ],
+
+  ['a committed move counts in its destination', IN_A, movedTo('b'), placedIn('/a', U)],
+  ['a completed move no longer counts in its source', both('own, moved', 'own'), placedIn('/a'), placedIn('/b', U)],
+  [
+    "another topic's directory counts as long as it is in the source",
+    both('own, moved', 'other'),
+    fails('rename', B),
+    placedIn('EIO'),
+    placedIn('/a', U),
+  ],
+  [
+    'a moved log is not used before the removal of its mark is durable',
+    both('own', 'own, moved'),
+    fails('syncDirectory', B),
+    placedIn('EIO'),
+  ],
+  ['a completed move does not supersede a later copy', IN_A, movedTo('b'), placedIn('/b'), created(A), placedIn('/a')],
+  [
+    'a move does not supersede a log that was opened while its copy was missing',
+    IN_A,
+    movedTo('b'),
+    renamed(B, '/away'),
+    placedIn('/a'),
+    opened,
+    renamed('/away', B),
+    placedIn('/a'),
+    leaves(A, STRAY_B),
+  ],
+  [
+    'a move mark stays while the source is not among the log directories',
+    { copies: { [A]: 'own, moved' }, isAlone: true },
+    placedIn('/a'),
+    ({ disk }) => assert.ok(disk.exists(`${A}/.ottla_moved`)),
+  ],
+  [
+    'a failed deletion does not extend to a replica that has moved into its place',
+    IN_A,
+    fails('rename', A),
+    removedFrom('a'),
+    renamed(A, '/away'),
+    created(B),
+    movedTo('a'),
+    placedIn('/a'),
+    leaves(A, `${B}.#-delete`),
+  ],
+]
+
+for (const [rule, disks, ...steps] of SEQUENCES) {
+  test(rule, async () => {
+    const broker = await started(disks)
+    for (const step of steps) await step(broker)
+  })
+}
+
+test('a log gets its records from the journal of another log directory, but does not wait for its checkpoints', async () => {
+  const broker = await started({ copies: { [B]: 'own' } })
+  const restored: string[] = []
+  journalOfA({ restore: async (path: string) => restored.push(path) })(broker)
+  broker.a.checkpoints.highWatermarks.set('u', 0, 40)
+  broker.disk.holdSyncs('/a')
+  assert.deepEqual([await broker.place(), restored], ['/b', [B]])
+})
+
+test('a failed rename is not retried while a new partition with that name is being placed', async () => {
+  const broker = await started(both('own', 'own'))
+  const { parts, disk, time, b, directories, paths } = broker
+  for (const step of [fails('rename', A), removedFrom('a')]) await step(broker)
+  disk.holdSyncs('/b')
+  void directories.remove([{ partition: T, directory: b, log: null }], { delayMs: DELAY_MS, isStray: false })
+  const placing = directories.place(T, { topicId: IDS.own, mayStartEmpty: false })
+  await time.run(DELAY_MS)
+  assert.deepEqual(paths(), [A, B])
+  disk.releaseSyncs()
+  await parts.finished(placing)
+  assert.deepEqual(paths(), [A, `${A}.#-delete`, `${B}.#-delete`])
+})
+
+for (const [disks, message] of [
+  [both('own', 'own'), /which of "\/a\/t-10" and "\/b\/t-10" is the newest/],
+  [{ remembering: ['/a'] }, /there is no "\/a\/t-10" or "\/b\/t-10"/],
+] as const) {
+  test(`an operator learns where to look: ${message.source.replaceAll('\\', '')}`, async () => {
+    const { parts, directories } = await started(disks)
+    await assert.rejects(parts.finished(directories.place(T, { topicId: IDS.own, mayStartEmpty: false })), message)
+  })
+}
+
+test('only a disk error is tolerated while strays are renamed', async () => {
+  const { parts, directories, paths } = await started(IN_A)
+  await assert.rejects(parts.finished(directories.renameStrays(() => assert.fail('No image'))), /No image/)
+  assert.deepEqual(paths(), [A])
+})
