@@ -143,6 +143,26 @@ test('a sessionless fetch sees the last stable offset move', async () => {
   assert.deepEqual(await offsets(), [2, 2, true])
 })
 
+test('a sessionless fetch does not repeat the last stable offset of a log whose producer state could not be read', async () => {
+  const first = await BrokerFixture.start()
+  const producer = await first.connect()
+  await first.createTopic(producer, 't')
+  await produceOne(producer, batchOf({ producerId: 7, producerEpoch: 0, baseSequence: 0 }))
+  await using fixture = await first.restart()
+  const client = await fixture.connect()
+  const offsets = async () => {
+    const { errorCode, lastStableOffset, highWatermark } = await fetchOne(client, { offset: 1, isolationLevel: 1 })
+    return [errorName(errorCode), lastStableOffset, highWatermark]
+  }
+  // After a clean restart, the first read_committed fetch loads the producer snapshot. If that fails, the log goes offline.
+  for (let count = 0; count < 10; count++) fixture.disk.failNext({ operation: 'read', code: 'EIO' })
+  assert.deepEqual(await offsets(), ['NONE', 0, 1])
+  fixture.disk.forgetFaults()
+  assert.deepEqual(await offsets(), ['KAFKA_STORAGE_ERROR', -1, -1])
+  await fixture.time.run(10_000)
+  assert.deepEqual(await offsets(), ['NONE', 1, 1])
+})
+
 test('an idle partition follows its topic through deletion and recreation, and a changed fetch offset is read', async () => {
   await using fixture = await BrokerFixture.start()
   const client = await fixture.connect()

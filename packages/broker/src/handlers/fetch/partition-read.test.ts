@@ -60,6 +60,7 @@ const tiered =
   (path: 'partition' | 'logStart', name: string, value: unknown): Event =>
   ({ partition }) =>
     Object.defineProperty(path === 'partition' ? partition : partition.logStart, name, { value })
+const leaderUnregistered: Event = ({ parts }) => (parts.image().brokers as Map<number, unknown>).delete(1)
 const recovering = tiered('partition', 'awaitsTakeover', () => true)
 
 /**
@@ -225,6 +226,17 @@ const READS: [rule: string, Case, outcome: string | number[]][] = [
     'epoch 5 ends at 10',
   ],
   ['a reader with an epoch after the log is out of range', { lastFetchedEpoch: 6 }, OUT_OF_RANGE],
+  [
+    'epoch 0 is unknown to a log without epochs',
+    {
+      lastFetchedEpoch: 0,
+      before: async (fixture) => {
+        await deposed(fixture)
+        await fixture.log.finished(fixture.partition.restartAfter({ startOffset: 4, epochs: [], producers: null }))
+      },
+    },
+    NOT_LEADER,
+  ],
   ['only the leader reports a divergence', { before: deposed, lastFetchedEpoch: 1, fetchOffset: 5 }, NOT_LEADER],
   [
     'a follower may lack an epoch that was compacted away',
@@ -242,6 +254,13 @@ const READS: [rule: string, Case, outcome: string | number[]][] = [
 
   ['a consumer is sent to the replica in its rack', { rack: 'b' }, 'broker 2'],
   ["a consumer in the leader's rack stays", { rack: 'a' }, [4, 6]],
+  [
+    "a consumer in the leader's rack stays even if a follower is there too",
+    { rack: 'a', before: (fixture) => fixture.publishBroker(broker(2, { rack: 'a' })) },
+    [4, 6],
+  ],
+  ['a leader that is not registered is in no rack', { rack: 'b', before: leaderUnregistered }, 'broker 2'],
+  ['only the leader redirects a consumer', { rack: 'a', before: deposed }, [4, 6]],
   ['a consumer stays if no replica is in its rack', { rack: 'c' }, [4, 6]],
   ['an old consumer stays', { rack: 'b', mayReadFollowers: false }, [4, 6]],
   ['a consumer stays without a replica selector', { rack: 'b', fetch: { selectsNearestReplica: false } }, [4, 6]],
@@ -250,6 +269,17 @@ const READS: [rule: string, Case, outcome: string | number[]][] = [
   ['the first batch of a response exceeds the limits', { bytesLeft: 0 }, [4]],
   ['a later partition respects the limit of the response', { bytesLeft: 0, fetch: { isEmpty: false } }, []],
   ['a later partition respects its own limit', { maxBytes: 1, fetch: { isEmpty: false } }, []],
+  ['no records have no aborted transactions', { readCommitted: true, maxBytes: 1, fetch: { isEmpty: false } }, []],
+  [
+    'only a read_committed consumer needs the aborted transactions',
+    { before: ({ partition }) => Object.assign(partition.reads, { abortedTransactions: assert.fail }) },
+    [4, 6],
+  ],
+  [
+    'a follower at the log end offset uses no quota',
+    { ...FOLLOWER, fetchOffset: 10, fetch: { throttle: { grant: assert.fail, hasHeldBack: () => false } as never } },
+    [],
+  ],
   ['a throttled follower gets a whole batch for any quota', granting(1), [4]],
   ['a throttled follower gets nothing without a quota', granting(0, true), []],
 ]
@@ -327,6 +357,7 @@ const RESPONSES: [what: string, Case, fields: object][] = [
   ['a follower', { ...FOLLOWER, cleanOffset: 4 }, { ...OFFSETS, recoveredEpoch: 1 }],
   ['a follower with an empty log', { ...FOLLOWER, logStartOffset: 4 }, { ...OFFSETS, ...BOUNDS, recoveredEpoch: 1 }],
   ['a follower below its clean offset', { ...FOLLOWER, cleanOffset: 5 }, { ...OFFSETS, ...BOUNDS, recoveredEpoch: 1 }],
+  ['a follower of the first leader', { ...FOLLOWER, before: tiered('partition', 'recoveredEpoch', 0) }, OFFSETS],
   ['a fenced consumer', { currentLeaderEpoch: 4 }, { ...NO_OFFSETS, errorCode: 74 }],
   ['a consumer without permission', NO_READ, { ...NO_OFFSETS, errorCode: 29, abortedTransactions: [] }],
 ]
@@ -386,7 +417,18 @@ const confirming: Event = async (fixture) => {
 const IDLE: [what: string, Case, isIdle: boolean][] = [
   ['a sessionless consumer at the high watermark', DONE, true],
   ['a sessionless consumer below the high watermark', { ...DONE, fetchOffset: 10 }, false],
-  // The last stable offset also rises without the high watermark, when the producer state becomes readable again.
+  [
+    'a sessionless consumer above the high watermark',
+    {
+      fetchOffset: 12,
+      before: async (fixture) => {
+        await aborted(fixture)
+        fixture.log.append(fixture.partition.log, { leaderEpoch: 5 })
+      },
+    },
+    false,
+  ],
+  // The last stable offset is also lower if this read has failed to load the producer state. The next fetch must report the error.
   ['a sessionless consumer above the last stable offset', { fetchOffset: 8 }, false],
   ['a sessionless follower', { ...DONE, ...FOLLOWER }, false],
   ['the full response of a new session', { ...DONE, sessionId: 3 }, false],
@@ -395,6 +437,11 @@ const IDLE: [what: string, Case, isIdle: boolean][] = [
   ['a consumer with an error', { ...IN_SESSION, fetchOffset: 8, currentLeaderEpoch: 4 }, false],
   ['a consumer without permission', { ...IN_SESSION, fetchOffset: 8, ...NO_READ }, false],
   ['a consumer that may be redirected later', { ...DONE, rack: 'c' }, false],
+  [
+    'a consumer of a leader that is not registered',
+    { ...IN_SESSION, fetchOffset: 8, rack: 'a', before: leaderUnregistered },
+    false,
+  ],
   ["a consumer in the leader's rack", { ...DONE, rack: 'a' }, true],
   ['a follower that has everything', { ...IN_SESSION, ...AT_END }, true],
   [
@@ -418,6 +465,14 @@ for (const [what, given, expected] of IDLE) {
     assert.equal(isIdle(fetch, result), expected)
   })
 }
+
+test('the next fetch reads a partition whose leader was deposed since the read', async () => {
+  const { fixture, fetch, target, read } = await prepared({ ...IN_SESSION, ...AT_END })
+  const result = await read()
+  Object.assign(target, { highWatermark: 10, logStartOffset: 2 })
+  await deposed(fixture)
+  assert.deepEqual([isIdle(fetch, result), isConfirmationDue(fetch, result)], [false, false])
+})
 
 for (const [what, given, sent, isIncluded] of [
   ['nothing has changed', {}, {}, false],
