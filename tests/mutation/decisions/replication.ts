@@ -95,6 +95,28 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['this.#timer?.cancel → this.#timer.cancel', 'A timer is set whenever there are waiters.'],
     ],
   },
+  { path: `${PARTITION}/leader/rejected-batches.ts`, decides: ['fenced'], functions: ['add', 'isOvertakenBy'] },
+  {
+    path: `${PARTITION}/partition-transactions.ts`,
+    decides: ['fenced', 'acknowledged'],
+    functions: ['isOpen', 'guard', 'marking', 'end', 'whenAcknowledged'],
+  },
+  {
+    path: `${PARTITION}/follower/fetch-outcome.ts`,
+    decides: ['truncated', 'deleted', 'fenced'],
+    functions: ['fetchOutcome', 'leaderRange'],
+  },
+  {
+    path: `${PARTITION}/follower/followed-set.ts`,
+    decides: ['acknowledged'],
+    functions: ['prepareFetch', 'setState', 'add'],
+    equivalent: [
+      [
+        'followed === undefined → false',
+        'A partition that is not followed is in none of the sets, and is already left out of the session.',
+      ],
+    ],
+  },
   { path: `${PARTITION}/follower/lost-records.ts`, decides: ['truncated'], functions: ['lossOf', 'saveLostRecords'] },
   {
     path: `${PARTITION}/storage/disk-reserve.ts`,
@@ -179,6 +201,16 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/storage/partition-directories.ts`,
     decides: ['deleted'],
     functions: ['scan', 'place', 'renameStrays', 'takeFutures', 'find', 'remove'],
+    equivalent: [
+      ['deleted !== undefined → true', 'No partition directory is named "undefined".'],
+      ['{ partition, renamedTo } → {}', 'Only a log line differs.'],
+      ['{ partition: name, renamedTo } → {}', 'Only a log line differs.'],
+      ['directory === undefined → false', 'Without a directory there is no summary, so the next operand decides.'],
+      [
+        'this.#chosen.delete(name) → ;',
+        'In `#named`: `remove` has already uncounted the name, and `place` clears the entry before it counts it again.',
+      ],
+    ],
   },
   {
     path: `${PARTITION}/storage/deleted-directories.ts`,
@@ -200,6 +232,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['checkLeaderEpoch', 'isLeader', 'appendError', 'checkSpace', 'update'],
     equivalent: [
       ['claimed < this.#image.leaderEpoch → claimed <= this.#image.leaderEpoch', 'An equal epoch has returned before.'],
+      ['{ isExact: false } → {}', 'A missing value is false too.'],
+      [
+        'this.logStart.tiers?.diskless → this.logStart.tiers.diskless',
+        'A diskless partition is tiered, and so has tiers.',
+      ],
     ],
   },
   { path: `${PARTITION}/partition-reads.ts`, decides: ['authorized'], functions: ['readableEnd', 'read', 'batchAt'] },
@@ -214,6 +251,26 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     tests: ['partition-read.test.ts', 'fetch-compacted.test.ts'],
     decides: ['authorized', 'fenced', 'truncated', 'acknowledged'],
     functions: ['find', 'check', 'resultWithoutRead', 'divergence', 'isOutOfRange', 'confirmSynced', 'isIdle'],
+    equivalent: [
+      [
+        'found.leaderRole?.observeFollower → found.leaderRole.observeFollower',
+        '`check` has rejected a follower unless this broker is the leader.',
+      ],
+      [
+        'offset >= partition.logStartOffset → true',
+        'The batches end above the fetch offset, which was in range in the same synchronous step.',
+      ],
+      [
+        'offset >= partition.logStartOffset → offset > partition.logStartOffset',
+        'The batches end above the fetch offset, which was in range in the same synchronous step.',
+      ],
+      ['partition === null → false', 'A result without a partition has an error, so the next operand decides.'],
+      [
+        'leaderRole?.isAbandoned → leaderRole.isAbandoned',
+        'The caller has just read `mayHaveNewLeader` from the role.',
+      ],
+      ['requested.lastFetchedEpoch < 0 → false', 'A negative epoch has no end offset, which returns null too.'],
+    ],
   },
   {
     path: `${HANDLERS}/fetch-session/session-partitions.ts`,

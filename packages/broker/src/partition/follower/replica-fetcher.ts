@@ -19,9 +19,9 @@ import { errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { BrokerSession } from '../../cluster/membership/broker-session.ts'
-import { type FollowedPartition, type LeaderRange, OutOfSpaceError } from './followed-partition.ts'
+import { type FetchOutcome, fetchOutcome, leaderRange } from './fetch-outcome.ts'
+import { type FollowedPartition, OutOfSpaceError } from './followed-partition.ts'
 import { type FetchBytes, type Followed, FollowedSet, type FollowedSetOptions } from './followed-set.ts'
-import type { SessionEntry } from './replica-session.ts'
 
 export interface ReplicaFetcherOptions extends FollowedSetOptions {
   /** Each fetch carries the broker epoch, so that the leader ignores fetches from an earlier incarnation of this broker (KIP-903). */
@@ -80,13 +80,6 @@ const NO_MEMORY = Buffer.alloc(0)
  * APIs, use newly allocated buffers.
  */
 const REUSED_BYTES_MIN = 4096
-/**
- * The ListOffsets timestamps for the partition's start offset and for the leader's local log start offset. The two offsets differ only
- * with tiered storage.
- */
-const EARLIEST = -2
-const EARLIEST_LOCAL = -4
-const LATEST = -1
 
 /**
  * The number of consecutive refused connections, tens of milliseconds apart, after which the leader is reported as down. A broker that is
@@ -97,10 +90,6 @@ const REFUSED_CONNECTIONS_MAX = 2
 /** Whether the connection was refused. */
 export function isRefused(error: unknown): boolean {
   return error instanceof NetworkError && error.code === 'ECONNREFUSED'
-}
-
-function isUnchangedSince({ leaderEpoch, followerRole }: FollowedPartition, sent: SessionEntry | undefined): boolean {
-  return sent?.currentLeaderEpoch === leaderEpoch && sent.fetchOffset === followerRole.fetchPosition.fetchOffset
 }
 
 /** The leader rejected the partition's fetch. The reason has been logged. */
@@ -299,9 +288,8 @@ export class ReplicaFetcher implements AsyncDisposable {
         const followed = this.#followed.get(name)
         if (followed === undefined) continue
         this.#followed.changed(followed)
-        // The partition's leader, leader epoch or log end offset has changed since the request.
-        if (!isUnchangedSince(followed.partition, this.#followed.session.lastSent(name))) continue
-        const work = this.#handlePartition(followed, one)
+        const outcome = fetchOutcome(followed.partition, this.#followed.session.lastSent(name), one)
+        const work = this.#handlePartition(followed, one, outcome)
         if (work === null) continue
         this.#followed.setState(followed, 'working')
         workingCount++
@@ -315,40 +303,45 @@ export class ReplicaFetcher implements AsyncDisposable {
   }
 
   /** Handles the fetch response for one partition. Returns null if it starts no asynchronous work. */
-  #handlePartition(followed: Followed, response: PartitionResponse): Promise<void> | null {
-    const { divergingEpoch, logStartOffset, recoveredEpoch } = response
-    if (response.errorCode !== 0) return this.#handleRejection(followed.partition, response)
-    const { followerRole } = followed.partition
-    if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) {
-      return followerRole.truncateToShared({ ...divergingEpoch, logStartOffset, recoveredEpoch })
+  #handlePartition(followed: Followed, response: PartitionResponse, outcome: FetchOutcome): Promise<void> | null {
+    const { partition } = followed
+    const { divergingEpoch, logStartOffset, recoveredEpoch, records } = response
+    switch (outcome) {
+      case 'stale':
+        return null
+      case 'out of range':
+      case 'moved to tiered storage':
+      case 'rejected':
+        return this.#handleRejection(partition, response, outcome)
+      case 'diverged':
+        return partition.followerRole.truncateToShared({ ...divergingEpoch, logStartOffset, recoveredEpoch })
+      case 'records':
+        this.#followed.countThrottled(followed, records!.length)
+        return partition.followerRole.appendFetched([records!], response)
+      case 'start moved':
+        return partition.followerRole.appendFetched([], response)
+      case 'unchanged':
+        partition.followerRole.observeLeader(response)
+        return null
     }
-    if (response.records !== null && response.records.length > 0) {
-      this.#followed.countThrottled(followed, response.records.length)
-      return followerRole.appendFetched([response.records], response)
-    }
-    // DeleteRecords may have moved the leader's log start offset, even if there are no new records.
-    if (logStartOffset > followerRole.fetchPosition.logStartOffset) {
-      return followerRole.appendFetched([], response)
-    }
-    followerRole.observeLeader(response)
-    return null
   }
 
   async #handleRejection(
     partition: FollowedPartition,
     { errorCode, recoveredEpoch }: PartitionResponse,
+    outcome: FetchOutcome,
   ): Promise<void> {
     const name = errorName(errorCode)
     const { topicName: topic, index, leaderEpoch } = partition
     const fields = { topic, partition: index, leaderEpoch, leader: this.#options.leaderId, error: name }
-    if (name === 'OFFSET_OUT_OF_RANGE') {
+    if (outcome === 'out of range') {
       this.#options.logger.warn(
         "The fetch offset of this replica is out of range on the leader; truncating the log, or refetching from the leader's log start offset",
         { event: 'replica.offset-out-of-range', ...fields },
       )
       return this.#resetToLeader(partition, recoveredEpoch)
     }
-    if (name === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.isTiered) {
+    if (outcome === 'moved to tiered storage') {
       this.#options.logger.info(
         'The fetch offset has moved to tiered storage; fetching the remaining records from the leader',
         { event: 'replica.offset-moved-to-tiered-storage', ...fields },
@@ -369,20 +362,12 @@ export class ReplicaFetcher implements AsyncDisposable {
   async #resetToLeader(partition: FollowedPartition, recoveredEpoch: number): Promise<void> {
     const { leaderEpoch } = partition
     this.#resetCount++
-    const range = await this.#leaderOffsets(partition).finally(() => this.#resetCount--)
+    const listOffset = (timestamp: number): Promise<number> => this.#listOffset(partition, timestamp)
+    const range = await leaderRange(partition, listOffset).finally(() => this.#resetCount--)
     // The partition may have a different leader by now, in which case these offsets are stale.
     const isFollowed = this.#followed.get(partition)?.partition === partition
     if (!isFollowed || partition.leaderEpoch !== leaderEpoch) return
     await partition.followerRole.resetTo({ ...range, recoveredEpoch })
-  }
-
-  async #leaderOffsets(partition: FollowedPartition): Promise<LeaderRange> {
-    // Request the local log start offset only if this broker's metadata shows that the topic is tiered. Otherwise this broker would mistake
-    // its own log start offset for the partition's start offset.
-    const earliest = partition.isTiered ? EARLIEST_LOCAL : EARLIEST
-    const startOffset = await this.#listOffset(partition, earliest)
-    const tieredStartOffset = earliest === EARLIEST_LOCAL ? await this.#listOffset(partition, EARLIEST) : null
-    return { startOffset, tieredStartOffset, endOffset: await this.#listOffset(partition, LATEST) }
   }
 
   async #listOffset(partition: FollowedPartition, timestamp: number): Promise<number> {

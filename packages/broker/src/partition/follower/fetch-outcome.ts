@@ -1,0 +1,74 @@
+/** Decides what a follower does with its leader's response for one partition. Performs no I/O. replica-fetcher.ts carries it out. */
+import { errorName } from '@ottla/protocol'
+import type { FollowedPartition, FollowingLog, LeaderRange } from './followed-partition.ts'
+import type { SessionEntry } from './replica-session.ts'
+
+/**
+ * - `stale`: the response is ignored, because the partition's leader epoch or log end offset has changed since the request;
+ * - `out of range`, `moved to tiered storage`: the log is reset to the leader's range;
+ * - `rejected`: the log is unchanged, and the fetch is retried after a backoff;
+ * - `diverged`: the log is truncated;
+ * - `records`: the records are appended;
+ * - `start moved`: there are no records, but the leader has deleted records that this log still has;
+ * - `unchanged`: only the high watermark may have changed.
+ */
+export type FetchOutcome =
+  | 'stale'
+  | 'out of range'
+  | 'moved to tiered storage'
+  | 'rejected'
+  | 'diverged'
+  | 'records'
+  | 'start moved'
+  | 'unchanged'
+
+interface FetchingPartition extends Pick<FollowedPartition, 'leaderEpoch' | 'isTiered'> {
+  readonly followerRole: Pick<FollowingLog, 'fetchPosition'>
+}
+
+export interface FetchedPartition {
+  readonly errorCode: number
+  readonly logStartOffset: number
+  /** Both fields are −1 unless the logs diverge. */
+  readonly divergingEpoch: { readonly epoch: number; readonly endOffset: number }
+  readonly records: Buffer | null
+}
+
+/**
+ * The ListOffsets timestamps for the partition's start offset and for the leader's local log start offset. The two offsets differ only
+ * with tiered storage.
+ */
+const EARLIEST = -2
+const EARLIEST_LOCAL = -4
+const LATEST = -1
+
+/** `sent` is the partition's entry in the request, or undefined if it has left the fetch session since. */
+export function fetchOutcome(
+  partition: FetchingPartition,
+  sent: Pick<SessionEntry, 'currentLeaderEpoch' | 'fetchOffset'> | undefined,
+  { errorCode, divergingEpoch, records, logStartOffset }: FetchedPartition,
+): FetchOutcome {
+  if (sent?.currentLeaderEpoch !== partition.leaderEpoch) return 'stale'
+  const position = partition.followerRole.fetchPosition
+  if (sent.fetchOffset !== position.fetchOffset) return 'stale'
+  if (errorCode !== 0) {
+    const error = errorName(errorCode)
+    if (error === 'OFFSET_OUT_OF_RANGE') return 'out of range'
+    return error === 'OFFSET_MOVED_TO_TIERED_STORAGE' && partition.isTiered ? 'moved to tiered storage' : 'rejected'
+  }
+  if (divergingEpoch.epoch >= 0 || divergingEpoch.endOffset >= 0) return 'diverged'
+  if (records !== null && records.length > 0) return 'records'
+  return logStartOffset > position.logStartOffset ? 'start moved' : 'unchanged'
+}
+
+/** Returns the range to which the log is reset. `listOffset` asks the leader for the offset of a ListOffsets timestamp. */
+export async function leaderRange(
+  { isTiered }: Pick<FollowedPartition, 'isTiered'>,
+  listOffset: (timestamp: number) => Promise<number>,
+): Promise<LeaderRange> {
+  // Request the local log start offset only if this broker's metadata shows that the topic is tiered. Otherwise this broker would mistake
+  // its own log start offset for the partition's start offset.
+  const startOffset = await listOffset(isTiered ? EARLIEST_LOCAL : EARLIEST)
+  const tieredStartOffset = isTiered ? await listOffset(EARLIEST) : null
+  return { startOffset, tieredStartOffset, endOffset: await listOffset(LATEST) }
+}
