@@ -228,6 +228,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   },
   {
     path: `${PARTITION}/partition.ts`,
+    tests: ['partition.test.ts', 'partition.acks.test.ts'],
     decides: ['fenced', 'acknowledged'],
     functions: ['checkLeaderEpoch', 'isLeader', 'appendError', 'checkSpace', 'update'],
     equivalent: [
