@@ -55,6 +55,12 @@ const CASES: [rule: string, FolderCase, segments: string, range: string, lost?: 
     '20-40',
   ],
   [
+    'unlisted segments that continue its uploads return',
+    { listed: C, stored: `${ALL}, 0-10 by 6 of 3` },
+    `0-10 by 6, ${ALL}`,
+    '0-40',
+  ],
+  [
     'a quarantine without a later upload removes no entry',
     { listed: ALL, quarantines: [{ from: 20, by: 6 }] },
     ALL,
@@ -119,6 +125,12 @@ const CASES: [rule: string, FolderCase, segments: string, range: string, lost?: 
     `20-30 by 5, ${C}`,
     '20-40',
     '10-20',
+  ],
+  [
+    'an object that a lost page has truncated does not continue the manifest',
+    lostPage(`${A}, 20-45 by 5, ${C}`),
+    `${A}, 20-30 by 5, ${C}`,
+    '10-40',
   ],
   ['a lost page lists no upload of a later leader', lostPage(`${ALL}, 20-30 by 6`), `${A}, 20-30 by 6`, '10-30'],
   [

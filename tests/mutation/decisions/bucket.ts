@@ -64,6 +64,19 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['fenced', 'deleted'],
     functions: ['#takeOver', '#agree', '#startOffsetOf', 'update', '#write', 'leads', 'copiedEndOffset'],
     equivalent: [
+      ['{ leaderEpoch: -1, objects: 0, bytes: 0 } → {}', 'The counts are read only after a scan has set them.'],
+      ['-1 → +1', 'The counts are 0 before the first scan, whatever the epoch.'],
+      [
+        '{ leaderEpoch: -1, atMs: Number.NEGATIVE_INFINITY } → {}',
+        'Before the first failure, no epoch matches either way.',
+      ],
+      ['-1 → +1', 'Before the first failure, the retry is due in any epoch.'],
+      ['() => Infinity → () => undefined', 'Neither length fills a page.'],
+      [
+        'this.#loading?.leaderEpoch === this.partition.leaderEpoch → false',
+        'The call would join the running takeover. The check only saves a waiter for each request.',
+      ],
+
       ['view.version !== null → true', 'Only a probe differs.'],
       ['view.version !== null → false', 'Only a probe differs.'],
       ['view.version !== null → view.version === null', 'Only a probe differs.'],
@@ -112,6 +125,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ],
     ],
   },
+  {
+    path: 'packages/storage/src/diskless/referenced-objects.ts',
+    decides: ['deleted'],
+    functions: ['add', 'stillReferenced'],
+  },
   { path: 'packages/storage/src/diskless/deleted-objects.ts', decides: ['deleted'], functions: ['add', 'emptied'] },
   {
     path: 'packages/storage/src/diskless/object-listing.ts',
@@ -139,6 +157,8 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['truncated'],
     functions: ['recoverPartition', 'continuingNames'],
     equivalent: [
+      ['last !== undefined → true', 'Without a name, `writerOf` yields -1, which is later than no writer.'],
+
       ['\'\' → "Stryker was here!"', 'No object has either name.'],
       ['-1 → +1', 'A stand-in has no object, so it is never returned.'],
       [

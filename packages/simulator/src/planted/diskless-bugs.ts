@@ -60,7 +60,7 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
     name: 'sweep-round-outlives-reload',
     focus: 'packages/broker/src/integration/diskless-deletion.test.ts',
     what: 'A sweep round that began before a metadata reload deletes the unmerged records of topics that the restored metadata lacks',
-    edits: [{ file: SWEEP, from: 'own.id !== this.#options.writer()?.id', to: 'false' }],
+    edits: [{ file: SWEEP, from: 'own.id !== this.#options.writer()!.id', to: 'false' }],
   },
   {
     name: 'overdue-sweep-deletes-unmerged',

@@ -3,7 +3,7 @@ import type { Uuid } from '@ottla/protocol'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { afterFolder, foldersIn } from '../remote/topic-descriptor.ts'
 import { type ObjectName, objectPrefix, parseObjectKey, writerPrefix } from '../segment/diskless-reference.ts'
-import type { ObjectNumbers } from './object-writer.ts'
+import type { ObjectNumbers } from './referenced-objects.ts'
 
 export interface ObjectListingOptions {
   readonly store: Pick<TimedStore, 'list'>

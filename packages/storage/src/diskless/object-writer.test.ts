@@ -57,6 +57,24 @@ function fixture(options: Partial<ObjectWriterOptions> = {}) {
 }
 
 describe('ObjectWriter', () => {
+  test('an object counts as referenced by each of its partitions from the start of its upload', async () => {
+    const { time, writer, add } = fixture()
+    for (const partitions of [
+      [0, 1],
+      [1, 2],
+    ]) {
+      for (const partition of partitions) add('a', partition)
+      await time.run(INTERVAL_MS)
+    }
+    assert.deepEqual(
+      writer.stillReferenced((partition) => (partition === '0' ? 1 : 0)),
+      [
+        { from: 0, to: 2 },
+        { from: 1, to: 2 },
+      ],
+    )
+  })
+
   test('the batches of one flush interval are uploaded as one object, grouped by partition', async () => {
     const { time, store, uploads, writer, outcomes, add, read } = fixture()
     for (const [text, partition] of [

@@ -14,6 +14,7 @@ import { HedgedRequests, type HedgedRequestsOptions } from '../remote/hedged-req
 import { CHUNK_BYTES } from '../remote/object-chunks.ts'
 import type { TimedStore } from '../remote/timed-store.ts'
 import { type BatchLocation, objectKey, type SharedObject } from '../segment/diskless-reference.ts'
+import { type ObjectNumbers, ReferencedObjects } from './referenced-objects.ts'
 
 export interface ObjectWriterOptions extends HedgedRequestsOptions {
   readonly store: Pick<TimedStore, 'put'>
@@ -58,12 +59,6 @@ interface Queue {
 /** The batches of one object, by partition. */
 type Collection = Map<Queue, Waiting[]>
 
-/** The objects of one writer from number `from` up to, but excluding, `to`. */
-export interface ObjectNumbers {
-  readonly from: number
-  readonly to: number
-}
-
 export class ObjectWriter implements AsyncDisposable {
   /** The writer id in the keys of new objects. If the owner replaces it, the object numbers continue. */
   id: Uuid
@@ -81,8 +76,7 @@ export class ObjectWriter implements AsyncDisposable {
   #heldBytes = 0
   /** The numbers of the objects that still have pending batches, in ascending order. */
   readonly #open = new Set<number>()
-  /** For each partition, the objects that its log may reference. */
-  readonly #referenced = new Map<string, ObjectNumbers>()
+  readonly #referenced = new ReferencedObjects()
   #uploads = 0
   #nextNumber = 0
   #capacity: Deferred<void> | null = null
@@ -114,17 +108,9 @@ export class ObjectWriter implements AsyncDisposable {
     return first
   }
 
-  /**
-   * Returns the objects that logs may still reference. `mergedBelow` gives the number below which a partition is now known to reference
-   * none, which is remembered for later calls.
-   */
+  /** See `ReferencedObjects`. */
   stillReferenced(mergedBelow: (partition: string) => number): ObjectNumbers[] {
-    for (const [partition, { from, to }] of this.#referenced) {
-      const rest = { from: Math.max(from, mergedBelow(partition)), to }
-      if (rest.from < to) this.#referenced.set(partition, rest)
-      else this.#referenced.delete(partition)
-    }
-    return [...this.#referenced.values()]
+    return this.#referenced.stillReferenced(mergedBelow)
   }
 
   /** Returns false, and does not store the batch, if the buffer is full. A single batch always fits. */
@@ -179,8 +165,7 @@ export class ObjectWriter implements AsyncDisposable {
     const key = objectKey(clusterId(), object)
     this.#uploads++
     this.#open.add(number)
-    for (const { partition } of collection.keys())
-      this.#referenced.set(partition, { from: this.#referenced.get(partition)?.from ?? number, to: number + 1 })
+    for (const { partition } of collection.keys()) this.#referenced.add(partition, number)
     const put = (signal: AbortSignal): Promise<string> => store.put(key, sourceOf(chunks), { signal, isUrgent: true })
     const failure = await this.#uploading.run(bytes, put).then(
       () => null,

@@ -548,3 +548,23 @@ test('a topic may be deleted while its leaders are queried', async () => {
     assert.equal(await w.sweep.run(), true)
   }
 })
+
+test("an overdue round sends no request for another writer's objects", async () => {
+  const w = await fixture()
+  await w.put(0, { id: PREVIOUS })
+  w.ends[1] = 5
+  await w.sweep.run()
+  w.time.stall(ROUND_MS_MAX)
+  w.store.get = () => assert.fail('The ledger must not be read')
+  assert.equal(await w.sweep.run(), true)
+})
+
+test('a full store gets no deletion request for the only object of this process', async (t) => {
+  const w = await fixture()
+  await w.put(0)
+  w.writer.completedNumber = 1
+  t.mock.method(w.store, 'put', () => Promise.reject(new ObjectStoreError('There is no space', 'full')))
+  const remove = t.mock.method(w.store, 'delete')
+  await assert.rejects(w.sweep.run(), { failure: 'full' })
+  assert.equal(remove.mock.callCount(), 0)
+})

@@ -146,7 +146,7 @@ export class ObjectSweep {
     if (waiting.size > 0 && !this.#reportIfOverdue(round)) return false
     if (candidates.length > 0 && !(await session.confirm())) return this.#abandon()
     // The writer id changes when the metadata is reloaded.
-    if (candidates.some(({ own }) => own !== null && own.id !== this.#options.writer()?.id)) return this.#abandon()
+    if (candidates.some(({ own }) => own !== null && own.id !== this.#options.writer()!.id)) return this.#abandon()
     probes?.reach('diskless.sweep-begun')
     await this.#sweepAll(round)
     this.#overdue = waiting
@@ -180,7 +180,8 @@ export class ObjectSweep {
   #roundFor(candidates: readonly Candidates[]): Round {
     const { image, clock } = this.#options
     const waiting: Round['waiting'] = new Map()
-    const belowNumber = candidates.find(({ own }) => own !== null)?.own?.belowNumber ?? 0
+    // This broker's candidates come first.
+    const belowNumber = candidates[0]?.own?.belowNumber ?? 0
     for (const { id: topicId, partitions, configs } of candidates.length > 0 ? image().topicsById.values() : []) {
       if (!isDiskless(configs)) continue
       for (const { index } of partitions) {

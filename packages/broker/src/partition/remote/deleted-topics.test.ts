@@ -28,7 +28,7 @@ async function fixture(folders: readonly string[]) {
     image: () => ({ clusterId: 'cluster', topicsById }),
     hasTopic: async (id) => created.has(id),
   })
-  const publish = (...names: string[]): boolean => {
+  const publishAll = (names: readonly string[]): boolean => {
     topicsById = new Map(
       names.map((name) => [
         idOf(name),
@@ -42,9 +42,10 @@ async function fixture(folders: readonly string[]) {
     )
     return deleted.publish({ topicsById, isReloaded: now.isReloaded })
   }
+  const publish = (...names: string[]): boolean => publishAll(names)
   const left = async () => (await objects.list('')).map(({ key }) => key.split('/')[1]!.replaceAll('_', ''))
   const sweep = (isOver = false) => deleted.sweep(() => isOver).then(left)
-  return { objects, created, logger, now, publish, left, sweep }
+  return { objects, created, logger, now, publish, publishAll, left, sweep }
 }
 
 test('deletes the objects of a deleted topic immediately, and those of an unknown topic after three days', async () => {
@@ -224,4 +225,11 @@ test('an upload that completes during the deletion of its topic is deleted too',
   const late = () => objects.put(`cluster/${idOf('t')}/0/late`, bytesSource(Buffer.from('x'))).then(() => {})
   t.mock.method(objects, 'delete', late, { times: 1 })
   assert.deepEqual(await sweep(), [])
+})
+
+test('beyond 100,000 observed deletions, the oldest topic is treated as unknown', async () => {
+  const { publishAll, sweep } = await fixture(['first', 'second'].map(idOf))
+  publishAll(['first', 'second', ...Array.from({ length: 99_999 }, (_, at) => `t${at}`)])
+  publishAll([])
+  assert.deepEqual(await sweep(), ['first'])
 })

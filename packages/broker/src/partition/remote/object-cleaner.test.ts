@@ -21,6 +21,7 @@ import {
   uploaded,
 } from '../../testing/tiered-leader.ts'
 import { ObjectCleaner } from './object-cleaner.ts'
+import type { RemoteLog } from './remote-log.ts'
 import type { RemoteParts } from './remote-parts.ts'
 import type { TieredPartition } from './remote-records.ts'
 
@@ -39,6 +40,8 @@ interface Case {
   readonly isAged?: boolean
   readonly fails?: Parameters<typeof failing>
   readonly deposedAt?: string
+  /** What happens concurrently with a request. */
+  readonly during?: { readonly [request: string]: (remote: RemoteLog) => unknown }
   readonly runs?: number
 }
 
@@ -64,6 +67,7 @@ async function cleanup({ segments = 3, hasTierIds = true, retried, orphans = [],
   const fail = failing(...(given.fails ?? ['none']))
   const steps = recordRequests(objects, (request) => {
     if (request === given.deposedAt) Object.assign(partition, { isLeader: false })
+    given.during?.[request]?.(remote)
     fail(request)
   })
   for (let count = 0; count < (given.runs ?? 1); count++) {
@@ -145,12 +149,52 @@ const CASES: [rule: string, Case, expected: string][] = [
   ],
   ['keeps the object that an upload will reuse', { orphans: [page(2)], retried: '-a.' }, 'scan'],
   ['deletes other orphans during an upload', { orphans: [page(2)], retried: 'other' }, 'scan, put, delete page'],
+  [
+    'deletes an orphan of any name while no upload is retried',
+    { orphans: [page(2).replace('-a.', '-null.')] },
+    'scan, put, delete page',
+  ],
+  [
+    'frees nothing after it is deposed',
+    { partition: { leaderEpoch: 3, logStartOffset: 2 }, fails: ['put', 'full'], deposedAt: 'put manifest', runs: 2 },
+    'scan, put, deposed, deposed',
+  ],
+  [
+    'fails if it is deposed during its last deletion',
+    { orphans: [page(2)], deposedAt: 'delete page' },
+    'scan, put, delete page, deposed',
+  ],
+  [
+    'does not record a start that passes the listed segments during the scan',
+    { orphans: [legacy(7)], during: { list: ({ partition }) => Object.assign(partition, { logStartOffset: 4 }) } },
+    'scan',
+  ],
+  [
+    'does not record the start once the manifest is unknown',
+    {
+      segments: 0,
+      orphans: [page(2), legacy(7)],
+      ...startAt(1),
+      during: { 'delete page': (remote) => remote.forgetManifest() },
+    },
+    'scan, put, delete page',
+  ],
   ['ends a scan when it is deposed', { orphans: [page(2)], deposedAt: 'list' }, 'list, deposed'],
 ]
 
 for (const [rule, given, expected] of CASES) {
   test(`a cleanup ${rule}`, async () => assert.equal(await cleanup(given), expected))
 }
+
+test('a cleanup counts the objects that it tries to delete, and the failures', async () => {
+  const objects = new MemoryObjectStore()
+  const { remote, run } = await uploaded(objects)
+  recordRequests(objects, failing('delete', 'denied'))
+  Object.assign(remote.partition, { logStartOffset: 2 })
+  await assert.rejects(run(), { failure: 'denied' })
+  await run()
+  assert.deepEqual([remote.stats.deletions, remote.stats.failedDeletions], [4, 2])
+})
 
 test('an unlisted object is deleted at an age of three days, even if the leader changes', async () => {
   const objects = new MemoryObjectStore()

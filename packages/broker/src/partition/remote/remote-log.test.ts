@@ -6,7 +6,7 @@ import { bytesSource, type ObjectStore, ObjectStoreError } from '@ottla/base/obj
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { eachSeed } from '@ottla/base/testing/seeds.ts'
 import { RemoteLogError } from '@ottla/storage'
-import { MANIFEST_NAME, type Manifest, objectName } from '@ottla/storage/remote'
+import { MANIFEST_NAME, type Manifest, ManifestError, objectName } from '@ottla/storage/remote'
 import { namesOf, plainName, segmentsOf, textOf } from '@ottla/storage/testing/segment-notation.ts'
 import {
   appendOne,
@@ -59,6 +59,11 @@ for (const [rule, given, expected] of [
   ['the first gap after its start', { listed: '1-3 by 4 of 1, 4-5 by 4 of 1' }, 3],
   ['its start, if the manifest starts later', { listed: '2-5 by 4 of 1', partition: FOLLOWER }, 1],
   ['the end of the manifest, if that precedes the start', { localStart: 6, partition: FOLLOWER }, 5],
+  [
+    'the end of a single segment that precedes the start',
+    { listed: '1-5 by 4 of 1', localStart: 6, partition: FOLLOWER },
+    5,
+  ],
   ['its own start, if the start offset is unknown', { partition: { ...FOLLOWER, knownStartOffset: null } }, 0],
   ['the start offset, without a manifest', { listed: null, localStart: 2, partition: FOLLOWER }, 1],
   ['the start of its divergent tail', { listed: '1-3 by 2 of 1, 3-5 by 4', partition: FOLLOWER }, 3],
@@ -292,6 +297,85 @@ test("a follower's late read does not replace the list of the next epoch", async
   assert.ok(remote.isKnown)
 })
 
+test("the end of a follower's late read does not allow a second takeover beside the first", async () => {
+  const { objects, fixture, remote, settled } = await replica({ partition: FOLLOWER })
+  const delaysMs = [10, 20]
+  const requests = recordRequests(objects, () => fixture.time.sleep(delaysMs.shift() ?? 0))
+  const late = remote.segments()
+  Object.assign(remote.partition, { isLeader: true, leaderEpoch: 5 })
+  await settled(Promise.all([remote.segments(), late.then(() => remote.segments())]))
+  assert.deepEqual(requests, ['get manifest', 'get manifest', 'list', 'list', 'put manifest'])
+})
+
+test("a follower's readers get a copy of the manifest that is as recent as they need", async () => {
+  const { objects, fixture, remote, settled } = await replica({ partition: FOLLOWER })
+  await settled(remote.segments())
+  await editManifest(objects, ({ segments }) => ({ segments: segments.slice(1) }))
+  fixture.time.stall(1)
+  assert.equal(await settled(remote.readable({ ageMsMax: 0 }).then(textOf)), '3-5 by 4')
+})
+
+test('an update does not wait for the commit that ends a takeover', async () => {
+  const { fixture, remote, settled } = await replica({ partition: { isRecovering: true } })
+  Object.assign(remote.partition, { commitUploaded: () => fixture.time.sleep(1000) })
+  remote.recover()
+  await fixture.time.run(500)
+  await settled(remote.update((segments) => segments.slice(1), 5))
+  assert.deepEqual([textOf(remote.knownSegments!), remote.partition.isRecovering], ['3-5 by 4', true])
+})
+
+test('the takeover of a recovering leader adds no page, and the next update does', async () => {
+  const listed = '1-2 by 4 of 1, 2-3 by 4 of 1, 3-4 by 4 of 1'
+  const { remote, settled } = await replica({ listed, partition: { isRecovering: true } })
+  await settled(remote.segments())
+  const pages = [remote.pageNames.length]
+  await settled(remote.update((segments) => [...segments, ...segmentsOf('4-5 by 5 of 1')], 5))
+  assert.deepEqual([...pages, remote.pageNames.length], [0, 1])
+})
+
+test('a stopped leader stays stopped while it cannot read the manifest again', async () => {
+  const { objects, remote, settled } = await replica({ unlisted: namesOf('6-7 by 4') })
+  assert.equal(await settled(remote.takeOverAgain()), 'outdated')
+  recordRequests(objects, failing('get', 'unavailable'))
+  assert.deepEqual([await settled(remote.takeOverAgain()), remote.foundSegments], ['unavailable', null])
+})
+
+test('after a stop, readers get the stored list if the earlier one is not longer', async () => {
+  const { objects, remote, settled } = await replica()
+  await settled(remote.segments())
+  await objects.put(PREFIX + namesOf('6-7 by 5')[0], bytesSource(Buffer.from('x')))
+  await editManifest(objects, ({ segments }) => ({ segments: segments.slice(1) }))
+  assert.deepEqual(
+    [await settled(remote.verify(5)), await settled(remote.readable().then(textOf))],
+    ['outdated', '3-5 by 4'],
+  )
+})
+
+test('a leader that stops at a corrupt manifest logs the cause', async () => {
+  const { objects, fixture, remote, settled } = await replica()
+  await objects.put(PREFIX + MANIFEST_NAME, bytesSource(Buffer.from('{\n')))
+  assert.equal(await settled(remote.segments()), 'corrupt')
+  assert.ok(fixture.logger.lines.at(-1)!.fields['error'] instanceof ManifestError)
+})
+
+test('a recovery schedules the writer of its partition', async (t) => {
+  const { remote } = await replica()
+  const runSoon = t.mock.method(remote.parts, 'runSoon')
+  remote.recoverSoon()
+  assert.deepEqual(
+    runSoon.mock.calls.map((call) => call.arguments[0] === remote.partition),
+    [true],
+  )
+})
+
+test('the offsets of a missing object count as missing once a reader has needed it', async () => {
+  const objects = new MemoryObjectStore()
+  const { fixture, remote, read } = await uploaded(objects)
+  await objects.delete([PREFIX + (await namesIn(objects))[1]])
+  await assert.rejects(fixture.finished(read(1)), RemoteLogError)
+  assert.equal(remote.stats.missingOffsets, 1)
+})
+
 test('a check that cannot read the manifest fails, and does not take it for corrupt', async () => {
   const { objects, remote, settled } = await replica()
   await settled(remote.segments())
@@ -359,6 +443,12 @@ for (const [rule, given, fails, expected] of [
   ['a full store', {}, ['put', 'full'], '1-3 by 2, 3-5 by 4'],
   ['a gap', { localStart: 6 }, ['none'], '1-3 by 2, 3-5 by 4'],
   ['an outdated manifest', { unlisted: namesOf('2-7 by 4, 6-7 by 4') }, ['none'], '1-3 by 2, 3-5 by 4'],
+  [
+    'an upload of a later leader inside the manifest',
+    { unlisted: namesOf('2-4 by 5'), partition: { leaderEpoch: 6 } },
+    ['none'],
+    '1-3 by 2, 3-5 by 4',
+  ],
   ['a conflict', { listed: '1-3 by 0' }, ['none'], ''],
   ['an unavailable store', {}, ['put', ...TIMEOUTS], 'unavailable'],
   ['an unreadable manifest', {}, ['get', 'denied'], 'denied'],
@@ -380,6 +470,12 @@ test("a follower's history ends with the segment below its offset, and needs tha
   assert.deepEqual(found, [null, history, history, null])
   await assert.rejects(remote.historyBelow(4), /is missing from the object store/)
   recordRequests(objects, (request) => request === 'get 3' && editManifest(objects, () => ({ segments: [first!] })))
+  await assert.rejects(remote.historyBelow(4), /no longer lists offset 3/)
+})
+
+test("a follower's history fails if the manifest is deleted during the download", async () => {
+  const { objects, remote } = await replica({ partition: FOLLOWER })
+  recordRequests(objects, (request) => request === 'get 3' && objects.delete([PREFIX + MANIFEST_NAME]))
   await assert.rejects(remote.historyBelow(4), /no longer lists offset 3/)
 })
 
@@ -527,17 +623,19 @@ test('no object is deleted when the manifest is rolled back to any earlier versi
   })
 })
 
-test('a leader needs a higher epoch than all objects, even if the manifest is lost', async () => {
-  const objects = new MemoryObjectStore()
-  await (await leader(objects, { leaderEpoch: 3, segments: 2 })).run()
-  await objects.delete([PREFIX + MANIFEST_NAME])
-  const names = await namesIn(objects)
-  const { remote, run } = await leader(objects, { leaderEpoch: 3, segments: 2 })
-  const needed: number[] = []
-  Object.assign(remote.partition, { needsEpochAbove: (epoch: number) => needed.push(epoch) })
-  await assert.rejects(run(), RemoteLogError)
-  assert.deepEqual([needed, await namesIn(objects)], [[3], names])
-})
+for (const leaderEpoch of [0, 1, 3]) {
+  test(`a leader in epoch ${leaderEpoch} needs a higher epoch than all objects, even if the manifest is lost`, async () => {
+    const objects = new MemoryObjectStore()
+    await (await leader(objects, { leaderEpoch, segments: 2 })).run()
+    await objects.delete([PREFIX + MANIFEST_NAME])
+    const names = await namesIn(objects)
+    const { remote, run } = await leader(objects, { leaderEpoch, segments: 2 })
+    const needed: number[] = []
+    Object.assign(remote.partition, { needsEpochAbove: (epoch: number) => needed.push(epoch) })
+    await assert.rejects(run(), RemoteLogError)
+    assert.deepEqual([needed, await namesIn(objects)], [[leaderEpoch], names])
+  })
+}
 
 for (const fault of ['an object is missing', 'the object names use a legacy format'] as const) {
   test(`a leader stays unavailable if its log is behind the object store, the manifest is lost, and ${fault}`, async () => {
