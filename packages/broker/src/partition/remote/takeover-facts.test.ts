@@ -86,6 +86,7 @@ for (const [rule, given, isDisputeEmpty] of [
     { edit: disputed, offsets: [2, 3], lastCount: 2, logStartOffset: 4 },
     true,
   ],
+  ['the log starts and ends after it', { edit: disputed, offsets: [2, 3], logStartOffset: 4 }, true],
   ['the disputed objects end before it', { edit: emptied }, true],
   ['the disputed segments are fillers', { edit: filler }, true],
   ['the disputed segments have no records', { edit: compacted }, true],

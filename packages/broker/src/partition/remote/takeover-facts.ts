@@ -61,7 +61,7 @@ async function isDisputeEmpty(host: FactsHost, manifest: Manifest): Promise<bool
   const range = disputedRange(summaryOf(host.partition).log, manifest)
   if (range === null) return false
   const offset = Math.max(range.from, host.partition.log.logStartOffset)
-  if (offset >= range.to || ((await localBatch(host, offset))?.baseOffset ?? Infinity) >= range.to) return true
+  if (((await localBatch(host, offset))?.baseOffset ?? Infinity) >= range.to) return true
   for (const segment of segmentsFrom(segmentsBelow(manifest.segments, range.to), offset)) {
     if (isFiller(segment)) continue
     const batch = await uploadedBatch(host, { segment, offset: segment.startOffset })
