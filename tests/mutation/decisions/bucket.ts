@@ -97,6 +97,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['[...waiting.values()] .slice(0, NAMED_PARTITIONS_MAX) → [...waiting.values()]', 'Only a log line differs.'],
     ],
   },
+  {
+    path: 'packages/broker/src/coordinator/runtime/leader-offsets.ts',
+    decides: ['deleted'],
+    functions: ['of', '#ownOffset', 'electableReplicas', 'highestOffset'],
+    equivalent: [['() => null → () => undefined', 'Both values stand for a missing response.']],
+  },
   { path: `${FORMATS}/owner-object.ts`, decides: ['fenced'], functions: ['readOwner', 'writeOwner'] },
   {
     path: `${FORMATS}/manifest-successor.ts`,

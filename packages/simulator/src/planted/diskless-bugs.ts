@@ -2,6 +2,8 @@
 import type { Edit, PlantedBug } from './plant.ts'
 
 const SWEEP = 'broker/src/partition/diskless/object-sweep.ts'
+const OFFSETS = 'broker/src/coordinator/runtime/leader-offsets.ts'
+const SWEEP_MODEL = 'packages/broker/src/integration/diskless-sweep-model.test.ts'
 
 const NO_QUARANTINE: Edit = { file: SWEEP, from: 'clock.wallMs() - modifiedMs >= quarantineMs', to: 'true' }
 
@@ -37,6 +39,18 @@ export const DISKLESS_BUGS: readonly PlantedBug[] = [
         to: 'const { probes } = this.#options, session = { isLive: () => true, confirm: async () => true }',
       },
     ],
+  },
+  {
+    name: 'sweep-asks-only-leader',
+    focus: SWEEP_MODEL,
+    what: 'A sweep deletes an object that the leader does not reference, although an in-sync follower does and is elected next',
+    edits: [{ file: OFFSETS, from: "which === 'log end' ? electableReplicas(state) : ", to: '' }],
+  },
+  {
+    name: 'sweep-ignores-elr',
+    focus: SWEEP_MODEL,
+    what: 'A sweep deletes an object that only an eligible leader replica outside the ISR references',
+    edits: [{ file: OFFSETS, from: '[...isr, ...elr, ...lastKnownElr]', to: 'isr' }],
   },
   {
     name: 'unknown-objects-deleted-at-once',

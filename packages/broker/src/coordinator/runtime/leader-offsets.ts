@@ -1,6 +1,12 @@
-/** Fetches the start or end offsets of partitions from their leaders. */
+/**
+ * Fetches the start or end offsets of partitions from their leaders.
+ *
+ * The log end is the highest among the replicas that can win a clean election. Until a follower has fetched from a new leader, it may have
+ * records that this leader lacks, and the next election would commit them. All replicas must respond in the same leader epoch, in which
+ * they get records only from the leader.
+ */
 
-import { type MetadataImage, NO_LEADER, type Uuid } from '@ottla/metadata'
+import { type MetadataImage, NO_LEADER, type PartitionImage, type Uuid } from '@ottla/metadata'
 import { type ErrorName, errorName } from '@ottla/protocol'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import type { Partition } from '../../partition/partition.ts'
@@ -30,6 +36,20 @@ const QUERIES = {
   'local start': { timestamp: -4, isReplica: true, own: ({ log }) => log.logStartOffset },
 } as const satisfies { readonly [name: string]: PartitionCheck }
 
+const CONSUMER = -1
+/** The replica id with which ListOffsets may query a follower. */
+const DEBUG_REPLICA = -2
+const UNAVAILABLE = 'LEADER_NOT_AVAILABLE'
+
+/** One replica to query. */
+interface Target {
+  readonly topicId: Uuid
+  readonly name: string
+  readonly state: PartitionImage
+  readonly brokerId: number
+  offset: LeaderOffset
+}
+
 export class LeaderOffsets {
   readonly #options: LeaderOffsetsOptions
 
@@ -42,51 +62,73 @@ export class LeaderOffsets {
     topicPartitions: ReadonlyMap<Uuid, Iterable<number>>,
     which: keyof typeof QUERIES,
   ): Promise<(topicId: Uuid, index: number) => LeaderOffset> {
-    const { brokerId, partitions, image } = this.#options
-    const query = QUERIES[which]
-    const known = new Map<string, LeaderOffset>()
-    const remote = new Map<number, { readonly topicId: Uuid; readonly index: number }[]>()
+    const { topicsById } = this.#options.image()
+    const targets: Target[] = []
     for (const [topicId, indexes] of topicPartitions) {
+      const topic = topicsById.get(topicId)
       for (const index of indexes) {
-        const leader = image().topicsById.get(topicId)?.partitions[index]?.leader ?? NO_LEADER
-        const own = leader === brokerId ? partitions.find(topicId, index) : undefined
-        if (own?.isLeader === true && !own.isRecovering) known.set(`${topicId} ${index}`, query.own(own))
-        else if (leader !== NO_LEADER && leader !== brokerId) {
-          const requested = remote.get(leader)
-          if (requested === undefined) remote.set(leader, [{ topicId, index }])
-          else requested.push({ topicId, index })
-        }
+        const state = topic?.partitions[index]
+        if (state === undefined || state.leader === NO_LEADER) continue
+        for (const brokerId of which === 'log end' ? electableReplicas(state) : [state.leader])
+          targets.push({ topicId, name: topic!.name, state, brokerId, offset: UNAVAILABLE })
       }
     }
-    await Promise.all(Array.from(remote, ([leader, requested]) => this.#request(leader, query, requested, known)))
-    return (topicId, index) => known.get(`${topicId} ${index}`) ?? 'LEADER_NOT_AVAILABLE'
+    const requests = Map.groupBy(targets, (target) => `${target.brokerId} ${isLeader(target)}`)
+    await Promise.all(Array.from(requests.values(), (group) => this.#query(group, QUERIES[which])))
+    const byPartition = Map.groupBy(targets, ({ topicId, state }) => `${topicId} ${state.index}`)
+    return (topicId, index) => highestOffset(byPartition.get(`${topicId} ${index}`) ?? [])
   }
 
-  async #request(
-    leader: number,
-    { timestamp, isReplica }: PartitionCheck,
-    requested: readonly { readonly topicId: Uuid; readonly index: number }[],
-    known: Map<string, LeaderOffset>,
-  ): Promise<void> {
-    const { lines, image, brokerId } = this.#options
-    const { topicsById } = image()
-    const byTopic = Map.groupBy(requested, ({ topicId }) => topicId)
-    const topics = Array.from(byTopic, ([topicId, ofTopic]) => ({
-      name: topicsById.get(topicId)?.name ?? '',
-      partitions: ofTopic.map(({ index }) => {
-        // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in which its log was
-        // shorter.
-        const epoch = isReplica ? topicsById.get(topicId)?.partitions[index]?.leaderEpoch : undefined
-        return { partitionIndex: index, timestamp, currentLeaderEpoch: epoch ?? -1 }
-      }),
+  /** Sets the offsets of the targets, which have the same broker and role. */
+  async #query(targets: readonly Target[], query: PartitionCheck): Promise<void> {
+    if (targets[0]!.brokerId !== this.#options.brokerId) return await this.#request(targets, query)
+    for (const target of targets) target.offset = this.#ownOffset(target, query)
+  }
+
+  #ownOffset(target: Target, { isReplica, own }: PartitionCheck): LeaderOffset {
+    const partition = this.#options.partitions.find(target.topicId, target.state.index)
+    if (partition === undefined || partition.isLeader !== isLeader(target) || partition.isRecovering) return UNAVAILABLE
+    // An unfinished truncation may be undone by a crash.
+    const isSettled = !isReplica || (partition.log.isUsable && partition.leaderEpoch === target.state.leaderEpoch)
+    return isSettled ? own(partition) : UNAVAILABLE
+  }
+
+  async #request(targets: readonly Target[], { timestamp, isReplica }: PartitionCheck): Promise<void> {
+    const { lines, brokerId } = this.#options
+    const byTopic = [...Map.groupBy(targets, ({ topicId }) => topicId).values()]
+    const topics = byTopic.map((ofTopic) => ({
+      name: ofTopic[0]!.name,
+      // A broker that has not applied its re-election yet would return the offset from its earlier leader epoch, in which its log was
+      // shorter.
+      partitions: ofTopic.map(({ state }) => ({
+        partitionIndex: state.index,
+        timestamp,
+        currentLeaderEpoch: isReplica ? state.leaderEpoch : -1,
+      })),
     }))
-    const ids = [...byTopic.keys()]
-    const replicaId = isReplica ? brokerId : -1
-    const response = await lines.send(leader, ListOffsets, { replicaId, topics }).catch(() => null)
+    const replicaId = !isLeader(targets[0]!) ? DEBUG_REPLICA : isReplica ? brokerId : CONSUMER
+    const response = await lines.send(targets[0]!.brokerId, ListOffsets, { replicaId, topics }).catch(() => null)
     for (const [at, { partitions }] of (response?.topics ?? []).entries()) {
-      for (const { partitionIndex, errorCode, offset } of partitions) {
-        known.set(`${ids[at]} ${partitionIndex}`, errorCode === 0 ? offset : errorName(errorCode))
+      const results = new Map(partitions.map((result) => [result.partitionIndex, result]))
+      for (const target of byTopic[at]!) {
+        const result = results.get(target.state.index)
+        if (result !== undefined) target.offset = result.errorCode === 0 ? result.offset : errorName(result.errorCode)
       }
     }
   }
+}
+
+function electableReplicas({ isr, elr = [], lastKnownElr = [] }: PartitionImage): readonly number[] {
+  return [...isr, ...elr, ...lastKnownElr]
+}
+
+function isLeader({ state, brokerId }: Target): boolean {
+  return state.leader === brokerId
+}
+
+/** The result is unknown unless each replica has responded. */
+function highestOffset(targets: readonly Target[]): LeaderOffset {
+  if (targets.length === 0) return UNAVAILABLE
+  const offsets = targets.map(({ offset }) => offset)
+  return offsets.find((offset) => typeof offset === 'string') ?? Math.max(...(offsets as number[]))
 }

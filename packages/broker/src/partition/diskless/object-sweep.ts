@@ -1,9 +1,9 @@
 /**
  * Deletes shared objects that no log references any more.
  *
- * Each sweep round first determines its candidate objects. It then queries the log end offset of each diskless partition from its leader,
- * and waits until the log start offset reaches that offset: by then the records are in tiered storage, or have expired. A round requires a
- * live broker session, which the metadata store confirms before the first query and again before any deletion.
+ * Each sweep round first determines its candidate objects. It then queries the highest log end offset among the electable replicas of each
+ * diskless partition, and waits until the leader's log start offset reaches that offset: by then the records are in tiered storage, or have
+ * expired. A round requires a live broker session, which the metadata store confirms before the first query and again before any deletion.
  *
  * This proves that an object is unreferenced only if this process wrote it, because this process then appended all references to it. Any
  * other writer with this broker's id may be an earlier process, or a later process that is unknown to a restored backup. Its objects are
@@ -42,7 +42,10 @@ export interface TopicIdPartition {
   readonly index: number
 }
 
-/** Queries the leaders for offsets of their logs. An entry is null if the leader is unavailable. */
+/**
+ * Queries the leader's local start offset, or the highest log end offset among the replicas that can win a clean election. An entry is null
+ * if one of these replicas is unavailable.
+ */
 export type QueryLeaders = (
   topicPartitions: readonly TopicIdPartition[],
   which: 'log end' | 'local start',
@@ -208,7 +211,7 @@ export class ObjectSweep {
     const known = [...waiting].filter(([, { endOffset }]) => endOffset !== null)
     if (known.length === 0) return
     const topicPartitions = known.map(([, topicPartition]) => topicPartition)
-    // After an unclean election the log may end earlier than at the beginning of the round.
+    // After a truncation the logs may end earlier than at the beginning of the round.
     const endOf = await queryLeaders(topicPartitions, 'log end')
     const startOf = await queryLeaders(topicPartitions, 'local start')
     for (const [key, topicPartition] of known) {
@@ -236,7 +239,7 @@ export class ObjectSweep {
       .slice(0, NAMED_PARTITIONS_MAX)
       .map(({ topicId, index }) => `${topicsById.get(topicId)?.name ?? topicId}-${index}`)
     logger.warn(
-      'Cannot delete the shared objects that these diskless partitions may reference until they are merged. Check that they have a leader, no open transaction and no copy errors, and that the replica on this broker is in sync (ottla topic describe). If merges are falling behind, raise diskless.cache.bytes',
+      'Cannot delete the shared objects that these diskless partitions may reference until they are merged. Check that they have a leader, no open transaction and no copy errors, and that their replicas are in sync (ottla topic describe). If merges are falling behind, raise diskless.cache.bytes',
       {
         event: 'diskless.sweep-blocked',
         ...taskFields('object-deletion'),
