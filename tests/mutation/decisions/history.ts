@@ -22,6 +22,18 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['placeHold', 'reportsIn'],
   },
   {
+    path: `${HISTORY}/copy-files.ts`,
+    decides: ['truncated', 'acknowledged'],
+    functions: ['readCopy', 'payloadsIn', 'create', 'append', 'hasRoomFor'],
+    equivalent: [
+      [
+        'at + HEADER_BYTES <= bytes.length → at + HEADER_BYTES < bytes.length',
+        'A header at the very end has no payload, which ends the file too',
+      ],
+      ['size < bytes → size <= bytes', 'It writes zero bytes'],
+    ],
+  },
+  {
     path: `${HISTORY}/metadata-copy.ts`,
     decides: ['fenced', 'deleted'],
     functions: ['byAge', 'findCopy', '#continueWith', '#rewrite'],
