@@ -4,14 +4,8 @@ import type { Client } from '@ottla/client'
 import { listOffsets, type MirrorDescription } from '@ottla/client/admin'
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchRecordCount } from '@ottla/protocol/records'
 import { type ComparedClusters, compareEach, type Finding, NO_ACTION, WAIT } from './compared-clusters.ts'
-import {
-  type BatchPosition,
-  type Bounds,
-  batchesConflict,
-  endOfEpoch,
-  fetchBatches,
-  isAbortMarker,
-} from './stored-batches.ts'
+import { batchesConflict } from './copy-rules.ts'
+import { type BatchPosition, type Bounds, endOfEpoch, fetchBatches, isAbortMarker } from './stored-batches.ts'
 
 /** A topic that exists in both clusters. */
 export interface SharedTopic {

@@ -20,11 +20,12 @@ import { type BatchRejection, rejectBatch } from '../partition/leader/batch-vali
 import type { Partition } from '../partition/partition.ts'
 import { nullOnStorageFailure } from '../partition/storage/storage-failures.ts'
 import { BatchedPositions } from './batched-positions.ts'
+import { batchesConflict, copyError, startToFollow } from './copy-rules.ts'
 import { LinkFailures } from './link-failures.ts'
 import { Mirror, type Promotion } from './mirror.ts'
 import { partitionKey } from './mirrored-offsets.ts'
 import { promotionAction } from './promotion-action.ts'
-import { batchesConflict, fetchBatches, fetchesById } from './stored-batches.ts'
+import { fetchBatches, fetchesById } from './stored-batches.ts'
 
 export interface MirroredPartition {
   readonly partition: Partition
@@ -347,9 +348,9 @@ export class LinkReader implements AsyncDisposable {
   }
 
   #followStart({ position, partition }: Mirror): void {
-    const start = Math.min(position?.logStartOffset ?? 0, partition.highWatermark)
+    const start = startToFollow(partition, position?.logStartOffset ?? 0)
     // Ignore a failure. It means that this broker is no longer the leader, or that the log is offline.
-    if (start > partition.logStartOffset) this.#options.deleteRecords(partition, start).catch(() => undefined)
+    if (start !== null) this.#options.deleteRecords(partition, start).catch(() => undefined)
   }
 
   /** Requests the source end offsets of the partitions that must catch up before their promotion. */
@@ -390,20 +391,13 @@ export class LinkReader implements AsyncDisposable {
  * `Partition.isBelowImportedEpoch`.
  */
 function appendMirrored(partition: Partition, batch: Buffer): BatchRejection | null {
-  const { log, appendError, rules } = partition
-  if (appendError !== null || !rules.isMirror) return rejectBatch(appendError ?? 'NOT_LEADER_OR_FOLLOWER')
-  const batchEpoch = batchLeaderEpoch(batch, 0)
-  if (batchEpoch >= partition.leaderEpoch) {
-    partition.needsEpochAbove(batchEpoch)
-    return rejectBatch('UNKNOWN_LEADER_EPOCH')
-  }
-  const baseOffset = batchBaseOffset(batch, 0)
-  const isAfterLogEnd = baseOffset >= log.logEndOffset && batchLastOffset(batch, 0) >= baseOffset
-  if (!isAfterLogEnd) return rejectBatch('CORRUPT_MESSAGE')
+  const error = copyError(partition, batch)
+  if (error === 'UNKNOWN_LEADER_EPOCH') partition.needsEpochAbove(batchLeaderEpoch(batch, 0))
+  if (error !== null) return rejectBatch(error)
   const noSpace = partition.checkSpace(batch.length)
   if (noSpace !== null) return noSpace
-  nullOnStorageFailure(() => log.appendAsFollower(batch, 0))
-  return replicate(partition, baseOffset)
+  nullOnStorageFailure(() => partition.log.appendAsFollower(batch, 0))
+  return replicate(partition, batchBaseOffset(batch, 0))
 }
 
 /** Aborts the mirror's open transactions and ends mirroring. Subsequent records are produced in this cluster. */

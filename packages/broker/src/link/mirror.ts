@@ -8,14 +8,8 @@
 import type { Clock } from '@ottla/base/time'
 import type { MirrorState } from '@ottla/client/admin'
 import { PartitionPosition } from '@ottla/client/consumer'
-import {
-  batchAttributes,
-  buildEmptyBatch,
-  buildEndTransactionBatch,
-  endedMirrorOf,
-  isControl,
-} from '@ottla/protocol/records'
 import type { Partition } from '../partition/partition.ts'
+import { endsMirroring, gapBatches } from './copy-rules.ts'
 
 /** The promotion mode that an operator has requested (`mirror.promote`). */
 export type Promotion = 'caught-up' | 'now' | null
@@ -73,23 +67,12 @@ export class Mirror {
     return position
   }
 
-  /**
-   * Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). The result
-   * consists of abort markers for open transactions, whose original markers may have been deleted too, or otherwise of an empty batch. The
-   * next record thus receives the same offset as in the source.
-   */
+  /** Returns the batches that fill the gap below `offset`, where the source has deleted records (possibly all of its records). */
   gapBefore(offset: number): Buffer[] {
     const { log, logEndOffset, lastRecordEpoch } = this.partition
     if (offset <= logEndOffset) return []
-    const leaderEpoch = Math.max(0, lastRecordEpoch)
-    const open = log.producers.described().filter(({ currentTxnFirstOffset }) => currentTxnFirstOffset >= 0)
-    const aborted = open.slice(0, offset - logEndOffset)
-    if (aborted.length === 0) return [buildEmptyBatch({ offset: offset - 1, leaderEpoch })]
-    const timestampMs = this.#clock.wallMs()
-    return aborted.map(({ producerId, producerEpoch, coordinatorEpoch }, index) => {
-      const assigned = { baseOffset: offset - aborted.length + index, leaderEpoch, timestampMs }
-      return buildEndTransactionBatch({ commit: false, producerId, producerEpoch, coordinatorEpoch, ...assigned })
-    })
+    const [producers, timestampMs] = [log.producers.described(), this.#clock.wallMs()]
+    return gapBatches({ first: logEndOffset, last: offset - 1 }, { producers, lastRecordEpoch, timestampMs })
   }
 
   /** Whether the log was reset since mirroring began. That happens when a tiered log is reset to the end of its remote records. */
@@ -141,18 +124,12 @@ export class Mirror {
     return this.#sourceOffset < 0 ? -1 : behindMs
   }
 
-  /**
-   * Whether mirroring has ended, possibly under another leader. An end record in the last batch is not conclusive: if the source
-   * was once a mirror itself, the record may have been copied from the source.
-   */
+  /** Whether mirroring has ended, possibly under another leader. */
   async hasEnded(promotion: Promotion): Promise<boolean> {
     // Read the last batch only if a promotion was requested. Otherwise a starting broker would read the last batches of thousands of
     // mirrors at once.
     const last = promotion === null ? null : await this.lastBatch()
-    if (last === null || !isControl(batchAttributes(last, 0))) return false
-    const ended = endedMirrorOf(last)
-    // Earlier versions do not write the topic ID into the end record.
-    return ended === null || ended === this.partition.topicId
+    return last !== null && endsMirroring(last, this.partition.topicId)
   }
 
   /** Returns the last batch of the log, or null if the log is empty. Rejects if the batch cannot be read now. */

@@ -5,14 +5,7 @@ import { FETCH_BY_NAME_MAX } from '@ottla/client/admin'
 import { type ErrorName, errorName, ProtocolError } from '@ottla/protocol'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { OffsetForLeaderEpoch } from '@ottla/protocol/apis/23-offset-for-leader-epoch.ts'
-import {
-  batchesIn,
-  hasDeleteHorizon,
-  isControl,
-  readBatchHeader,
-  readControlRecord,
-  withoutMirrorEnds,
-} from '@ottla/protocol/records'
+import { batchesIn, isControl, readBatchHeader, readControlRecord, withoutMirrorEnds } from '@ottla/protocol/records'
 
 export interface BatchPosition {
   readonly topic: string
@@ -90,19 +83,4 @@ export function isAbortMarker(batch: Buffer): boolean {
   if (!isControl(attributes) || recordCount === 0) return false
   const record = readControlRecord(batch)
   return record.kind === 'end-transaction' && !record.commit
-}
-
-/**
- * Whether two logs have diverged, given the batch that each returns for the same offset. Each cluster compacts independently, so batches
- * that do not overlap are no evidence of divergence, and a compacted batch is matched by its header.
- */
-export function batchesConflict(one: Buffer, other: Buffer): boolean {
-  const [a, b] = [readBatchHeader(one, 0), readBatchHeader(other, 0)]
-  if (a.lastOffset < b.baseOffset || b.lastOffset < a.baseOffset) return false
-  if (a.baseOffset !== b.baseOffset || a.lastOffset !== b.lastOffset) return true
-  if (a.crc === b.crc) return false
-  const isCompacted = [a, b].some(
-    (side) => side.recordCount <= side.lastOffsetDelta || hasDeleteHorizon(side.attributes),
-  )
-  return !isCompacted || a.producerId !== b.producerId || a.leaderEpoch !== b.leaderEpoch
 }
