@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '@ottla/base'
+import { OffsetSet, seededRandom } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { AcknowledgedBatch } from './acknowledged-batches.ts'
@@ -385,6 +385,8 @@ const ACKNOWLEDGEMENTS: [rule: string, batches: AcknowledgedBatch[], result: str
   ['deleted records are ignored, even those of another consumer', [ack(10, 11, ACCEPT)], 'done', 12],
   ['the part of a batch above the deleted records counts', [ack(10, 12, ACCEPT)], 'to be stored', 12],
   ['the record at the log start offset is checked', [ack(10, 11, ACCEPT)], INVALID, 11],
+  ['a batch is ignored if all records were deleted', [ack(12, 14, ACCEPT)], 'done', 20],
+  ['records that were finished before their deletion are rejected', [ack(8, 9, ACCEPT)], INVALID, 10],
 ]
 
 for (const [rule, batches, result, logStartOffset = 0] of ACKNOWLEDGEMENTS) {
@@ -406,6 +408,7 @@ const DELETIONS: [rule: string, event: Event, offset: number, lost: number, dead
   ['records that were never read are lost', () => {}, 20, 10, ['10-19 deleted']],
   ['records whose acceptance is pending are not lost', acking(ACCEPT), 14, 2, ['10-11 deleted']],
   ['a pending acceptance above the offset is unaffected', acking(ACCEPT), 12, 2, ['10-11 deleted']],
+  ['a pending rejection above the offset is unaffected', acking(REJECT), 11, 1, ['10-10 deleted']],
   ['records whose rejection is pending are not counted twice', acking(REJECT), 14, 2, ['10-13 deleted']],
   ['records that wait for a dead letter are not counted twice', expiring(LOCK_MS), 14, 2, ['10-13 deleted']],
 ]
@@ -423,6 +426,86 @@ for (const [rule, event, offset, lost, dead] of DELETIONS) {
     )
   })
 }
+
+test('a pending acceptance that starts at the new log start offset is stored whole', () => {
+  const records = held()
+  acking(ACCEPT)(records, DEAD_LETTERS)
+  records.logStartsAt(12, DEAD_LETTERS)
+  assert.deepEqual(store(records).batches, [stateBatch(12, 14, ACKNOWLEDGED, 1)])
+})
+
+test('finished records are not read again while earlier records wait for their dead letters', () => {
+  const records = held()
+  acking(ACCEPT)(records, DEAD_LETTERS)
+  store(records)
+  records.logStartsAt(12, DEAD_LETTERS)
+  assert.deepEqual([records.startOffset, records.indexVersion], [10, null])
+})
+
+/** Each event finishes the offsets 12 to 14, which are the only records. */
+const FINISHES: [rule: string, event: (records: InFlightRecords) => unknown][] = [
+  ['a stored acceptance', (records) => [acking(ACCEPT)(records, RULES), store(records)]],
+  ['the last expiry', (records) => records.expire(LOCK_MS, RULES)],
+  [
+    'a stored dead letter',
+    (records) => [records.expire(LOCK_MS, DEAD_LETTERS), records.archive(records.deadRanges(DEAD_LETTERS))],
+  ],
+  [
+    'a read that finds a gap',
+    (records) => [acking(UNPROCESSED)(records, RULES), acquire(records, [batch(12, 14, false)])],
+  ],
+]
+
+for (const [rule, event] of FINISHES) {
+  test(`${rule} drops the state of the finished records`, () => {
+    const records = new InFlightRecords({ startOffset: 12, batches: [stateBatch(12, 14, AVAILABLE, 4)] })
+    acquire(records, [batch(12, 14)], { rules: { ...RULES, deliveriesMax: 100 } })
+    event(records)
+    assert.deepEqual([records.startOffset, records.spans], [15, []])
+  })
+}
+
+test('a stored release leaves the state that the next leader loads', () => {
+  const records = held(2)
+  records.expire(LOCK_MS, RULES)
+  assert.deepEqual(new InFlightRecords(store(records)).spans.at(-1), records.spans.at(-1))
+})
+
+test('a failed write leaves no trace of an acknowledgement', () => {
+  const records = held()
+  acking(REJECT)(records, RULES)
+  store(records, false)
+  assert.deepEqual(records.spans, held().spans)
+})
+
+test('a successful write leaves expired locks to the expiry, which counts them', () => {
+  const records = held()
+  acknowledge(records, 'a', ack(12, 12, ACCEPT))
+  store(records, true, LOCK_MS)
+  assert.equal(records.expire(LOCK_MS, RULES), 2)
+})
+
+test('stored records that were never delivered are not in flight', () => {
+  const batches = [stateBatch(10, 11, AVAILABLE, 0), stateBatch(12, 14, AVAILABLE, 1)]
+  assert.deepEqual(new InFlightRecords({ startOffset: 10, batches }).counts, { locked: 0, waiting: 3, delayed: 2 })
+})
+
+test('a read that acquires nothing starts no lock', () => {
+  const records = empty(10)
+  assert.deepEqual([acquire(records, [batch(10, 10, false)]), records.expiryMs], [[], Infinity])
+})
+
+test('no new record is read once the finished offsets form ten million runs', () => {
+  // A real set of this size would take seconds to build.
+  const mayAcquire = (runCount: number) => {
+    const finished = Object.defineProperties(new OffsetSet(), {
+      runCount: { value: runCount },
+      clone: { value: () => finished },
+    }) as OffsetSet
+    return new InFlightRecords({ startOffset: 10, batches: [], finished }).mayAcquire(RULES, 1)
+  }
+  assert.deepEqual([9_999_999, 10_000_000].map(mayAcquire), [true, false])
+})
 
 test('archiving finishes exactly the given records, even if some were deleted in the meantime', () => {
   for (const [logStartOffset, waiting] of [
@@ -571,9 +654,20 @@ for (const [rule, event, nowMs, rules, read] of READS) {
 test('without delayed records, a read has no end, and there is no index to store', () => {
   const records = held()
   records.release('b', RULES)
+  assert.equal(records.takeTurn(1, { rules: RULES, logEnd: 20 }), 10)
   assert.deepEqual(
     [records.readEnd(10, 1), records.indexVersion, records.nextDueMs(1), records.spansInFlight],
     [Infinity, null, Infinity, 2],
+  )
+})
+
+test('changed settings give the index a new version, in which all records that were read are due', () => {
+  const records = delayedRecords()
+  const version = records.indexVersion!
+  records.forgetDueTimes()
+  assert.deepEqual(
+    [records.indexVersion, records.indexSnapshot().ranges],
+    [version + 1, [{ first: 100, last: 409, dueMs: 0 }]],
   )
 })
 
@@ -597,6 +691,7 @@ test('a new leader reads every unfinished record that the stored index does not 
   const ranges = [{ first: 200, last: 299, dueMs: 900 }]
   for (const [index, expected] of [
     [null, [{ first: 100, last: 409, dueMs: 0 }]],
+    [{ endOffset: 410, rangeSize: 64, ranges: [] }, [{ first: 100, last: 409, dueMs: 0 }]],
     [
       { endOffset: 300, rangeSize: 64, ranges },
       [{ first: 100, last: 199, dueMs: 0 }, ...ranges, { first: 300, last: 409, dueMs: 0 }],

@@ -23,6 +23,7 @@ import type { DeadLetters } from './dead-letters.ts'
 import type { BatchesRead, RecordCounts } from './delivery-types.ts'
 import { encodeDueIndex, RANGE_OFFSETS_MIN } from './due-index.ts'
 import type { BatchScan, DueTimes } from './due-times.ts'
+import { mayKeepDelivering, wasReset } from './fencing.ts'
 import { FetchTurns } from './fetch-turns.ts'
 import type { InFlightRecords } from './in-flight-records.ts'
 import type { AcquiredRange, Acquisition } from './record-acquirer.ts'
@@ -177,10 +178,8 @@ export class SharePartition implements PartitionListener {
   }
 
   changed(): void {
-    const { isLeader, isOffline, leaderEpoch, logStart, logStartOffset } = this.partition
-    // If a leader epoch was skipped, another broker may have been the leader and delivered the same records.
-    const hasLedSince = isLeader && leaderEpoch <= this.#leaderEpoch + 1
-    if (!hasLedSince || isOffline || logStart.isUnknown) return this.#end('NOT_LEADER_OR_FOLLOWER')
+    const { leaderEpoch, logStartOffset } = this.partition
+    if (!mayKeepDelivering(this.partition, this.#leaderEpoch)) return this.#end('NOT_LEADER_OR_FOLLOWER')
     this.#leaderEpoch = leaderEpoch
     if (this.#records === null || logStartOffset <= this.#records.startOffset) return
     const { probes, settings, counters, logger } = this.#options
@@ -312,7 +311,7 @@ export class SharePartition implements PartitionListener {
     const stored = await this.#options.persister.summary(this.id).catch(errorOf)
     this.#isBeingCompared = false
     if (typeof stored === 'string') return
-    if (stored.stateEpoch !== this.#stateEpoch || stored.startOffset < 0) this.#end('NOT_LEADER_OR_FOLLOWER')
+    if (wasReset(stored, this.#stateEpoch)) this.#end('NOT_LEADER_OR_FOLLOWER')
   }
 
   /**
