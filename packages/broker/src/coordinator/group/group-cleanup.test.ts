@@ -291,6 +291,8 @@ test('retries offset expiration in the next cleanup pass if appending the tombst
 
 test('thousands of expired groups are removed in batches within the size limit', () => {
   const fixture = new GroupMachineFixture(imageWith({ t: 4 }))
+  // The first pass removes them. A week has a thousand passes, each of which would check every group.
+  fixture.environment.changedSettings = { offsetsRetentionMs: CHECK_INTERVAL_MS }
   const groups = Array.from({ length: 1200 }, (_, i) => `${i}${'x'.repeat(300)}`)
   for (const group of groups) for (const partition of [0, 1]) fixture.commit({ group, partition })
   const pieces: number[] = []
@@ -299,7 +301,7 @@ test('thousands of expired groups are removed in batches within the size limit',
     pieces.push(step.records.reduce((bytes, { key }) => bytes + key.length, 0))
     return run(step)
   }
-  fixture.transcript.advance(WEEK_MS)
+  fixture.transcript.advance(CHECK_INTERVAL_MS)
   assert.deepEqual([fixture.machine.offsetCount, fixture.list()], [0, []])
   assert.ok(pieces.filter((bytes) => bytes > 0).length >= 3, 'In pieces')
   assert.ok(

@@ -1,20 +1,66 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ErrorName } from '@ottla/protocol'
-import { isLoss, mappedWriteError } from './machine-runner.ts'
+import { SlicedJobs } from '@ottla/base/time'
+import type { ProtocolError } from '@ottla/protocol'
+import { LEADER, PartitionFixture } from '../../testing/partition-fixture.ts'
+import { MachineRunner } from './machine-runner.ts'
+import { type Machine, respond, step } from './state-machine.ts'
 
-test('maps log append errors to the same client errors as Kafka', () => {
-  const expected: readonly (readonly [ErrorName, ErrorName, boolean])[] = [
-    ['UNKNOWN_TOPIC_OR_PARTITION', 'COORDINATOR_NOT_AVAILABLE', false],
-    ['NOT_ENOUGH_REPLICAS', 'COORDINATOR_NOT_AVAILABLE', false],
-    ['NOT_ENOUGH_REPLICAS_AFTER_APPEND', 'COORDINATOR_NOT_AVAILABLE', false],
-    ['REQUEST_TIMED_OUT', 'COORDINATOR_NOT_AVAILABLE', false],
-    ['NOT_LEADER_OR_FOLLOWER', 'NOT_COORDINATOR', true],
-    ['KAFKA_STORAGE_ERROR', 'NOT_COORDINATOR', true],
-    ['MESSAGE_TOO_LARGE', 'UNKNOWN_SERVER_ERROR', false],
-    ['RECORD_LIST_TOO_LARGE', 'UNKNOWN_SERVER_ERROR', false],
-    ['INVALID_RECORD', 'UNKNOWN_SERVER_ERROR', false],
-  ]
-  for (const [error, mapped, loss] of expected)
-    assert.deepEqual([mappedWriteError(error), isLoss(error)], [mapped, loss])
-})
+const COMMIT_TIMEOUT_MS = 5_000
+const records = [{ key: Buffer.from('key'), value: null }]
+
+/** Only the key "changed" depends on the first record. */
+const MACHINE: Machine = {
+  apply: () => {},
+  markerAppended: () => {},
+  highWatermarkMoved: () => {},
+  loaded: () => step(),
+  unloaded: () => step(),
+  imageChanged: () => step(),
+  requiredHighWatermark: (key) => (key === 'changed' ? 1 : 0),
+  verify: () => {},
+}
+
+const EVENTS: [rule: string, event: (fixture: PartitionFixture) => unknown, outcome: string][] = [
+  ['wait while the write is not committed', ({ parts }) => parts.time.run(COMMIT_TIMEOUT_MS - 100), 'waiting'],
+  ['succeed when the write is committed', ({ parts }) => parts.disk.releaseSyncs(), 'done'],
+  ['fail after the commit timeout', ({ parts }) => parts.time.run(COMMIT_TIMEOUT_MS), 'COORDINATOR_NOT_AVAILABLE'],
+  [
+    'fail when another broker takes over',
+    ({ partition }) =>
+      partition.update({ ...LEADER, replicas: [1, 2], isr: [2], leader: 2, leaderEpoch: 1, partitionEpoch: 1 }),
+    'NOT_COORDINATOR',
+  ],
+]
+
+for (const [rule, event, outcome] of EVENTS) {
+  test(`a write, and the reads that may reveal it, ${rule}`, async () => {
+    const fixture = await PartitionFixture.open()
+    const { time, logger, disk } = fixture.parts
+    const runner = new MachineRunner({
+      partition: fixture.partition,
+      machine: MACHINE,
+      clock: time,
+      timers: time,
+      logger,
+      jobs: new SlicedJobs({ clock: time, timers: time }),
+      settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: true }),
+      onEnd: () => {},
+    })
+    disk.holdSyncs()
+    const outcomes = { write: 'waiting', all: 'waiting', changed: 'waiting', unchanged: 'waiting' }
+    for (const name of ['write', 'all', 'changed', 'unchanged'] as const) {
+      const written = name === 'write' ? records : []
+      runner
+        .submit<string>(
+          (_, ticket) => step({ records: written, responses: [respond(ticket, 'done')] }),
+          name === 'all' ? undefined : name,
+        )
+        .catch(({ error }: ProtocolError) => error)
+        .then((result) => Object.assign(outcomes, { [name]: result }))
+    }
+    await event(fixture)
+    await time.run(10)
+    assert.deepEqual(outcomes, { write: outcome, all: outcome, changed: outcome, unchanged: 'done' })
+  })
+}

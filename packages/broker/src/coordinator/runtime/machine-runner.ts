@@ -46,6 +46,7 @@ import {
   type Ticket,
   type TimerStart,
 } from './state-machine.ts'
+import { isLoss, isStepCommitted, mappedWriteError } from './step-outcomes.ts'
 
 /**
  * The maximum number of consecutive rejections. The fallback step that a state machine returns after a rejection may be rejected too, but
@@ -300,11 +301,8 @@ export class MachineRunner<M extends Machine> {
     else this.#parked.park(responses, this.#stateEndOffset, this.#options.settings().commitTimeoutMs)
   }
 
-  /** Whether all state that the step's responses reflect is committed. */
-  #mayRespond({ records, requiredHighWatermark }: Step): boolean {
-    const neededOffset =
-      records.length > 0 || requiredHighWatermark === null ? this.#stateEndOffset : requiredHighWatermark
-    return this.#partition.highWatermark >= neededOffset
+  #mayRespond(step: Step): boolean {
+    return isStepCommitted(step, { highWatermark: this.#partition.highWatermark, stateEndOffset: this.#stateEndOffset })
   }
 
   #startWork({ key, run }: BackgroundWork): void {
@@ -401,32 +399,6 @@ function rejectionOf({ rejected, responses }: Step, error: ErrorName): Step {
   if (rejected !== null) return rejected(error)
   for (const { ticket } of responses) ticket.reject(new ProtocolError(error))
   return step()
-}
-
-/** Maps the error with which the partition rejected records to the error that the coordinator's client receives. */
-export function mappedWriteError(error: ErrorName): ErrorName {
-  switch (error) {
-    case 'UNKNOWN_TOPIC_OR_PARTITION':
-    case 'NOT_ENOUGH_REPLICAS':
-    case 'NOT_ENOUGH_REPLICAS_AFTER_APPEND':
-    case 'REQUEST_TIMED_OUT':
-      return 'COORDINATOR_NOT_AVAILABLE'
-    case 'NOT_LEADER_OR_FOLLOWER':
-    case 'KAFKA_STORAGE_ERROR':
-      return 'NOT_COORDINATOR'
-    // The transaction that the records belong to has ended, or its producer was fenced.
-    case 'INVALID_TXN_STATE':
-    case 'INVALID_PRODUCER_EPOCH':
-      return error
-    default:
-      // The coordinator built these records itself. The client cannot fix the error and should not retry.
-      return 'UNKNOWN_SERVER_ERROR'
-  }
-}
-
-/** Whether the partition rejects all further records for the lifetime of this shard. */
-export function isLoss(error: ErrorName): boolean {
-  return mappedWriteError(error) === 'NOT_COORDINATOR'
 }
 
 interface BatchOptions {

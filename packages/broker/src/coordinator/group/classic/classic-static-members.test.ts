@@ -98,6 +98,20 @@ test('a rejoining static member triggers a rebalance if it changes the group’s
   assert.equal(returned.reply.leader, returned.reply.memberId, 'the instance remains the leader')
 })
 
+test('a static member that prefers another protocol causes no rebalance if the group cannot select it', () => {
+  const fixture = new ClassicFixture()
+  fixture.stable({ protocols: ['range'] }, { ...STATIC, protocols: ['range', 'sticky'] })
+  const { reply } = fixture.join({ ...STATIC, protocols: ['sticky', 'range'] })
+  assert.deepEqual([reply.generationId, reply.protocolName, fixture.group.state()], [1, 'range', 'Stable'])
+})
+
+test('a join phase ends when the last awaited member is a static member that rejoins under a new id', () => {
+  const fixture = new ClassicFixture()
+  const [leader] = fixture.stable({}, STATIC)
+  const waiting = fixture.join({ memberId: leader! })
+  assert.deepEqual([fixture.join(STATIC).reply.generationId, waiting.reply.generationId], [2, 2])
+})
+
 test('a static member that rejoins in CompletingRebalance triggers a new rebalance', () => {
   const fixture = new ClassicFixture()
   const { memberId: leader } = fixture.enter()

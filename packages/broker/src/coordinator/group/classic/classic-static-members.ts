@@ -17,7 +17,7 @@ import {
 } from './classic-replies.ts'
 import { type ClassicContext, stopMemberTimer } from './classic-step.ts'
 import { haveSameTopics, isAllAssigned } from './classic-subscriptions.ts'
-import { beginJoinPhase, endJoinPhaseIfComplete, rebalance, startSession } from './rebalance.ts'
+import { rebalance, startSession } from './rebalance.ts'
 
 /** The first version in which the response can instruct the leader to keep the current assignment (KIP-814). */
 const JOIN_VERSION_WITH_SKIP_ASSIGNMENT = 9
@@ -44,10 +44,8 @@ export function replaceStaticMember(context: ClassicContext, call: JoinCall, ret
   fence(context, member)
   group.replace(member, successor)
   group.members.beginWait(successor, { ticket: call.ticket, apiVersion: call.caller.apiVersion })
-  // The leader may be computing an assignment for the old member id, so this generation is abandoned.
-  if (group.phase === 'CompletingRebalance') beginJoinPhase(context)
-  else if (group.phase === 'Stable') rebalance(context)
-  else endJoinPhaseIfComplete(context)
+  // In CompletingRebalance, the leader may be computing an assignment for the old member id, so that generation is abandoned.
+  rebalance(context)
 }
 
 /**
