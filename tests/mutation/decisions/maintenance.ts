@@ -11,7 +11,22 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${MAINTENANCE}/log-retention.ts`,
     decides: ['deleted'],
-    functions: ['#decide', '#remove', '#copiedEnd', 'isMovable'],
+    functions: ['#decide', '#remove', '#copiedEnd', '#expireStoreless', 'saveNextStart', 'isMovable'],
+    equivalent: [
+      ['{ deletes: false, retentionMs: -1, retentionBytes: -1 } → {}', 'A missing `deletes` is false too.'],
+      ['false → true', 'Both limits of ONLY_BELOW_START are unlimited.'],
+      ['-1 → +1', 'Without `deletes`, the time limit is not read.'],
+      ['-1 → +1', 'Without `deletes`, the size limit is not read.'],
+      ['queueOf(one) === queue → queueOf(one) !== queue', 'The two timers swap their queues.'],
+      ['++count → --count', 'The same counts are multiples of the limit.'],
+      ['false → true', 'After `saveNextStart`, the log itself keeps a segment that ends above the offset.'],
+      ['untold > 0 → untold >= 0', 'Only a log line differs.'],
+    ],
   },
-  { path: `${MAINTENANCE}/log-cleaner.ts`, decides: ['deleted'], functions: ['#dirtiest', '#clean', '#noteRemoved'] },
+  {
+    path: `${MAINTENANCE}/log-cleaner.ts`,
+    decides: ['deleted'],
+    functions: ['#dirtiest', '#clean', '#noteRemoved'],
+    equivalent: [['{ this.#cleaning = null } → {}', 'Aborting a compaction that has ended has no effect.']],
+  },
 ]

@@ -6,7 +6,7 @@ import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { CONFIRMATION_AGE_MS_MAX, CONFIRMATION_MS_MAX, DeletionGate } from './deletion-gate.ts'
 
 function fixture() {
-  const [time, logger] = [new FakeTime(), new MemoryLogger()]
+  const [time, logger] = [new FakeTime({ isAlone: true }), new MemoryLogger()]
   const store = { reads: 0, delayMs: 10, isCurrent: true }
   const confirm = async () => {
     store.reads++
@@ -21,7 +21,7 @@ function fixture() {
   const disk = { space }
   const gate = new DeletionGate({ confirm, disk, clock: time, timers: time, logger })
   const permits = (directory = '/data', sinceMs = time.monotonicMs()) => time.until(gate.permits(directory, sinceMs))
-  return { time, store, gate, permits, events: () => logger.lines.map(({ fields }) => fields['event']) }
+  return { time, store, gate, permits, logger, events: () => logger.lines.map(({ fields }) => fields['event']) }
 }
 
 test('the logs of one round share a read, and a long round reads again', async () => {
@@ -44,14 +44,16 @@ test('a read that began before a round does not confirm it', async () => {
 })
 
 test('an outage pauses deletion except on a nearly full disk, and each change is logged once', async () => {
-  const { time, store, permits, events } = fixture()
+  const { time, store, permits, logger, events } = fixture()
   store.isCurrent = false
-  assert.deepEqual([await permits(), await permits('/full'), await permits('/full')], [false, true, true])
+  assert.deepEqual([await permits(), await permits('/full'), events().length], [false, true, 2])
+  assert.equal(await permits('/full'), true)
   await time.run(60_000)
   assert.equal(await permits(), false)
   store.isCurrent = true
   await time.run(2_000)
   assert.deepEqual(events(), ['retention.paused', 'retention.unconfirmed', 'retention.resumed'])
+  assert.ok(logger.lines.every(({ fields }) => fields['task'] === 'log-deletion'))
   assert.equal(await permits(), true)
 })
 
@@ -67,7 +69,7 @@ test('a stopping broker deletes nothing, even on a nearly full disk', async () =
   const { time, gate, events } = fixture()
   const waiting = gate.permits('/full', time.monotonicMs())
   gate[Symbol.dispose]()
-  assert.equal(await waiting, false)
+  assert.equal(await time.until(waiting), false)
   await time.run(60_000)
   assert.deepEqual(events(), [])
 })
@@ -112,6 +114,8 @@ test('a stopped gate releases its rounds at once, reads no more, and ignores a l
   const waiting = gate.permits('/data', startMs)
   gate[Symbol.dispose]()
   assert.deepEqual([await time.until(waiting), time.monotonicMs()], [false, startMs])
+  await time.run(store.delayMs)
+  assert.equal(time.pendingTimers, 0)
   await time.run(60_000)
   assert.deepEqual([await permits('/data', startMs), await permits('/full'), store.reads], [false, false, 1])
   const unused = fixture()

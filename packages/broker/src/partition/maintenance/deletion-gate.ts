@@ -8,7 +8,7 @@
  * While the image cannot be confirmed, deletion is paused. The exception is a disk that is nearly full: a full disk takes its partitions
  * offline, so the last known settings apply there.
  */
-import { type Deferred, deferred } from '@ottla/base'
+import { assert, type Deferred, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, pause, type Timer, type Timers } from '@ottla/base/time'
@@ -53,9 +53,10 @@ export class DeletionGate implements Disposable {
    */
   async permits(directory: string, sinceMs: number): Promise<boolean> {
     const neededMs = Math.max(sinceMs, this.#options.clock.monotonicMs() - CONFIRMATION_AGE_MS_MAX)
-    while (this.#state === 'open' && this.#currentAtMs < neededMs) {
+    for (let waits = 0; this.#state === 'open' && this.#currentAtMs < neededMs; ) {
+      assert(++waits <= 2, 'Only the first confirmation that a round awaits can predate it')
       if (this.#confirming === null) void this.#confirm()
-      await this.#confirming?.promise
+      await this.#confirming!.promise
     }
     if (this.#state === 'open') return true
     return this.#state !== 'closed' && this.#overrides(directory)
@@ -93,7 +94,7 @@ export class DeletionGate implements Disposable {
   }
 
   #pause(): void {
-    if (this.#state !== 'open') return
+    assert(this.#state === 'open', 'Only an open gate awaits a confirmation')
     this.#state = 'paused'
     this.#options.logger.warn(
       'Retention and compaction are paused because this broker cannot confirm that its topic settings are current. Restore its connection to the metadata store. On a disk with less than 5% free space, the last known settings apply',

@@ -1,16 +1,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EventLoopThreads } from '@ottla/base/threads'
+import { DiskError } from '@ottla/base/disk'
+import { EventLoopThreads, JobError } from '@ottla/base/threads'
 import { readRecords } from '@ottla/protocol/records'
-import { TailBudget } from '@ottla/storage'
+import { LogOfflineError, TailBudget } from '@ottla/storage'
 import { keyedBatch } from '@ottla/storage/testing/compaction-fixture.ts'
 import { readBatches } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../../testing/broker-fixture.ts'
 import { NOW_MS, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
 import type { Partition } from '../partition.ts'
-import { LogCleaner } from './log-cleaner.ts'
+import { LogCleaner, limitsOf } from './log-cleaner.ts'
 
 const BACKOFF_MS = 15_000
+const SCANS_MAX = 50
 const COMPACTED = { 'cleanup.policy': 'compact', 'internal.segment.bytes': '400' }
 
 function topic(name: string, configs: { readonly [name: string]: string }): TestTopic {
@@ -21,6 +23,7 @@ class Fixture extends PartitionsFixture {
   /** The dynamic broker settings, which tests change while the cleaner is running. */
   dynamic: { readonly [name: string]: string } = {}
   cleaner!: LogCleaner
+  isMoving = false
 
   constructor(settings: { readonly [name: string]: string } = {}) {
     super()
@@ -37,10 +40,25 @@ class Fixture extends PartitionsFixture {
     this.cleaner.start()
   }
 
+  /** No test needs longer, and a cleaner that never ends then fails the test quickly. */
+  override until<T>(promise: Promise<T>): Promise<T> {
+    return this.time.until(promise, { withinMs: 6000 })
+  }
+
+  events(level: string): unknown[] {
+    return this.logger.lines.filter((line) => line.level === level).map(({ fields }) => fields['event'])
+  }
+
   cleanerOf(all: () => Iterable<Partition>): LogCleaner {
     const { disk, time, logger, partitions, config } = this
+    let scans = 0
+    const bounded = () => (++scans > SCANS_MAX ? assert.fail('The cleaner does not come to rest') : all())
     return new LogCleaner({
-      partitions: { all, isMoving: () => false, checkpointsOf: (partition) => partitions.checkpointsOf(partition) },
+      partitions: {
+        all: bounded,
+        isMoving: () => this.isMoving,
+        checkpointsOf: (partition) => partitions.checkpointsOf(partition),
+      },
       clock: time,
       timers: time,
       logger,
@@ -97,6 +115,220 @@ function times(count: number, text: string): string[] {
   return Array.from({ length: count }, (_, index) => `${text}${index}`)
 }
 
+/** A topic with six values of one key, which a compaction reduces to one. */
+async function dirty(settings: { readonly [name: string]: string } = {}): Promise<Fixture> {
+  const fixture = new Fixture(settings)
+  await fixture.open([topic('t', {})])
+  await fixture.write('t', times(6, 'a='))
+  fixture.logger.lines.length = 0
+  return fixture
+}
+
+test('the cleaner threads share the key map and the read buffer, and the load factor is a fraction or a percentage', async () => {
+  const fixture = new Fixture()
+  await fixture.open([topic('t', { 'delete.retention.ms': '5000' })])
+  // biome-ignore format: a table
+  const rows: [threads: number, bufferBytes: number, factor: string, mapBytesMax: number, readBytes: number, mapLoadFactor: number][] = [
+    [1, 524_288, '0.5', 9000, 262_144, 0.5],
+    [0, 524_288, '1', 9000, 262_144, 1],
+    [4, 524_288, '75', 2250, 65_536, 0.75],
+    [2, 1000, '100', 4500, 16_384, 1],
+    [1, 1000, '101', 9000, 16_384, 0.9],
+    [1, 1000, '0', 9000, 16_384, 0.9],
+  ]
+  for (const [threads, bufferBytes, factor, ...expected] of rows) {
+    const config = brokerConfig({
+      'log.cleaner.threads': `${threads}`,
+      'log.cleaner.io.buffer.size': `${bufferBytes}`,
+      'log.cleaner.io.buffer.load.factor': factor,
+    })
+    const { mapBytesMax, readBytes, mapLoadFactor, deleteRetentionMs, segmentBytes } = limitsOf(
+      fixture.find('t'),
+      config,
+      9000,
+    )
+    assert.deepEqual([mapBytesMax, readBytes, mapLoadFactor, deleteRetentionMs, segmentBytes], [...expected, 5000, 400])
+  }
+})
+
+test('a shortage postpones a compaction, an offline log is skipped, and any other failure makes the log uncleanable', async () => {
+  const shortages = ['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'].map(
+    (code) => new DiskError('Cannot write', code),
+  )
+  // biome-ignore format: a table
+  const rows: (readonly [error: Error, failures: number, uncleanable: number])[] = [
+    ...shortages.map((error) => [error, 1, 0] as const),
+    [new JobError('Cannot write', { code: 'ENOSPC' }), 1, 0],
+    [new DiskError('Cannot write', 'EIO'), 1, 1],
+    [Object.assign(new TypeError('a bug'), { code: 'ENOSPC' }), 1, 1],
+    [new LogOfflineError('offline'), 0, 0],
+  ]
+  const fixture = await dirty()
+  const partition = fixture.find('t')
+  const { compactableBelow } = partition.log
+  // The first call examines the log, and the second begins its compaction.
+  for (const failingCall of [1, 2]) {
+    for (const [error, failures, uncleanable] of rows) {
+      const cleaner = fixture.cleanerOf(() => [partition])
+      let calls = 0
+      partition.log.compactableBelow = (offset) => {
+        if (++calls === failingCall) throw error
+        return compactableBelow.call(partition.log, offset)
+      }
+      await fixture.until(cleaner.clean())
+      assert.deepEqual(
+        [cleaner.failures.value, cleaner.uncleanableCount, cleaner.runs.value],
+        [failures, uncleanable, 0],
+      )
+      fixture.logger.lines.length = 0
+      cleaner.forget(partition)
+      const subjects = fixture.logger.lines.map(({ fields }) => fields['subject'])
+      assert.deepEqual([cleaner.uncleanableCount, subjects], [0, Array(uncleanable).fill('t-0')])
+    }
+  }
+})
+
+test('a log that is moving, offline, truncated or no longer wanted is not compacted, whenever that happens', async () => {
+  const offline = (one: Fixture) => one.find('t').log.takeOffline(new DiskError('Cannot write', 'EIO'))
+  const failed = (one: Fixture) => Object.defineProperty(one.find('t'), 'isOffline', { value: true })
+  type Moment = 'before' | 'after its examination' | 'during its compaction'
+  // biome-ignore format: a table
+  const rows: [name: string, moment: Moment, act: (one: Fixture, cleaner: LogCleaner) => unknown, runs: number][] = [
+    ['nothing happens', 'before', () => {}, 1],
+    ['it moves', 'before', (one) => (one.isMoving = true), 0],
+    ['it goes offline', 'before', offline, 0],
+    ['it goes offline', 'after its examination', offline, 0],
+    ['its partition fails', 'after its examination', failed, 0],
+    ['it is truncated', 'after its examination', (one) => (one.find('t').log.isTruncatedSince = () => true), 0],
+    ['the cleaner stops', 'after its examination', (_, cleaner) => cleaner[Symbol.asyncDispose](), 0],
+    ['the cleaner stops', 'during its compaction', (_, cleaner) => cleaner[Symbol.asyncDispose](), 0],
+    ['it leaves the broker', 'during its compaction', (one, cleaner) => cleaner.forget(one.find('t')), 0],
+    ['another partition leaves the broker', 'during its compaction', (_, cleaner) => cleaner.forget({} as Partition), 1],
+  ]
+  for (const [name, moment, act, runs] of rows) {
+    const one = await dirty()
+    const partition = one.find('t')
+    const { log } = partition
+    const bytes = log.bytes
+    const at = (reached: Moment) => void (reached === moment && act(one, cleaner))
+    const cleaner = one.cleanerOf(function* () {
+      at('before')
+      yield partition
+      at('after its examination')
+    })
+    let began = 0
+    log.changes.removeCleanedFiles = () => void (began++ === 0 && at('during its compaction'))
+    await one.until(cleaner.clean())
+    const expected = [runs, runs === 1, runs === 1 || moment === 'during its compaction', 0]
+    assert.deepEqual(
+      [cleaner.runs.value, log.bytes < bytes, began > 0, cleaner.failures.value],
+      expected,
+      `${name} ${moment}`,
+    )
+  }
+})
+
+test('an overdue active segment is rolled, unless its partition is offline', async () => {
+  for (const isOffline of [false, true]) {
+    const fixture = new Fixture()
+    await fixture.open([topic('t', { 'max.compaction.lag.ms': '1000' })])
+    const partition = fixture.find('t')
+    const { log } = partition
+    log.append(keyedBatch([{ key: 'a', value: '1', timestampMs: NOW_MS - 2000 }]), 0, {
+      leaderEpoch: 0,
+      appendTimeMs: NOW_MS,
+    })
+    await fixture.until(log.whenSynced())
+    Object.defineProperty(partition, 'isOffline', { value: isOffline })
+    await fixture.until(fixture.cleaner.clean())
+    assert.equal(log.segmentCount, isOffline ? 1 : 2)
+  }
+})
+
+test('a log that is still dirty after its compaction is compacted again in the same round', async () => {
+  const fixture = await dirty()
+  let scans = 0
+  const cleaner = fixture.cleanerOf(() => {
+    if (++scans === 2) fixture.directories[0]!.checkpoints.cleanerOffsets.set('t', 0, 0)
+    return [fixture.find('t')]
+  })
+  await fixture.until(cleaner.clean())
+  assert.equal(cleaner.runs.value, 2)
+})
+
+test('a scan yields to the event loop after ten milliseconds', async () => {
+  const fixture = await dirty()
+  const { time } = fixture
+  await time.run(100)
+  const steps: (number | 'yield')[] = []
+  const taking = (ms: number) => async () => {
+    steps.push(ms)
+    time.stall(ms)
+    return false
+  }
+  const all = [9, 1, 0, 10, 2].map(
+    (ms) => ({ rules: { compacted: true }, mayDelete: taking(ms) }) as unknown as Partition,
+  )
+  const { endOfTurn } = time
+  time.endOfTurn = (callback) => {
+    steps.push('yield')
+    endOfTurn.call(time, callback)
+  }
+  await fixture.until(fixture.cleanerOf(() => all).clean())
+  assert.deepEqual(steps, [9, 1, 'yield', 0, 10, 'yield', 2])
+})
+
+test('tombstones that are retained briefly while all replicas are in sync cause no warning', async () => {
+  const fixture = new Fixture()
+  await fixture.open([topic('t', KEEPING)])
+  await fixture.write('t', ['a='])
+  await fixture.round()
+  await fixture.write('t', ['b=1'])
+  fixture.publish([replicated([1, 2], 1)])
+  await fixture.time.run(2000)
+  await fixture.until(fixture.cleaner.clean())
+  assert.deepEqual([await fixture.keys('t'), fixture.cleaner.runs.value, fixture.events('warn')], [['a', 'b'], 2, []])
+})
+
+test('the first of equally dirty logs is compacted first, and its progress is durable when the round ends', async () => {
+  const fixture = new Fixture()
+  await fixture.open([topic('a', {}), topic('b', {})])
+  for (const name of ['a', 'b']) await fixture.write(name, times(6, 'k='))
+  await fixture.until(fixture.cleaner.clean())
+  assert.equal(fixture.checkpoint(), '0\n2\na 0 6\nb 0 6\n')
+  assert.equal(fixture.text('/data/removed-deletions-offset-checkpoint'), '0\n2\na 0 0\nb 0 0\n')
+})
+
+test('only the first partition that retains tombstones for an out-of-sync replica is logged, and all are counted', async () => {
+  const fixture = new Fixture()
+  const names = ['none', 'first', 'second', 'third']
+  const topics = (replicas: number[], partitionEpoch: number) =>
+    names.map((name) => ({ ...topic(name, KEEPING), replicas, isr: [1], partitionEpoch }))
+  await fixture.open(topics([1], 0))
+  for (const name of names) await fixture.write(name, [name === 'none' ? 'a=1' : 'a='])
+  await fixture.round()
+  fixture.publish(topics([1, 2], 1))
+  await fixture.time.run(2000)
+  const counts = () => [fixture.cleaner.keepingDeletionsCount, fixture.events('warn').length]
+  for (const [name, expected] of [
+    ['none', [0, 0]],
+    ['first', [1, 1]],
+    ['second', [2, 1]],
+    ['third', [3, 1]],
+  ] as const) {
+    await fixture.write(name, ['b=1'])
+    await fixture.until(fixture.cleaner.clean())
+    assert.deepEqual(counts(), expected, name)
+  }
+  await fixture.write('third', ['a=2'])
+  await fixture.until(fixture.cleaner.clean())
+  assert.deepEqual(counts(), [2, 1])
+  fixture.cleaner.forget(fixture.find('first'))
+  assert.deepEqual(counts(), [1, 1])
+  fixture.publish(topics([1], 2))
+  assert.deepEqual(counts(), [0, 1])
+})
+
 test('compacts a log above the minimum dirty ratio, and checkpoints the cleaner offset in Kafka’s format', async () => {
   const fixture = new Fixture()
   await fixture.open([topic('t', {})])
@@ -108,6 +340,10 @@ test('compacts a log above the minimum dirty ratio, and checkpoints the cleaner 
   assert.equal(fixture.cleaner.runs.value, 1)
   assert.equal(fixture.cleaner.recordsRead.value, 20)
   assert.equal(fixture.cleaner.recordsKept.value, 1)
+  assert.deepEqual(
+    [fixture.cleaner.bytesRead.value, fixture.cleaner.bytesWritten.value],
+    [2 * before, fixture.bytes('t')],
+  )
   await fixture.stop()
 })
 

@@ -21,7 +21,6 @@ import {
   type CompactionLimits,
   type CompactionOutcome,
   compactLog,
-  type Log,
   type LogDirectoryCheckpoints,
   LogOfflineError,
 } from '@ottla/storage'
@@ -35,7 +34,7 @@ const READ_BYTES_MIN = 16 * 1024
 /** How long the cleaner scans logs before it yields to the event loop. Examining a log may read its producer state from disk. */
 const TURN_MS_MAX = 10
 /** The error codes that are considered transient. */
-const TRANSIENT_CODES = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
+const TRANSIENT_CODES = new Set<string | null>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'ENOMEM'])
 
 export interface LogCleanerOptions extends WithProbes {
   readonly partitions: {
@@ -55,8 +54,6 @@ export interface LogCleanerOptions extends WithProbes {
 
 interface Candidate {
   readonly partition: Partition
-  /** The log that was examined. The partition's current log may differ, because a failed log is replaced. */
-  readonly log: Log
   readonly cleanable: CleanableLog
 }
 
@@ -158,12 +155,11 @@ export class LogCleaner implements AsyncDisposable {
         turnMs = clock.monotonicMs()
       }
       if (!(await partition.mayDelete(sinceMs)) || !partition.rules.compacted) continue
-      const { log } = partition
       const cleanable = await this.#examine(partition)
       if (cleanable === null) continue
       dirtyRatioMax = Math.max(dirtyRatioMax, cleanable.dirtyRatio)
       const isDirtier = dirtiest === null || cleanable.dirtyRatio > dirtiest.cleanable.dirtyRatio
-      if (isDirtier && isDue(cleanable, partition.rules.compaction)) dirtiest = { partition, log, cleanable }
+      if (isDirtier && isDue(cleanable, partition.rules.compaction)) dirtiest = { partition, cleanable }
     }
     this.dirtyRatioMax.set(dirtyRatioMax)
     return dirtiest
@@ -187,10 +183,11 @@ export class LogCleaner implements AsyncDisposable {
   }
 
   /** Returns whether the log was cleaned. */
-  async #clean({ partition, log, cleanable }: Candidate): Promise<boolean> {
+  async #clean({ partition, cleanable }: Candidate): Promise<boolean> {
+    const { log } = partition
     const { threads, config, mapBytesMax, clock, probes } = this.#options
     // The log may have changed while the other logs were examined.
-    if (!isUsable(partition) || log !== partition.log || log.isTruncatedSince(cleanable.sources)) return false
+    if (!isUsable(partition) || log.isTruncatedSince(cleanable.sources)) return false
     const stop = new AbortController()
     this.#cleaning = { partition, stop }
     probes?.reach('cleaner.compacting')
@@ -279,7 +276,7 @@ export class LogCleaner implements AsyncDisposable {
     this.failures.add()
     const fields = { topic, partition: index, error }
     const code = error instanceof JobError || error instanceof DiskError ? error.code : null
-    if (code !== null && TRANSIENT_CODES.has(code)) {
+    if (TRANSIENT_CODES.has(code)) {
       this.#options.logger.warn('Cannot compact a log; retrying later', {
         event: 'cleaner.compaction-postponed',
         ...taskFields('log-cleaner'),
@@ -307,7 +304,7 @@ function outOfSync({ image: { replicas, isr } }: Partition): number[] {
   return replicas.filter((id) => !isr.includes(id))
 }
 
-function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: number): CompactionLimits {
+export function limitsOf({ rules, log }: Partition, config: BrokerConfig, mapBytesMax: number): CompactionLimits {
   const threads = Math.max(1, config.int('log.cleaner.threads'))
   const { segmentBytes, segmentIndexBytes, indexIntervalBytes } = log.settings
   return {

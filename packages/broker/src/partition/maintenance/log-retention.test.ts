@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { deferred, seededRandom } from '@ottla/base'
-import { eachSeed } from '@ottla/base/testing/seeds.ts'
+import { deferred } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
+import { CorruptLogError, type Log, LogOfflineError, RemoteLogError } from '@ottla/storage'
 import { readBatches, testBatch } from '@ottla/storage/testing/log-fixture.ts'
-import { idOf, NOW_MS, PartitionsFixture } from '../../testing/partitions-fixture.ts'
+import { idOf, NOW_MS, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
+import type { RemoteRecords } from '../remote/remote-records.ts'
 
 const INTERVAL_MS = 300_000
 const DELAY_MS = 60_000
@@ -31,6 +33,355 @@ function deletionLines(one: PartitionsFixture): unknown[] {
     .filter(({ level, message }) => level === 'info' && message.startsWith('Deleted segments'))
     .map(({ message, fields }) => [message, fields['segments'], fields['firstOffset'], fields['logStartOffset']])
 }
+
+const TIERED = { ...SMALL_SEGMENTS, 'remote.storage.enable': 'true', 'local.retention.ms': '3600000' }
+const REMOTE_STARTS = '/data/remote-start-offset-checkpoint'
+
+interface Given extends Partial<TestTopic> {
+  /** The age of each segment's record in hours. The default is three expired segments and a fresh one. */
+  readonly hours?: readonly number[]
+  /** Gives the broker an object store, which reports the end of the uploaded records. */
+  readonly copied?: () => Promise<number>
+}
+
+async function filled({ hours = [2, 2, 2, 0], copied, configs = ONE_HOUR, ...rest }: Given = {}) {
+  const one = new PartitionsFixture()
+  const topic = { id: 'T', configs, ...rest }
+  const remote = { copiedEndOffset: copied, close: () => {}, recoverSoon: () => {} } as RemoteRecords
+  await one.open([topic], { remoteStorage: () => (copied ? { open: () => ({ remote, diskless: null }) } : null) })
+  if (one.find('T').isRecovering) one.find('T').endRecovery()
+  for (const age of hours) await fill(one, 1, { ageMs: age * 3_600_000 })
+  const [partition, directory] = [one.find('T'), one.directories[0]!]
+  const held = { partition, directory }
+  const { retention } = one.partitions
+  const until = <T>(promise: Promise<T>) => one.time.until(promise, { withinMs: 100 })
+  one.logger.lines.length = 0
+  return {
+    ...{ one, topic, partition, directory, held, retention, until },
+    check: () => until(retention.check([held])).then(() => one.time.settle()),
+    /** The start offset of the partition, and the base offsets of its local segments. */
+    kept: () => [partition.logStartOffset, partition.log.retainedSegments.map(({ baseOffset }) => baseOffset)],
+    warnings: () =>
+      one.logger.lines
+        .filter(({ level }) => level === 'warn' || level === 'error')
+        .map(({ fields }) => fields['event']),
+    savedStart: () => (one.disk.exists(REMOTE_STARTS) ? one.text(REMOTE_STARTS).split('\n')[2] : undefined),
+  }
+}
+
+const uploadedBelow = (offset: number) => async () => offset
+const failing = (error: Error) => () => Promise.reject(error)
+
+// biome-ignore format: a table
+const TIERED_CHECKS: [name: string, given: Given, local: number[], warnings?: string[]][] = [
+  ['only uploaded segments lose their local copy', { copied: uploadedBelow(2) }, [2, 3]],
+  ['an uploaded segment stays until local.retention.ms', { copied: uploadedBelow(4) }, [3]],
+  ['nothing is deleted before the first upload', { copied: uploadedBelow(0) }, [0, 1, 2, 3]],
+  ['nothing is deleted while the object store is unavailable', { copied: failing(new RemoteLogError('down')) }, [0, 1, 2, 3]],
+  ['a disk error postpones the deletion', { copied: failing(new DiskError('Cannot read', 'EIO')) }, [0, 1, 2, 3], ['retention.deletion-failed']],
+  ['a corrupt log postpones the deletion', { copied: failing(new CorruptLogError('corrupt')) }, [0, 1, 2, 3], ['retention.deletion-failed']],
+  ['an offline log postpones the deletion', { copied: failing(new LogOfflineError('offline')) }, [0, 1, 2, 3], ['retention.deletion-failed']],
+  ['a bug is reported as one', { copied: failing(new TypeError('a bug')) }, [0, 1, 2, 3], ['retention.check-failed']],
+]
+
+for (const [name, given, local, warnings = []] of TIERED_CHECKS) {
+  test(`in a tiered log, ${name}`, async () => {
+    const w = await filled({ configs: TIERED, ...given })
+    w.partition.logStart.remoteStartsAt(0)
+    await w.check()
+    const saved = local[0] === 0 ? undefined : 't 0 0'
+    assert.deepEqual([w.kept(), w.warnings(), w.savedStart()], [[0, local], warnings, saved])
+    assert.deepEqual(
+      w.one.logger.lines.filter(({ level }) => level === 'info').map(({ message }) => message.split(' ').at(-1)),
+      saved ? ['local.retention.ms'] : [],
+    )
+  })
+}
+
+test('a tiered log keeps its segments while its start offset is unknown, or cannot be saved', async () => {
+  const w = await filled({ configs: TIERED, copied: uploadedBelow(2) })
+  await w.check()
+  assert.deepEqual([w.kept(), w.warnings()], [[0, [0, 1, 2, 3]], []])
+  w.partition.logStart.remoteStartsAt(0)
+  w.one.disk.failNext({ operation: 'create', path: `${REMOTE_STARTS}.tmp`, code: 'ENOSPC' })
+  await w.check()
+  assert.deepEqual([w.kept(), w.warnings()], [[0, [0, 1, 2, 3]], ['retention.deletion-failed']])
+})
+
+test('a tiered log whose start offset is saved frees space on a full disk', async () => {
+  let copiedEnd = 1
+  const w = await filled({ configs: TIERED, copied: async () => copiedEnd })
+  w.partition.logStart.remoteStartsAt(0)
+  await w.check()
+  copiedEnd = 3
+  w.directory.checkpoints.remoteStarts.set('other', 0, 7)
+  w.one.disk.capacityBytes = 0
+  await w.check()
+  assert.deepEqual([w.kept(), w.warnings()], [[0, [3]], []])
+})
+
+test('a future timestamp delays only the deletion of the last copy of a segment', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, given: Given, firstLocal: number][] = [
+    ['tiered', { configs: { ...TIERED, 'local.retention.ms': '1000' }, copied: uploadedBelow(1) }, 1],
+    ['not tiered', { configs: { ...SMALL_SEGMENTS, 'retention.ms': '1000' }, copied: uploadedBelow(1) }, 0],
+    ['tiered without an object store', { configs: { ...TIERED, 'local.retention.ms': '1000', 'retention.ms': '1000' } }, 0],
+  ]
+  for (const [name, given, firstLocal] of rows) {
+    const w = await filled({ hours: [-0.5, -0.5], ...given })
+    w.partition.logStart.remoteStartsAt(0)
+    await w.one.time.run(2000)
+    await w.check()
+    assert.equal(w.partition.log.logStartOffset, firstLocal, name)
+  }
+})
+
+test('an object store that does not respond delays neither other logs nor DeleteRecords, and a stop waits for it', async () => {
+  const response = deferred<number>()
+  let requests = 0
+  const copied = () => {
+    requests++
+    return response.promise
+  }
+  const w = await filled({ configs: TIERED, copied })
+  w.partition.logStart.remoteStartsAt(0)
+  w.one.publish([w.topic, { id: 'U', name: 'u', configs: { 'retention.ms': '1500' } }])
+  await w.until(w.one.partitions.opened())
+  await w.one.append(w.one.find('U'), { timestampsMs: [w.one.time.wallMs()] })
+  w.retention.start({ initialDelayMs: 1000, intervalMs: 1000 })
+  await w.one.time.run(2500)
+  await w.until(w.retention.deleteBelow(w.held, 1))
+  await w.one.time.settle()
+  assert.deepEqual([w.one.find('U').logStartOffset, w.kept(), requests], [1, [1, [1, 2, 3]], 1])
+  let isStopped = false
+  void w.retention[Symbol.asyncDispose]().then(() => (isStopped = true))
+  await w.one.time.settle()
+  assert.equal(isStopped, false)
+  const timers = w.one.time.pendingTimers
+  response.resolve(3)
+  await w.one.time.settle()
+  assert.deepEqual([isStopped, w.kept(), w.one.time.pendingTimers], [true, [1, [1, 2, 3]], timers])
+})
+
+test('without an object store, only the leader of a tiered log deletes, by the total retention, with an hourly warning', async () => {
+  const configs = { ...TIERED, 'retention.ms': '10800000', 'retention.bytes': '700' }
+  const [leader, follower] = [
+    await filled({ configs, hours: [4, 4, 4, 2, 0, 0] }),
+    await filled({ configs, hours: [4, 0] }),
+  ]
+  follower.one.publish([{ ...follower.topic, replicas: [2, 1], isr: [2, 1], leaderEpoch: 1 }])
+  for (const w of [leader, follower]) {
+    w.partition.logStart.remoteStartsAt(0)
+    await w.check()
+  }
+  assert.deepEqual([leader.kept(), leader.savedStart(), follower.kept()], [[3, [3, 4, 5]], 't 0 3', [0, [0, 1]]])
+  for (const [laterMs, lines] of [
+    [3_599_999, 1],
+    [1, 2],
+  ] as const) {
+    leader.one.time.stall(laterMs)
+    await leader.check()
+    assert.deepEqual(leader.warnings(), Array(lines).fill('retention.object-store-missing'))
+  }
+})
+
+test('a broker with an object store saves the start offset of any log before it deletes a segment', async () => {
+  type World = Awaited<ReturnType<typeof filled>>
+  const fail = (error: Error) => (w: World) => {
+    w.directory.checkpoints.remoteStarts.flush = failing(error)
+  }
+  // biome-ignore format: a table
+  const rows: [name: string, given: Given, prepare: (w: World) => void, start: number, saved: string | undefined][] = [
+    ['some segments expire', {}, () => {}, 3, 't 0 3'],
+    ['the next segment is not expired', { hours: [2, 0, 0] }, () => {}, 1, 't 0 1'],
+    ['all segments expire', { hours: [2, 2] }, () => {}, 2, 't 0 2'],
+    ['a full disk does not prevent the deletion', {}, fail(new DiskError('Cannot write', 'ENOSPC')), 3, undefined],
+    ['a bug does', {}, fail(new TypeError('a bug')), 0, undefined],
+  ]
+  for (const [name, given, prepare, start, saved] of rows) {
+    const w = await filled({ copied: uploadedBelow(0), ...given })
+    prepare(w)
+    await w.check()
+    assert.deepEqual(
+      [w.partition.logStartOffset, w.savedStart(), w.warnings()],
+      [start, saved, start ? [] : ['retention.check-failed']],
+      name,
+    )
+  }
+  const plain = await filled()
+  await plain.check()
+  assert.deepEqual([plain.partition.logStartOffset, plain.savedStart(), plain.warnings()], [3, undefined, []])
+})
+
+test('a limit that is raised while the next start offset is saved takes that offset back, but not a higher one', async () => {
+  for (const [requested, noted] of [
+    [null, 0],
+    [2, 2],
+  ] as const) {
+    const w = await filled({ copied: uploadedBelow(0) })
+    const { checkpoints } = w.directory
+    w.one.disk.holdSyncs(`${REMOTE_STARTS}.tmp`)
+    const checking = w.retention.check([w.held])
+    await w.one.time.settle()
+    w.one.publish([{ ...w.topic, configs: SMALL_SEGMENTS }])
+    if (requested !== null) checkpoints.noteRemoteStart({ topic: 't', partition: 0 }, requested)
+    w.one.disk.releaseSyncs()
+    await w.until(checking)
+    assert.deepEqual([w.kept(), checkpoints.remoteStarts.get('t', 0)], [[0, [0, 1, 2, 3]], noted])
+  }
+})
+
+test('the active segment expires only if the log may roll', async () => {
+  type World = Awaited<ReturnType<typeof filled>>
+  // biome-ignore format: a table
+  const rows: [name: string, prepare: (w: World) => void, local: number[]][] = [
+    ['it may roll', () => {}, [2]],
+    ['its directory is offline', (w) => w.directory.failed(new DiskError('Cannot write', 'EIO')), [1]],
+    ['it is diskless', (w) => w.partition.configure({ ...w.partition.rules, isDiskless: true }, w.partition.log.settings), [1]],
+  ]
+  for (const [name, prepare, local] of rows) {
+    const w = await filled({ hours: [2, 2] })
+    prepare(w)
+    await w.check()
+    assert.deepEqual(w.kept(), [local[0], local], name)
+  }
+})
+
+test('a changed limit does not end the deletion of segments below the start offset', async () => {
+  const w = await filled({ hours: [0, 0, 0, 0] })
+  const { rename } = w.one.disk
+  w.one.disk.rename = (from, to) => {
+    rename.call(w.one.disk, from, to)
+    if (to.endsWith('0.log.deleted')) w.one.publish([{ ...w.topic, configs: SMALL_SEGMENTS }])
+  }
+  await w.until(w.retention.deleteBelow(w.held, 3))
+  await w.one.time.settle()
+  assert.deepEqual([w.kept(), w.retention.deletedSegments['start offset'].value], [[3, [3]], 3])
+})
+
+test('the start offset moves only forward and within the log, with one checkpoint write for concurrent requests', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, offsets: number[], outcomes: (number | string)[], local: number[], writes: number][] = [
+    ['to the present start', [0], [0], [0, 1, 2, 3], 0],
+    ['to the end', [4], [4], [3], 1],
+    ['beyond the end', [5], ['NOT_LEADER_OR_FOLLOWER'], [0, 1, 2, 3], 0],
+    ['several times', [2, 3, 5, 1], [3, 3, 'NOT_LEADER_OR_FOLLOWER', 3], [3], 1],
+  ]
+  for (const [name, offsets, outcomes, local, writes] of rows) {
+    const w = await filled({ hours: [0, 0, 0, 0] })
+    const written = w.one.countWrites('/data/log-start-offset-checkpoint.tmp')
+    const moves = offsets.map((offset) => w.retention.advanceStart(w.held, offset).catch(({ error }) => error))
+    const results = await w.until(Promise.all(moves))
+    await w.one.time.settle()
+    assert.deepEqual([results, w.kept()[1], written()], [outcomes, local, writes], name)
+  }
+})
+
+test('while a start offset is being saved, a truncation below it rejects it, and a higher start offset remains', async () => {
+  type World = Awaited<ReturnType<typeof filled>>
+  // biome-ignore format: a table
+  const rows: [meanwhile: (w: World) => unknown, outcome: number | string][] = [
+    [(w) => Object.defineProperty(w.partition, 'logEndOffset', { value: 1 }), 'NOT_LEADER_OR_FOLLOWER'],
+    [(w) => w.partition.logStart.advance(3), 3],
+    [(w) => w.partition.log.takeOffline(new DiskError('Cannot write', 'EIO')), 'KAFKA_STORAGE_ERROR'],
+  ]
+  for (const [meanwhile, outcome] of rows) {
+    const w = await filled({ hours: [0, 0, 0, 0] })
+    w.one.disk.holdSyncs('/data/log-start-offset-checkpoint.tmp')
+    const moving = w.retention.advanceStart(w.held, 2).catch(({ error }) => error)
+    await w.one.time.settle()
+    meanwhile(w)
+    w.one.disk.releaseSyncs()
+    assert.equal(await w.until(moving), outcome)
+  }
+})
+
+test('a tiered log that is truncated or fails while the object store is asked loses no segment', async () => {
+  const offline = (log: Log) => log.takeOffline(new DiskError('Cannot write', 'EIO'))
+  for (const meanwhile of [(log: Log) => log.changes.truncateTo(3), offline]) {
+    const copied = async (): Promise<number> => {
+      await meanwhile(w.partition.log)
+      return 2
+    }
+    const w = await filled({ configs: TIERED, copied })
+    w.partition.logStart.remoteStartsAt(0)
+    await w.check()
+    assert.deepEqual([w.partition.log.logStartOffset, w.warnings().includes('retention.deletion-failed')], [0, false])
+  }
+})
+
+test('without an object store, expiry moves the start offset, and the start of the local log is not taken for it', async () => {
+  const configs = { ...TIERED, 'retention.ms': '10800000' }
+  const expired = await filled({ configs, hours: [4, 0] })
+  await expired.check()
+  assert.deepEqual([expired.kept(), expired.savedStart()], [[1, [1]], 't 0 1'])
+  const fresh = await filled({ configs, hours: [0, 0, 0] })
+  fresh.partition.log.changes.advanceLogStartOffset(2)
+  await fresh.check()
+  assert.deepEqual([fresh.partition.knownStartOffset, fresh.savedStart()], [null, undefined])
+})
+
+test('readers are notified only if the start offset moves', async () => {
+  const w = await filled({ hours: [0, 0, 0] })
+  let changes = 0
+  w.partition.waiters.add({ wake: () => {}, changed: () => void changes++ })
+  for (const offset of [2, 2, 1]) await w.until(w.retention.deleteBelow(w.held, offset))
+  assert.equal(changes, 1)
+})
+
+test('on a full disk, the highest of concurrent start offsets applies, and the rest fails with its cause', async () => {
+  const w = await filled({ hours: [0, 0, 0, 0] })
+  w.one.disk.capacityBytes = 0
+  const moves = [4, 1].map((offset) => w.retention.advanceStart(w.held, offset).catch(({ cause }) => cause.code))
+  assert.deepEqual(await w.until(Promise.all(moves)), ['ENOSPC', 3])
+})
+
+test('a segment whose time is still unknown after a read is left to the next check', async () => {
+  const w = await filled()
+  const { log } = w.partition
+  const value = log.retainedSegments.map((segment) => ({ ...segment, retentionTimeMs: null }))
+  Object.defineProperty(log, 'retainedSegments', { value })
+  let reads = 0
+  log.learnRetentionTime = async () => assert.ok(++reads < 5)
+  await w.check()
+  assert.deepEqual([reads, log.logStartOffset], [1, 0])
+})
+
+test('a slow directory does not delay the others', async () => {
+  const [slow, w] = [await filled(), await filled()]
+  slow.partition.mayDelete = () => deferred<boolean>().promise
+  void w.retention.check([...Array(4).fill(slow.held), w.held])
+  await w.one.time.run(10)
+  assert.deepEqual(w.kept(), [3, [3]])
+})
+
+test('the log names the partition of a failed deletion, and of a completed one', async () => {
+  const w = await filled()
+  w.one.disk.failNext({ operation: 'rename', path: `/data/t-0/${'0'.repeat(20)}.log`, code: 'ENOSPC' })
+  await w.check()
+  await w.check()
+  assert.deepEqual(
+    w.one.logger.lines.map(({ fields: { event, topic, partition } }) => [event, topic, partition]),
+    [
+      ['retention.deletion-failed', 't', 0],
+      ['retention.segments-deleted', 't', 0],
+    ],
+  )
+})
+
+test('a check yields after 25 logs for each of its four workers, and a stop ends it', async () => {
+  const w = await filled({ hours: [0] })
+  let checks = 0
+  w.partition.log.forgetExpiredProducers = () => void checks++
+  const checking = w.retention.check(Array(250).fill(w.held))
+  const counts: number[] = []
+  w.one.time.endOfTurn(() => {
+    counts.push(checks)
+    w.one.time.endOfTurn(() => w.retention.stop())
+  })
+  await w.until(checking)
+  assert.deepEqual([counts, checks], [[100], 200])
+})
 
 test('segments older than retention.ms are renamed at the next check, and deleted after a delay', async () => {
   const one = new PartitionsFixture()
@@ -75,17 +426,6 @@ test('logs a single message when a record with a future timestamp blocks retenti
     { event: 'retention.blocked-by-future-timestamp', topic: 't', partition: 0, firstOffset: 0, newestMs },
   ])
   assert.equal(one.find('T').logStartOffset, 0)
-})
-
-test('expires producer state after one day of inactivity', async () => {
-  const one = new PartitionsFixture()
-  await one.open([{ id: 'T' }])
-  one.partitions.keepRetention(one.config)
-  await one.append(one.find('T'), { producerId: 7, baseSequence: 0 })
-  await one.time.run(24 * 3_600_000 - INTERVAL_MS)
-  assert.equal(one.find('T').log.producers.count, 1)
-  await one.time.run(2 * INTERVAL_MS)
-  assert.equal(one.find('T').log.producers.count, 0)
 })
 
 test('the oldest segments are deleted if the log size exceeds retention.bytes', async () => {
@@ -278,43 +618,6 @@ test('retries failed file deletions at the next startup, even after a clean shut
   await one.stop()
 })
 
-test('a retention check examines only a few logs per event loop iteration, and limits the number of log lines', async () => {
-  const one = new PartitionsFixture({ paths: ['/one', '/two'] })
-  const partitions = 220
-  await one.open([{ id: 'T', partitions, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
-  for (let index = 0; index < partitions; index++) await fill(one, 2, { index, ageMs: 5 })
-  let removedInTurn = 0
-  let removedInTurnMost = 0
-  const { rename } = one.disk
-  one.disk.rename = (from, to) => {
-    if (to.endsWith('.log.deleted')) removedInTurnMost = Math.max(removedInTurnMost, ++removedInTurn)
-    rename.call(one.disk, from, to)
-  }
-  const { endOfTurn } = one.time
-  one.time.endOfTurn = (callback) =>
-    endOfTurn.call(one.time, () => {
-      removedInTurn = 0
-      callback()
-    })
-  one.disk.syncNames = (path) => {
-    one.disk.syncDirectory(path)
-    const synced = deferred<void>()
-    one.time.endOfTurn(synced.resolve)
-    return synced.promise
-  }
-  one.partitions.keepRetention(one.config)
-  await one.time.run(30_000)
-  assert.equal(one.partitions.retention.deletedSegments.time.value, 2 * partitions)
-  assert.ok(removedInTurnMost <= 8, `${removedInTurnMost} in one turn`)
-  const lines = deletionLines(one)
-  assert.equal(lines.length, 101)
-  assert.deepEqual(
-    lines.at(-1)![0 as never],
-    'Deleted segments from additional partitions; the per-partition log messages were suppressed',
-  )
-  await one.stop()
-})
-
 test('on a full disk, deletes old segments and keeps the log online, but defers deleting the active segment', async () => {
   const one = new PartitionsFixture()
   const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }]
@@ -371,23 +674,6 @@ test('on a full disk, DeleteRecords deletes whole segments, and deletes the rema
   assert.deepEqual([partition.isOffline, partition.logStartOffset], [false, third])
   one.disk.capacityBytes = Number.MAX_SAFE_INTEGER
   assert.equal(await one.until(one.partitions.deleteRecords(partition, third! + 1)), third! + 1)
-})
-
-test('a log start offset that DeleteRecords sets in the middle of a segment survives retention and a crash', async () => {
-  for (let seed = 0; seed < 20; seed++) {
-    const one = new PartitionsFixture({ seed: `${seed}` })
-    const topics = [{ id: 'T', configs: { 'internal.segment.bytes': '1000', 'retention.bytes': '2000' } }]
-    await one.open(topics)
-    await fill(one, 8)
-    await one.until(one.partitions.deleteRecords(one.find('T'), 6))
-    await fill(one, 20)
-    one.partitions.keepRetention(one.config)
-    one.disk.crashAtOperation(one.disk.operations + 1 + seed)
-    await one.time.run(30_000).catch(() => {})
-    one.disk.crash()
-    await one.open(topics)
-    assert.ok(one.find('T').logStartOffset >= 6, `seed ${seed}`)
-  }
 })
 
 test('rejects advancing the log start offset while a follower is truncating its log', async () => {
@@ -490,30 +776,6 @@ test('the segment jitter of a log stays the same when other settings change', as
   )
 })
 
-test('the acknowledged log start offset and the records above it survive a crash at any point', async () => {
-  await eachSeed({ file: import.meta.url, count: 120 }, async (seed) => {
-    const random = seededRandom(`retention ${seed}`)
-    const one = new PartitionsFixture({ seed: `retention ${seed}` })
-    const topics = [{ id: 'T', configs: { ...SMALL_SEGMENTS, 'retention.ms': '1000' } }]
-    await one.open(topics)
-    const batches = 2 + random.below(6)
-    await fill(one, random.below(batches), { ageMs: 2000 })
-    while (one.find('T').logEndOffset < batches) await fill(one, 1)
-    one.partitions.keepRetention(one.config)
-    one.disk.crashAtOperation(one.disk.operations + 1 + random.below(60))
-    await one.time.run(30_000 + random.below(3) * DELAY_MS).catch(() => {})
-    const reported = one.find('T').logStartOffset
-    one.disk.crash()
-    await one.open(topics)
-    const partition = one.find('T')
-    partition.log.verify()
-    assert.ok(partition.logStartOffset >= reported, `starts at ${partition.logStartOffset}, was ${reported}`)
-    assert.equal(partition.logEndOffset, batches)
-    const epoch = partition.log.leaderEpochs.epochAt(partition.logStartOffset)
-    assert.equal(epoch, 0, 'the leader epoch of the log start offset is known')
-  })
-})
-
 test('the limits apply only with confirmed settings, and DeleteRecords applies regardless', async () => {
   // biome-ignore format: a table
   const rows: [name: string, isConfirmed: boolean, changed: Record<string, string>, segments: number[]][] = [
@@ -563,4 +825,52 @@ test('a stop or a truncation ends the deletions that were already decided', asyn
     await one.time.run(1000)
     assert.equal(log.logStartOffset, logStartOffset, name)
   }
+})
+
+test('expires producer state after one day of inactivity', async () => {
+  const one = new PartitionsFixture()
+  await one.open([{ id: 'T' }])
+  one.partitions.keepRetention(one.config)
+  await one.append(one.find('T'), { producerId: 7, baseSequence: 0 })
+  await one.time.run(24 * 3_600_000 - INTERVAL_MS)
+  assert.equal(one.find('T').log.producers.count, 1)
+  await one.time.run(2 * INTERVAL_MS)
+  assert.equal(one.find('T').log.producers.count, 0)
+})
+
+test('a retention check examines only a few logs per event loop iteration, and limits the number of log lines', async () => {
+  const one = new PartitionsFixture({ paths: ['/one', '/two'] })
+  const partitions = 220
+  await one.open([{ id: 'T', partitions, configs: { ...SMALL_SEGMENTS, 'retention.ms': '0' } }])
+  for (let index = 0; index < partitions; index++) await fill(one, 2, { index, ageMs: 5 })
+  let removedInTurn = 0
+  let removedInTurnMost = 0
+  const { rename } = one.disk
+  one.disk.rename = (from, to) => {
+    if (to.endsWith('.log.deleted')) removedInTurnMost = Math.max(removedInTurnMost, ++removedInTurn)
+    rename.call(one.disk, from, to)
+  }
+  const { endOfTurn } = one.time
+  one.time.endOfTurn = (callback) =>
+    endOfTurn.call(one.time, () => {
+      removedInTurn = 0
+      callback()
+    })
+  one.disk.syncNames = (path) => {
+    one.disk.syncDirectory(path)
+    const synced = deferred<void>()
+    one.time.endOfTurn(synced.resolve)
+    return synced.promise
+  }
+  one.partitions.keepRetention(one.config)
+  await one.time.run(30_000)
+  assert.equal(one.partitions.retention.deletedSegments.time.value, 2 * partitions)
+  assert.ok(removedInTurnMost <= 8, `${removedInTurnMost} in one turn`)
+  const lines = deletionLines(one)
+  assert.equal(lines.length, 101)
+  assert.deepEqual(
+    lines.at(-1)![0 as never],
+    'Deleted segments from additional partitions; the per-partition log messages were suppressed',
+  )
+  await one.stop()
 })

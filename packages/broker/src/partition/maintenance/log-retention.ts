@@ -309,7 +309,7 @@ export class LogRetention implements AsyncDisposable {
    */
   async #copiedEnd({ partition, directory }: Check): Promise<number> {
     try {
-      const endOffset = (await partition.remote?.copiedEndOffset()) ?? 0
+      const endOffset = await partition.remote!.copiedEndOffset()
       // Delete nothing while the partition's start offset is unknown, because that offset would advance together with the local log start
       // offset.
       if (partition.knownStartOffset === null) return 0

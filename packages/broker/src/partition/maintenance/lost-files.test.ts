@@ -2,13 +2,16 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk'
+import { type Disk, DiskError } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { PartitionImage } from '@ottla/metadata'
 import { LogFixture, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import type { FailedLog, FailedLogs } from '../../cluster/commands/partition-commands.ts'
 import { idOf, PartitionsFixture, type TestTopic } from '../../testing/partitions-fixture.ts'
+import type { Held } from '../held-partitions.ts'
+import type { LogDirectory } from '../storage/log-directories.ts'
 import { RETRY_MS_MAX } from '../storage/offline-logs.ts'
-import { lostFileOf, mayStartEmpty } from './lost-files.ts'
+import { LostFiles, lostFileOf, mayStartEmpty } from './lost-files.ts'
 
 const SEGMENT = '00000000000000000000.log'
 const SOON_MS = 3000
@@ -48,6 +51,122 @@ function errors(one: PartitionsFixture): string[] {
     .map(({ message, fields }) => `${message} ${causes(fields['error'])} ${JSON.stringify(fields)}`)
 }
 
+test('a replica without files starts empty only if it is the sole replica, or is reported and cannot be elected', () => {
+  // The replica is on broker 1.
+  // biome-ignore format: a table
+  const rows: [name: string, partition: Partial<PartitionImage>, isReported: boolean, expected: boolean][] = [
+    ['the sole replica', { replicas: [1], leader: 1, isr: [1] }, false, true],
+    ['out of sync and reported', {}, true, true],
+    ['out of sync, but not reported yet', {}, false, false],
+    ['the leader', { leader: 1 }, true, false],
+    ['in the ISR', { isr: [2, 1] }, true, false],
+    ['an eligible leader replica', { elr: [1] }, true, false],
+    ['a last known eligible leader replica', { lastKnownElr: [1] }, true, false],
+  ]
+  for (const [name, fields, isReported, expected] of rows) {
+    const partition = { index: 0, replicas: [1, 2], leader: 2, isr: [2], leaderEpoch: 4, partitionEpoch: 7, ...fields }
+    assert.equal(mayStartEmpty(partition, { brokerId: 1, isReported }), expected, name)
+  }
+})
+
+test('the newest segment is lost if it is missing, or empty after a write, but not if it cannot be examined', async (t) => {
+  const fixture = new LogFixture()
+  const { disk } = fixture
+  const log = await fixture.finished(fixture.open())
+  const path = `/data/t-0/${SEGMENT}`
+  fixture.append(log)
+  assert.equal(lostFileOf(log, disk), null, 'nothing is written yet')
+  await fixture.finished(log.whenWritten())
+  assert.equal(lostFileOf(log, disk), null)
+  disk.open(path).truncate(0)
+  assert.equal(lostFileOf(log, disk), path)
+  disk.remove(path)
+  assert.equal(lostFileOf(log, disk), path)
+  let failure: Error = new DiskError('Cannot stat', 'EIO')
+  t.mock.method(disk, 'stat', () => {
+    throw failure
+  })
+  assert.equal(lostFileOf(log, disk), null)
+  failure = new TypeError('a bug')
+  assert.throws(() => lostFileOf(log, disk), TypeError)
+})
+
+/** Checks `count` logs. `second()` fires the next timer, and returns the numbers of the checked logs for each event loop iteration. */
+function visiting(count: number, directories: readonly object[] = []) {
+  const time = new FakeTime()
+  const logs = Array.from({ length: count }, (_, index) => {
+    const changes = { isPartlyTruncated: false }
+    return { directory: `${index}`, activeBaseOffset: 0, logEndOffset: 5, isUsable: true, changes }
+  })
+  const [checked, emptied] = [[] as number[], [] as unknown[]]
+  const stat = (path: string) => ({ size: checked.push(Number.parseInt(path, 10)) })
+  const lostFiles = new LostFiles({
+    disk: { stat } as unknown as Disk,
+    directories: directories as LogDirectory[],
+    held: () => logs.map((log) => ({ partition: { log } }) as unknown as Held),
+    timers: time,
+    onEmptied: (directory) => void emptied.push(directory),
+  })
+  const second = (): number[][] => {
+    time.advance(1000)
+    const turns = [checked.splice(0)]
+    while (time.pendingTurn && turns.length < 20) {
+      time.turn()
+      turns.push(checked.splice(0))
+    }
+    return turns
+  }
+  return { time, logs, checked, emptied, lostFiles, second }
+}
+
+test('a second visits up to 500 logs, 50 in each event loop iteration, and checks about 50 idle logs', () => {
+  // biome-ignore format: a table
+  const rows: [logs: number, checksOfSeconds: number[][]][] = [
+    [3, [[3], [3], [3]]],
+    [99, [[50, 49], [50, 49], [50, 49]]],
+    [120, [[50, 50, 20], [25, 25, 10], [25, 25, 10]]],
+    [620, [Array(10).fill(50), [50, 50, 20], Array(10).fill(5), [5, 5, 2]]],
+  ]
+  for (const [count, expected] of rows) {
+    const { lostFiles, second } = visiting(count)
+    lostFiles.start()
+    assert.deepEqual(
+      expected.map(() => second().map(({ length }) => length)),
+      expected,
+      `${count} logs`,
+    )
+  }
+})
+
+test('idle logs take turns, a log that has grown is checked out of turn, and an unusable log is skipped', () => {
+  const { logs, lostFiles, second } = visiting(150)
+  lostFiles.start()
+  second()
+  const firstChecked = () => second().flat().slice(0, 3)
+  assert.deepEqual(firstChecked(), [2, 5, 8])
+  logs[0]!.logEndOffset++
+  assert.deepEqual(firstChecked(), [0, 1, 4])
+  logs[3]!.isUsable = false
+  assert.deepEqual(firstChecked(), [0, 6, 9])
+  logs[2]!.changes.isPartlyTruncated = true
+  assert.deepEqual(firstChecked(), [5, 8, 11])
+})
+
+test('each second checks the journals and reports the emptied directories, and a stop ends the checks at once', () => {
+  let journalChecks = 0
+  const directories = [
+    { isEmptied: false, journal: { checkFiles: () => journalChecks++ } },
+    { isEmptied: true, journal: null },
+  ]
+  const { time, checked, emptied, lostFiles } = visiting(60, directories)
+  lostFiles.start()
+  time.advance(1000)
+  lostFiles[Symbol.dispose]()
+  time.turn()
+  assert.deepEqual([journalChecks, emptied, checked.length, time.pendingTimers], [1, [directories[1]], 50, 0])
+  visiting(0).lostFiles[Symbol.dispose]()
+})
+
 for (const [what, take] of Object.entries(LOSSES)) {
   test(`a partition whose ${what} goes offline within seconds, is reported once, and is not recreated empty`, async () => {
     const one = await open([{ id: 'T' }, { id: 'U', name: 'u' }])
@@ -73,6 +192,8 @@ test('detects deleted log files even if the partition is idle', async () => {
   await one.disk.removeTree('/data/t-0')
   await one.time.run(SOON_MS)
   assert.equal(one.partitions.isOffline(idOf('T'), 0), true)
+  const failure = one.logger.lines.find(({ level }) => level === 'error')!.fields['error'] as DiskError
+  assert.equal(((failure.cause ?? failure) as DiskError).code, 'ENOENT')
 })
 
 test('a partition whose files are restored is served again, with all acknowledged records', async () => {
@@ -195,6 +316,22 @@ test('a broker stops within seconds after all its log directories were emptied',
   }
 })
 
+test('a broker stops if its metadata was removed, even if other log directories still work', async () => {
+  const one = new PartitionsFixture({ paths: ['/first', '/second'] })
+  await one.open([{ id: 'T' }])
+  for (const directory of one.directories) directory.identify({ clusterId: 'c', nodeId: 1 })
+  one.partitions.lostFiles.start()
+  await one.disk.removeTree('/second')
+  await one.time.run(SOON_MS)
+  assert.deepEqual(one.failures, [])
+  await one.disk.removeTree('/first')
+  one.disk.makeDirectory('/first')
+  one.disk.makeDirectory('/second')
+  one.directories[1]!.clearFailure()
+  await one.time.run(SOON_MS)
+  assert.match(`${one.failures[0]}`, /"\/first" were removed/)
+})
+
 test('the check for missing files finds a growing log at its next visit, and takes turns among idle logs', async () => {
   const one = await open([{ id: 'T', partitions: 1200 }])
   await one.time.run(SOON_MS)
@@ -214,60 +351,4 @@ test('the check for missing files finds a growing log at its next visit, and tak
   assert.equal(one.partitions.isOffline(idOf('T'), 1198), true)
   await one.time.run(10 * SOON_MS)
   assert.equal(one.partitions.isOffline(idOf('T'), 1199), true)
-})
-
-test('a broker stops if its metadata was removed, even if other log directories still work', async () => {
-  const one = new PartitionsFixture({ paths: ['/first', '/second'] })
-  await one.open([{ id: 'T' }])
-  for (const directory of one.directories) directory.identify({ clusterId: 'c', nodeId: 1 })
-  one.partitions.lostFiles.start()
-  await one.disk.removeTree('/second')
-  await one.time.run(SOON_MS)
-  assert.deepEqual(one.failures, [])
-  await one.disk.removeTree('/first')
-  one.disk.makeDirectory('/first')
-  one.disk.makeDirectory('/second')
-  one.directories[1]!.clearFailure()
-  await one.time.run(SOON_MS)
-  assert.match(`${one.failures[0]}`, /"\/first" were removed/)
-})
-
-test('a replica without files starts empty only if it is the sole replica, or is reported and cannot be elected', () => {
-  // The replica is on broker 1.
-  // biome-ignore format: a table
-  const rows: [name: string, partition: Partial<PartitionImage>, isReported: boolean, expected: boolean][] = [
-    ['the sole replica', { replicas: [1], leader: 1, isr: [1] }, false, true],
-    ['out of sync and reported', {}, true, true],
-    ['out of sync, but not reported yet', {}, false, false],
-    ['the leader', { leader: 1 }, true, false],
-    ['in the ISR', { isr: [2, 1] }, true, false],
-    ['an eligible leader replica', { elr: [1] }, true, false],
-    ['a last known eligible leader replica', { lastKnownElr: [1] }, true, false],
-  ]
-  for (const [name, fields, isReported, expected] of rows) {
-    const partition = { index: 0, replicas: [1, 2], leader: 2, isr: [2], leaderEpoch: 4, partitionEpoch: 7, ...fields }
-    assert.equal(mayStartEmpty(partition, { brokerId: 1, isReported }), expected, name)
-  }
-})
-
-test('the newest segment is lost if it is missing, or empty after a write, but not if it cannot be examined', async (t) => {
-  const fixture = new LogFixture()
-  const { disk } = fixture
-  const log = await fixture.finished(fixture.open())
-  const path = `/data/t-0/${SEGMENT}`
-  fixture.append(log)
-  assert.equal(lostFileOf(log, disk), null, 'nothing is written yet')
-  await fixture.finished(log.whenWritten())
-  assert.equal(lostFileOf(log, disk), null)
-  disk.open(path).truncate(0)
-  assert.equal(lostFileOf(log, disk), path)
-  disk.remove(path)
-  assert.equal(lostFileOf(log, disk), path)
-  let failure: Error = new DiskError('Cannot stat', 'EIO')
-  t.mock.method(disk, 'stat', () => {
-    throw failure
-  })
-  assert.equal(lostFileOf(log, disk), null)
-  failure = new TypeError('a bug')
-  assert.throws(() => lostFileOf(log, disk), TypeError)
 })
