@@ -13,16 +13,7 @@
  */
 import type { BlockingDisk } from '@ottla/base/disk'
 import type { JobPorts, JobStep, ThreadJob } from '@ottla/base/threads'
-import {
-  batchAttributes,
-  batchBaseOffset,
-  batchLastOffset,
-  batchRecordCount,
-  isControl,
-  RecordCursor,
-  RecordFormatError,
-  Scratch,
-} from '@ottla/protocol/records'
+import { batchLastOffset } from '@ottla/protocol/records'
 import {
   fileName,
   LOG_SUFFIX,
@@ -44,9 +35,10 @@ import type {
   CompactionStats,
   SourceSegment,
 } from './compaction-job.ts'
+import { belongsInOffsetMap, DirtyKeys } from './dirty-keys.ts'
 import { OffsetMap } from './offset-map.ts'
 import { TombstoneRemoval } from './removed-tombstones.ts'
-import { BatchRetention, recordsOf } from './retained-batch.ts'
+import { BatchRetention } from './retained-batch.ts'
 
 type Steps<T> = Generator<JobStep<CleanedSegment>, T, void>
 
@@ -245,46 +237,6 @@ class Transactions {
 
   constructor(aborted: readonly AbortedTransaction[]) {
     this.seen = new CleanedTransactions(aborted, (transaction) => this.onRetainedAbort(transaction))
-  }
-}
-
-/** Whether the batch's keys belong in the offset map. Keys from markers and aborted transactions are excluded. */
-function belongsInOffsetMap(batch: Buffer, transactions: CleanedTransactions): boolean {
-  if (!isControl(batchAttributes(batch, 0))) return !transactions.onBatchRead(batch)
-  transactions.onControlBatchRead(batch)
-  return false
-}
-
-/** Puts the keys of the dirty section into the offset map, and tracks the last mapped offset. */
-class DirtyKeys {
-  readonly #map: OffsetMap
-  readonly #options: { readonly firstOffset: number; readonly decompressedBytesMax: number }
-  readonly #scratch = new Scratch()
-  /** All keys up to this offset are in the map. */
-  lastMappedOffset: number
-
-  constructor(map: OffsetMap, options: { readonly firstOffset: number; readonly decompressedBytesMax: number }) {
-    this.#map = map
-    this.#options = options
-    this.lastMappedOffset = options.firstOffset - 1
-  }
-
-  /** Adds the batch's keys to the offset map. Returns false if the map filled up at the record after `lastMappedOffset`. */
-  add(batch: Buffer): boolean {
-    const { firstOffset, decompressedBytesMax } = this.#options
-    const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
-    const cursor = new RecordCursor(section, 0, section.length)
-    const baseOffset = batchBaseOffset(batch, 0)
-    // All records before this batch are in the offset map.
-    this.lastMappedOffset = Math.max(this.lastMappedOffset, baseOffset - 1)
-    for (let index = 0; index < batchRecordCount(batch, 0); index++) {
-      if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
-      const offset = baseOffset + cursor.offsetDelta
-      const key = cursor.key()
-      if (key !== null && offset >= firstOffset && !this.#map.put(key, offset)) return false
-      this.lastMappedOffset = Math.max(this.lastMappedOffset, offset)
-    }
-    return true
   }
 }
 
