@@ -2,9 +2,14 @@ import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
+import { batchCrc } from '@ottla/protocol/records'
 import { Journal, type JournalLimits } from './journal/journal.ts'
+import { JournaledRounds } from './journaled-rounds.ts'
 import type { Log } from './log.ts'
-import { DIRECTORY, LogFixture, readBatches } from './testing/log-fixture.ts'
+import { LogFiles } from './segment/log-files.ts'
+import { Segment } from './segment/segment.ts'
+import { Tail } from './tail/tail.ts'
+import { DIRECTORY, LogFixture, readBatches, testBatch } from './testing/log-fixture.ts'
 
 function openJournal(fixture: LogFixture, limits: JournalLimits = {}): Promise<Journal> {
   const { disk, syncs, logger, time: timers } = fixture
@@ -21,6 +26,35 @@ function openJournal(fixture: LogFixture, limits: JournalLimits = {}): Promise<J
     ...limits,
   })
 }
+
+async function newRounds() {
+  const fixture = new LogFixture()
+  const [segment, next] = [10, 20].map((baseOffset) => new Segment(new LogFiles(fixture.options), baseOffset)) as [
+    Segment,
+    Segment,
+  ]
+  const options = { ...fixture.options, journal: await openJournal(fixture), tail: new Tail(fixture.tail), segment }
+  return { fixture, segment, next, rounds: new JournaledRounds(options) }
+}
+
+test('a clean shutdown records the last batch only if it is in the active segment', async () => {
+  const { rounds, segment, next } = await newRounds()
+  const nothing = { lastBatch: null, incarnation: null }
+  assert.deepEqual([rounds.summary(segment), rounds.lastRound], [nothing, null])
+  for (const batch of [testBatch({ valueBytes: 5 }), testBatch({ valueBytes: 6 })]) {
+    rounds.appended(segment, Buffer.concat([Buffer.alloc(7), batch]), { from: 7, to: 7 + batch.length })
+    const lastBatch = { bytes: batch.length, crc: batchCrc(batch, 0) }
+    assert.deepEqual([rounds.summary(segment), rounds.summary(next)], [{ ...nothing, lastBatch }, nothing])
+  }
+})
+
+test('an error other than a disk error is not taken for a missing incarnation', async (t) => {
+  const { fixture, rounds } = await newRounds()
+  t.mock.method(fixture.disk, 'open', () => {
+    throw new TypeError('A bug')
+  })
+  assert.throws(() => rounds.beginIncarnation(), TypeError)
+})
 
 test('an fsync after a truncation prevents the journal from restoring truncated batches, even without new appends', async () => {
   for (let seed = 0; seed < 20; seed++) await truncateAndCrash(seed)

@@ -1,14 +1,18 @@
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { DiskError } from '@ottla/base/disk'
+import { mock, test } from 'node:test'
+import { DiskError, SyncQueue } from '@ottla/base/disk'
 import { batchRecordCount } from '@ottla/protocol/records'
 import { fileName, fileNamesIn, offsetInName, segmentOffsetsIn } from './files/file-names.ts'
-import type { Log } from './log.ts'
+import { Log } from './log.ts'
 import { LogOfflineError } from './log-errors.ts'
 import type { LogOptions } from './log-opening.ts'
+import { ProducerStates } from './producers/producer-state.ts'
+import { RECOVERY_CHECKPOINT_NAME } from './recovery/recovery-checkpoint.ts'
 import { DEFAULT_LOG_SETTINGS } from './settings.ts'
 import { compacted } from './testing/compaction-fixture.ts'
+import { JournalFixture } from './testing/journal-fixture.ts'
 import { DIRECTORY, LogFixture, readBatches } from './testing/log-fixture.ts'
+import { ProcessDisk } from './testing/process-disk.ts'
 
 /** Segments 0, 4 and 8 with two batches of two records each. The batch at offset n has leader epoch n + 1, and its own producer. */
 async function threeSegments(options: Partial<LogOptions> = {}) {
@@ -232,4 +236,136 @@ test('a cleaned segment replaces its sources only in a log that is still open an
       [[0, 0, 0, 0, 2, 2], 8],
     )
   }
+})
+
+/** Closes the log, and opens it again from its summary, without an observer. */
+async function reopened(fixture: LogFixture, log: Log, options: Partial<LogOptions> = {}): Promise<Log> {
+  await fixture.finished(log[Symbol.asyncDispose]())
+  return fixture.finished(Log.open({ ...fixture.options, remembered: log.summary, ...options }))
+}
+
+test('only a log that has changed since it was opened writes files when it is closed', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, change: (log: Log, fixture: LogFixture) => Promise<unknown>, isFsynced: boolean][] = [
+    ['no change', async () => {}, false],
+    ['a deletion below the start offset', (log, fixture) => fixture.finished(log.changes.removeOldest(4)), true],
+    ['a truncation within a batch', (log, fixture) => fixture.finished(log.changes.truncateTo(11)), true],
+    ['a compaction', (log, fixture) => compacted(log, fixture), true],
+  ]
+  for (const [name, change, isFsynced] of rows) {
+    const { fixture, log: first } = await threeSegments()
+    first.changes.advanceLogStartOffset(4)
+    const log = await reopened(fixture, first)
+    await change(log, fixture)
+    const before = fixture.syncs.syncs.value
+    await fixture.finished(log[Symbol.asyncDispose]())
+    assert.equal(fixture.syncs.syncs.value > before, isFsynced, name)
+  }
+})
+
+test('a deletion or a compaction removes the producer snapshots of its segments, and no others', async () => {
+  const { fixture, log } = await threeSegments()
+  for (let count = 0; count < 3; count++) {
+    log.roll()
+    fixture.append(log, { leaderEpoch: 11 })
+    await fixture.finished(log.whenSynced())
+  }
+  for (let count = 0; count < 2; count++) await fixture.finished(log.changes.removeOldest(8))
+  assert.deepEqual(snapshotsOf(fixture), [8, 12, 13, 14])
+  await compacted(log, fixture)
+  assert.deepEqual(snapshotsOf(fixture), [8, 13, 14])
+})
+
+test('a deletion that waits for an fsync is dropped if a truncation begins meanwhile', async () => {
+  const { fixture, log } = await threeSegments()
+  for (let count = 0; count < 2; count++) await fixture.finished(log.changes.removeOldest(8))
+  log.roll()
+  const [removed] = await fixture.finished(Promise.all([log.changes.removeOldest(12), log.changes.truncateTo(10)]))
+  assert.deepEqual([removed, stateOf(log)], [null, '8-10 segments 8 epochs 9@8 producers 5'])
+})
+
+test('a segment whose renaming cannot be undone takes the log offline', async () => {
+  const { fixture, log } = await threeSegments()
+  for (const suffix of ['.index', '.log.deleted'])
+    fixture.disk.failNext({ operation: 'rename', code: 'EIO', path: `${DIRECTORY}/${fileName(0, suffix)}` })
+  await assert.rejects(fixture.finished(log.changes.removeOldest(4)), LogOfflineError)
+})
+
+test('a replacement stops before its first rename, and afterwards a truncation waits for it', async () => {
+  type Row = [name: string, meanwhile: (log: Log, fixture: LogFixture) => unknown, outcome: unknown, segments: number[]]
+  const truncate = (log: Log) => log.changes.truncateTo(2).catch(() => {})
+  // biome-ignore format: a table
+  const rows: Row[] = [
+    ['the log begins to close', (log) => log[Symbol.asyncDispose](), false, [0, 4, 8]],
+    ['the cleaned files are removed', (log) => log.changes.removeCleanedFiles(), false, [0, 4, 8]],
+    ['a rename fails', (_, { disk }) => disk.failNext({ operation: 'rename', code: 'EIO' }), 'offline', [0, 4, 8]],
+    ['a truncation begins during the renames', (log, { time }) => time.sleep(0.5).then(() => truncate(log)), true, [0]],
+    ['the log fails while that truncation waits', (log, { time }) => { time.after(0.7, () => log.takeOffline(new Error('failed'))); return time.sleep(0.5).then(() => truncate(log)) }, true, [0, 8]],
+  ]
+  for (const [name, meanwhile, ...expected] of rows) {
+    const { fixture, log } = await threeSegments()
+    const replace = log.changes.replaceCompacted.bind(log.changes)
+    let outcome: unknown
+    log.changes.replaceCompacted = async (cleaned, sources) => {
+      const replaced = replace(cleaned, sources).catch((error) => error instanceof LogOfflineError && 'offline')
+      outcome = (await Promise.all([replaced, meanwhile(log, fixture)]))[0]
+      return false
+    }
+    await compacted(log, fixture)
+    assert.deepEqual([outcome, segmentOffsetsIn(fileNamesIn(fixture.disk, DIRECTORY))], expected, name)
+  }
+})
+
+test('a failed log with a journal refuses a replacement, and leaves its files to recovery', async () => {
+  const fixture = new JournalFixture()
+  await fixture.start()
+  const log = (await fixture.openLogs(1))[0]!
+  const [sources, path] = [log.compactableBelow(1), `${DIRECTORY}/${fileName(0, '.log.cleaned')}`]
+  fixture.disk.replaceFile(path, Buffer.alloc(0))
+  log.takeOffline(new Error('failed'))
+  const cleaned = { baseOffset: 0, sources: [], bytes: 0, removedTombstonesEnd: 0 }
+  assert.equal(await fixture.until(log.changes.replaceCompacted(cleaned, sources)), false)
+  log.changes.removeCleanedFiles()
+  assert.equal(fixture.disk.exists(path), true)
+})
+
+test('a second restart is refused, and does not hide the first', async () => {
+  const { fixture, log } = await threeSegments()
+  const first = log.changes.truncateFullyAndStartAt(30)
+  await assert.rejects(log.changes.truncateFullyAndStartAt(40))
+  assert.equal(log.changes.restartOffset, 30)
+  await fixture.finished(first)
+})
+
+test('a truncation fails if its log is abandoned meanwhile', async () => {
+  const { fixture, log } = await threeSegments()
+  const outcomes = await fixture.finished(Promise.allSettled([log.changes.truncateTo(6), log.abandon()]))
+  assert.deepEqual(
+    outcomes.map((one) => one.status === 'rejected' && one.reason instanceof LogOfflineError),
+    [true, false],
+  )
+})
+
+test('a truncation first makes the removal of a recovery checkpoint durable, if there is one', async () => {
+  for (const hasCheckpoint of [true, false]) {
+    const { fixture, log } = await threeSegments()
+    const path = `${DIRECTORY}/${RECOVERY_CHECKPOINT_NAME}`
+    if (hasCheckpoint) fixture.disk.replaceFile(path, Buffer.alloc(1))
+    const syncNames = mock.method(fixture.disk, 'syncNames', () => Promise.reject(new DiskError('Cannot fsync', 'EIO')))
+    await assert.rejects(fixture.finished(log.changes.truncateTo(6)), LogOfflineError)
+    syncNames.mock.restore()
+    assert.deepEqual([fixture.disk.exists(path), log.segmentCount], [false, hasCheckpoint ? 3 : 2])
+  }
+})
+
+test('a truncation reads no segment before its snapshot, and a restart closes the snapshot that it writes', async () => {
+  const { fixture, log: first } = await threeSegments()
+  const disk = new ProcessDisk(fixture.disk, { isUnreadable: (path) => path.endsWith(fileName(0, '.log')) })
+  const log = await reopened(fixture, first, { disk, syncs: new SyncQueue(disk) })
+  await fixture.finished(log.changes.truncateTo(10))
+  assert.equal(log.producers.count, 5)
+  const producers = new ProducerStates(1000).toSnapshot()
+  await fixture.finished(log.changes.truncateFullyAndStartAt(30, { epochs: [], producers }))
+  await fixture.finished(log[Symbol.asyncDispose]())
+  assert.equal(disk.openFiles, 0)
 })

@@ -1,10 +1,39 @@
 import assert from 'node:assert/strict'
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
 import { test } from 'node:test'
 import { OffsetMap, SLOT_BYTES } from './offset-map.ts'
 
 function key(index: number): Buffer {
   return Buffer.from(`key ${index}`)
 }
+
+test('the capacity is the load factor of the slots that are needed and affordable, and one slot stays empty', () => {
+  // biome-ignore format: a table
+  const rows: [slotsMax: number, loadFactor: number, keysMax: number, capacity: number][] = [
+    [100, 1, 10, 10], [100, 0.5, 10, 10], [10, 1, 100, 9], [10, 0.75, 100, 7], [10.9, 1, 100, 9], [0, 1, 100, 1],
+  ]
+  for (const [slotsMax, loadFactor, keysMax, capacity] of rows)
+    assert.equal(new OffsetMap({ bytesMax: slotsMax * 24, loadFactor, keysMax }).capacity, capacity)
+})
+
+test('keys are distinct if their hashes differ in any one of the 16 bytes', (t) => {
+  // No such keys are known for SHA-256, so each key is its own hash.
+  const hash = t.mock.method(crypto, 'hash', (_: string, data: Buffer) => data.toString('binary'))
+  syncBuiltinESMExports()
+  try {
+    for (let at = 0; at < 16; at++) {
+      // The map has two slots, so both searches begin at the first.
+      const map = new OffsetMap({ bytesMax: 1000, loadFactor: 1, keysMax: 1 })
+      const [known, other] = [Buffer.alloc(16), Buffer.alloc(16).fill(2, at, at + 1)]
+      for (const offset of [2 ** 32 - 1, 2 ** 33 - 1]) assert.ok(map.put(known, offset))
+      assert.deepEqual([map.get(known), map.get(other)], [2 ** 33 - 1, -1], `byte ${at}`)
+    }
+  } finally {
+    hash.mock.restore()
+    syncBuiltinESMExports()
+  }
+})
 
 test('returns the latest offset of each key, and no offset for unknown keys, at any load factor', () => {
   const map = new OffsetMap({ bytesMax: 1 << 20, loadFactor: 1, keysMax: 5000 })

@@ -154,3 +154,9 @@ test('an empty batch that still names a codec is not decompressed', () => {
   for (const codec of [1, 2, 3, 4])
     assert.equal(compactionOf({}).retained(emptiedBatch(batchOf('a=1')).fill(codec, CODEC_AT, CODEC_AT + 1)), null)
 })
+
+test('a later record behind a horizon has no attributes either', () => {
+  const batch = compactionOf({}).retained(batchOf('a= b=1', { firstMs: NOW_MS }))!
+  const record = new RecordCursor(batch, BATCH_OVERHEAD, batch.length)
+  assert.deepEqual([record.next(), batch[record.position + 1]], [true, 0])
+})

@@ -4,7 +4,15 @@ import { seededRandom } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { fileNamesIn } from '../files/file-names.ts'
 import { LogFixture } from '../testing/log-fixture.ts'
-import { directoriesOfLog, type FlushableLog, GroupWriter, JournalFiles, journalFilesIn } from './journal-files.ts'
+import {
+  directoriesOfLog,
+  type FlushableLog,
+  forEachLog,
+  GroupWriter,
+  ignoreDiskError,
+  JournalFiles,
+  journalFilesIn,
+} from './journal-files.ts'
 
 function setUp(seed = 1) {
   const fixture = new LogFixture({ random: seededRandom(seed), syncMs: () => 1 })
@@ -126,4 +134,34 @@ test('preallocation never overwrites a group, and only a full disk may prevent i
   )
   disk.failNext({ operation: 'write', code: 'EIO' })
   assert.throws(() => write('fffff'), { code: 'EIO' })
+})
+
+test('files are created and removed without a reservation, and a file that has just vanished is empty', async (t) => {
+  const {
+    fixture,
+    disk,
+    options: { reserve: _, ...options },
+  } = setUp()
+  await fixture.finished(new JournalFiles(options).create())
+  t.mock.method(disk, 'stat', () => null)
+  const files = new JournalFiles(options)
+  assert.equal(files.all[0]!.bytes, 0)
+  await fixture.finished(files.removeUnneeded([...files.all]))
+  assert.deepEqual(journalFilesIn(disk, '/data'), [])
+})
+
+test('each log is visited once, and eight at a time', async () => {
+  const { fixture } = setUp()
+  const startsMs: number[] = []
+  const visit = async (index: number) => {
+    startsMs[index] = fixture.time.monotonicMs()
+    await fixture.time.sleep(5)
+  }
+  await fixture.finished(forEachLog(Array(10).keys(), visit))
+  assert.deepEqual([startsMs, fixture.time.monotonicMs()], [[0, 0, 0, 0, 0, 0, 0, 0, 5, 5], 10])
+})
+
+test('only a disk error is ignored', () => {
+  ignoreDiskError(new DiskError('Cannot write', 'EIO'))
+  assert.throws(() => ignoreDiskError(new TypeError('A bug')), TypeError)
 })

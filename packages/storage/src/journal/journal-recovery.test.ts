@@ -181,17 +181,6 @@ test('replay restores batches to both copies of a log that exists in two log dir
   assert.deepEqual(sizes, [4 * testBatch().length, 4 * testBatch().length])
 })
 
-test('a journal that exceeds the replay memory limit is replayed completely', async () => {
-  const fixture = new JournalFixture()
-  await fixture.start({ fileBytesMax: 64 * 1024 * 1024 })
-  const logs = await fixture.openLogs(80)
-  for (let i = 0; i < 16; i++) await fixture.append(logs, testBatch({ valueBytes: 30_000 }))
-  assert.ok(fixture.journal.bytes > 36 * 1024 * 1024)
-  fixture.losePower(logs)
-  await fixture.start()
-  for (const index of logs.keys()) assert.equal(await endOf(fixture, `t-${index}`), 17)
-})
-
 /** Written by a42e959d: 7 of the 8 batches of `plain-0` are only in the journal, and `truncated-0` was truncated from 5 batches to 2. */
 function leftByEarlierRelease(): JournalFixture {
   const fixture = new JournalFixture()

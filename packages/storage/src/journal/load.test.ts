@@ -125,3 +125,14 @@ async function overload(seed: number): Promise<void> {
   assert.deepEqual([fixture.journal.fullMs.value > 0, fixture.journal.fallbacks.error.value], [true, 0])
   assert.ok(worstMs < fixture.journal.checkpointMs / 4, `an acknowledgement took ${worstMs} ms`)
 }
+
+test('a journal that exceeds the replay memory limit is replayed completely', async () => {
+  const fixture = new JournalFixture()
+  await fixture.start({ fileBytesMax: 64 * 1024 * 1024 })
+  const logs = await fixture.openLogs(80)
+  for (let i = 0; i < 16; i++) await fixture.append(logs, testBatch({ valueBytes: 30_000 }))
+  assert.ok(fixture.journal.bytes > 36 * 1024 * 1024)
+  fixture.losePower(logs)
+  await fixture.start()
+  for (const index of logs.keys()) assert.equal((await fixture.open(`t-${index}`)).logEndOffset, 17)
+})

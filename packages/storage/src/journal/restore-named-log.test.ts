@@ -4,6 +4,7 @@ import { seededRandom } from '@ottla/base'
 import { batchCrc, buildEmptyBatch } from '@ottla/protocol/records'
 import { RECORDS_LOST_NAME } from '../files/file-names.ts'
 import { DIRECTORY, testBatch } from '../testing/log-fixture.ts'
+import { ProcessDisk } from '../testing/process-disk.ts'
 import { type Files, namesOf, SegmentFiles } from '../testing/segment-files.ts'
 import type { Entry } from './journal-format.ts'
 import { LogReplay } from './restore-named-log.ts'
@@ -35,10 +36,12 @@ const WHOLE = joined(A, B, C, D)
 
 function replayOf(files: Files) {
   const fixture = new SegmentFiles(files)
-  const replay = new LogReplay('t-0/abc', { ...fixture.options, directory: '/data', random: seededRandom(1) })
+  const disk = new ProcessDisk(fixture.disk)
+  const replay = new LogReplay('t-0/abc', { ...fixture.options, disk, directory: '/data', random: seededRandom(1) })
   const run = async (...calls: Entry[][]) => {
     for (const entries of calls) await fixture.finished(replay.write(entries))
     await fixture.finished(replay.finish())
+    assert.equal(disk.openFiles, 0)
   }
   return { fixture, replay, run }
 }
@@ -65,6 +68,7 @@ const ROWS: Row[] = [
   ['an incomplete foreign batch is overwritten', joined(A, B, batch(12, 30).subarray(0, -1)), WHOLE, null],
   ['a valid foreign batch is retained', joined(A, twinOf(11, 6)), 'unchanged', 'diverged'],
   ['a valid foreign batch after matching ones is retained', joined(A, B, batch(12, 500)), 'unchanged', 'diverged'],
+  ['a valid foreign batch late in the segment is retained', joined(A, B, C, D, twinOf(14, 9)), 'unchanged', 'diverged', [entry([A, B, C], D, batch(14, 9))]],
   ['an empty foreign batch is retained', joined(A, B, buildEmptyBatch({ offset: 12, leaderEpoch: 3 })), 'unchanged', 'diverged'],
   ['the same records from a later leader are retained', joined(A, B, batch(12, 7, 4)), 'unchanged', 'diverged'],
   ['nothing is written into an empty segment', joined(), 'unchanged', 'gap'],
@@ -74,6 +78,8 @@ const ROWS: Row[] = [
   ['a missing entry ends the replay', A, joined(A, B), 'gap', [entry([A], B), entry([A, B, C], D)]],
   ['an entry after another predecessor ends the replay', A, joined(A, B), 'gap', [entry([A], B), entry([A, twinOf(11, 6)], C)]],
   ['an entry after a predecessor of another size ends the replay', A, joined(A, B), 'gap', [entry([A], B), { ...entry([A, B], C), previousBytes: B.length + 1 }]],
+  ['an entry after a much larger predecessor ends the replay', A, joined(A, B), 'gap', [entry([A], B), { ...entry([A, B], C), previousBytes: B.length + 30 }]],
+  ['an entry after a part of its predecessor ends the replay', A, joined(A, B), 'gap', [entry([A], B), { ...entry([A, B], C), previousBytes: B.length - 1, previousCrc: batchCrc(B, 1) }]],
   ['an entry at another position ends the replay', A, joined(A, B), 'gap', [entry([A], B), entry([A, B, B], C)]],
   ['batches that the log fsynced itself may lie between entries', joined(A, B, C), WHOLE, null, [entry([A], B), entry([A, B, C], D)]],
 ]
@@ -129,5 +135,39 @@ test('a failed write or fsync fails the replay, and a failed fsync is recorded f
     await run(...ENTRIES.map((one) => [one]))
     assert.deepEqual([replay.error?.code, replay.hasGap, fixture.events], ['EIO', false, ['journal.log-replay-failed']])
     assert.equal(fixture.names.includes(namesOf('10.unsure')[0]!), operation === 'sync')
+  }
+})
+
+test('a copy of the log that appears during the replay is unchanged', async () => {
+  const { fixture, replay, run } = replayOf({ '10.log': A })
+  await fixture.finished(replay.write(ENTRIES))
+  fixture.disk.replaceFile(`${DIRECTORY}/abc.incarnation`, joined())
+  await run()
+  assert.deepEqual([fixture.files, replay.error], [{ ...INCARNATION, '10.log': A }, null])
+})
+
+test('an error other than a disk error is not taken for a failed replay', async (t) => {
+  const { fixture, run } = replayOf({ ...INCARNATION, '10.log': A })
+  t.mock.method(fixture.disk, 'open', () => {
+    throw new TypeError('A bug')
+  })
+  await assert.rejects(run(ENTRIES), TypeError)
+})
+
+test('adjacent entries share a write of up to a mebibyte', async () => {
+  const sized = (bytes: number) => batch(12, bytes - batch(12, 100_000).length + 100_000)
+  const rest = 2 ** 20 - B.length
+  // biome-ignore format: a table
+  const rows: [entries: Entry[], writes: number][] = [
+    [ENTRIES, 1],
+    [[entry([A], B), entry([A, B], C)], 1],
+    [[entry([A], B), entry([A, B], sized(rest))], 1],
+    [[entry([A], B), entry([A, B], sized(rest + 1))], 2],
+  ]
+  for (const [entries, writes] of rows) {
+    const { fixture, replay } = replayOf({ ...INCARNATION, '10.log': A })
+    const before = fixture.disk.operations
+    await fixture.finished(replay.write(entries))
+    assert.equal(fixture.disk.operations - before, writes)
   }
 })

@@ -302,6 +302,7 @@ test('a producer expires a day after its last append, also after a restart', () 
   // biome-ignore format: a table
   const rows: [name: string, log: Buffer[], activeMs: number][] = [
     ['old timestamps', [batch(0, old), batch(1, { ...old, baseOffset: 1 })], NOW_MS],
+    ['three batches with old timestamps', [0, 1, 2].map((n) => batch(n, { ...old, baseOffset: n })), NOW_MS],
     ['a replayed batch with its append time', [batch(0, { logAppendTimeMs: NOW_MS - 5000 })], NOW_MS - 5000],
     ['only a marker', [end(7, 1, { timestampMs: NOW_MS - 5000 })], NOW_MS],
   ]
@@ -345,4 +346,49 @@ test('idle producers expire after only ten minutes if a partition has too many p
     [10_999, 11_000].map((id) => states.remembersBatchesOf(id)),
     [false, true],
   )
+})
+
+test('the last batch of a producer is its newest, and a batch without a sequence has none', () => {
+  const three = [0, 1, 2].map((n) => batch(n, { baseOffset: 10 + n }))
+  const states = statesAfter(...three, batch(-1, { producerId: 8, baseOffset: 13 }))
+  assert.deepEqual(
+    [states.described().map((one) => [one.lastSequence, one.lastTimestampMs]), states.lastOfEach().get(7)],
+    [
+      [
+        [2, NOW_MS],
+        [-1, -1],
+      ],
+      { lastDataOffset: 12, epoch: 2 },
+    ],
+  )
+})
+
+test('a control batch of an unknown type aborts nothing', () => {
+  const states = statesAfter(begin(7, 10))
+  const unknown = keyedBatch([{ key: '\0\0\0\x02', value: '' }], { control: true, producerId: 7, producerEpoch: 2 })
+  assert.deepEqual([states.applied(unknown, 0, NOW_MS), states.epochsOf(7).coordinatorEpoch], [null, -1])
+})
+
+test('an append at time 0 counts as the last activity, whatever its timestamps', () => {
+  const states = statesAfter()
+  states.applied(batch(0), 0, 0)
+  assert.deepEqual([check(states, batch(9), DAY_MS - 1), check(states, batch(9), DAY_MS)], [OUT_OF_ORDER, APPEND])
+})
+
+test('the 20,001st producer starts a scan for idle ones, and the next scan waits for twice as many as remain', () => {
+  const [first, idleMs] = [batch(0), 600_000]
+  for (const [laterMs, count] of [
+    [idleMs, 1],
+    [idleMs - 1, 20_002],
+  ] as const) {
+    const states = statesAfter()
+    const append = (producerId: number, nowMs: number) => {
+      first.writeUInt32BE(producerId, PRODUCER_ID_AT + 4)
+      states.applied(first, 0, nowMs)
+    }
+    for (let producerId = 0; producerId < 20_000; producerId++) append(producerId, NOW_MS)
+    append(20_000, NOW_MS + laterMs)
+    if (laterMs < idleMs) append(20_001, NOW_MS + idleMs)
+    assert.equal(states.count, count)
+  }
 })

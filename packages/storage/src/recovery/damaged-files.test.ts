@@ -26,6 +26,20 @@ async function after(
   return [fixture.files, fixture.events]
 }
 
+test('a copy reads a mebibyte at a time', async (t) => {
+  await after({ '10.log': LARGE }, 12, async (damaged, segment) => {
+    const file = segment.open()
+    const read = file.read.bind(file)
+    const sizes = [2 ** 20, 7]
+    t.mock.method(file, 'read', (into: Uint8Array, position: number) => {
+      assert.equal(into.length, sizes.shift() ?? 0)
+      return read(into, position)
+    })
+    await damaged.keepEnd(segment, { from: 0, to: LARGE.length }, 11)
+    assert.deepEqual(sizes, [])
+  })
+})
+
 // biome-ignore format: a table
 const ROWS: [name: string, bytes: Buffer, recoveryPoint: number, event: string | null][] = [
   ['a torn write at the recovery point is discarded', TORN, 11, null],

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileName } from '../files/file-names.ts'
 import { Segment } from '../segment/segment.ts'
+import { DIRECTORY } from '../testing/log-fixture.ts'
 import { batchesAt, namesOf, SegmentFiles } from '../testing/segment-files.ts'
 import { findMissing, lostSegmentIn, tracesIn } from './missing-segments.ts'
 
@@ -40,6 +41,7 @@ test('each index or snapshot without a segment is a trace', () => {
   const names =
     '10.log 10.index 20.index 20.snapshot 30.timeindex 40.txnindex 50.snapshot 60.index.deleted partition.metadata'
   assert.deepEqual(tracesIn(namesOf(names)), [20, 30, 40, 50])
+  assert.deepEqual(tracesIn(namesOf('10.log')), [])
 })
 
 test('a trace shows a missing segment only if it lies in the gap between two segments', async () => {
@@ -61,4 +63,15 @@ test('a trace shows a missing segment only if it lies in the gap between two seg
       name,
     )
   }
+})
+
+test('a segment is read only if a trace follows it, and from its start if its last indexed batch is torn', async () => {
+  const first = batchesAt(10, 11, 12)
+  const fixture = new SegmentFiles({ '10.log': first, '20.log': batchesAt(20) })
+  const options = { logFiles: fixture.logFiles, indexIntervalBytes: 1 }
+  const segments = [10, 20].map((baseOffset) => Segment.existing(fixture.logFiles, baseOffset))
+  await fixture.finished(segments[0]!.load(options.indexIntervalBytes))
+  fixture.disk.open(`${DIRECTORY}/${fileName(10, '.log')}`).truncate(first.length - 20)
+  assert.deepEqual(await fixture.finished(findMissing(segments, [15], options)), [{ baseOffset: 15, from: 12, to: 20 }])
+  assert.deepEqual([segments[0]!.isPinned, segments[1]!.isOpen], [false, false])
 })

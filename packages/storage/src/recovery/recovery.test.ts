@@ -17,6 +17,11 @@ const TWO = { '10.log': batchesAt(10, 11), '12.log': batchesAt(12, 13) }
 const GAP = { '10.log': batchesAt(10, 11), '15.log': batchesAt(15, 16) }
 const CORRUPT = { '10.log': joined(batchesAt(10), corruptAt(11)), '12.log': batchesAt(12, 13) }
 const AFTER_ONE = batchesAt(10).length
+/** Ends 4 bytes before the end of a sector, if it follows one small batch. */
+const TO_SECTOR_END = testBatch({
+  baseOffset: 19,
+  valueBytes: 508 - AFTER_ONE - testBatch({ valueBytes: 300 }).length + 300,
+})
 
 // `expected` has the offset range, and then the offsets of the batches in each segment and `.damaged` file.
 // biome-ignore format: a table
@@ -28,6 +33,11 @@ const ROWS: [name: string, files: Files, options: Partial<LogOptions>, expected:
   ['a torn write ends the log even if the next segment is adjacent', { ...TWO, '10.log': joined(batchesAt(10, 11), TORN) }, {}, '10-12 10.log:10,11 12-at-0.damaged:12,13'],
   ['a repeated offset ends the log', { '10.log': batchesAt(10, 10) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:10 10.log:10`],
   ['a misplaced batch ends the log', { '10.log': batchesAt(10, 19, 12) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:19,12 10.log:10`],
+  ['a batch after a gap ends the log if it overlaps the next one at all', { '10.log': batchesAt(10, 19, 13) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:19,13 10.log:10`],
+  ['a batch after a gap ends the log if it overlaps the next segment', { '10.log': joined(batchesAt(10), TO_SECTOR_END), '13.log': batchesAt(13) }, {}, `10-11 10-at-${AFTER_ONE}.damaged:19 10.log:10 13-at-0.damaged:13`],
+  ['a batch without a gap is retained even if the next one overlaps it', { '10.log': joined(testBatch({ baseOffset: 10, count: 3 }), batchesAt(11).subarray(0, -1)) }, {}, '10-13 10.log:10'],
+  ['a batch after a gap is retained before a torn header', { '0.log': joined(batchesAt(5), TORN.subarray(0, 9)) }, {}, '0-6 0.log:5'],
+  ['a torn write is truncated in a clean log without a recovery point', { '10.log': joined(batchesAt(10), TORN) }, { cleanShutdown: true }, '10-11 10.log:10'],
   ['a gap within a segment is retained', { '10.log': batchesAt(10, 15, 16) }, {}, '10-17 10.log:10,15,16'],
   ['a gap between segments ends the log', GAP, { recoveryPoint: 12 }, '10-12 10.log:10,11 15-at-0.damaged:15,16'],
   ['a gap up to the recovery point is retained', GAP, { recoveryPoint: 15 }, '10-17 10.log:10,11 15.log:15,16'],

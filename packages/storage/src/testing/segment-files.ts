@@ -14,14 +14,23 @@ export function namesOf(text: string): string[] {
   return text.split(' ').map((name) => name.replace(/^\d+/, (offset) => fileName(Number(offset), '')))
 }
 
+const abbreviated = (name: string): string => name.replace(/^0+(?=\d)/, '')
+
 export type Files = Readonly<Record<string, Buffer>>
 
 export class SegmentFiles extends LogFixture {
   readonly logFiles = new LogFiles(this.options)
+  readonly #syncedPaths: string[]
 
   /** The files are durable. An fsync takes a millisecond, so that a missing wait for it shows. */
   constructor(files: Files, seed = 1) {
-    super({ random: seededRandom(seed), syncMs: () => 1 })
+    const syncedPaths: string[] = []
+    const syncMs = (path: string): number => {
+      syncedPaths.push(path)
+      return 1
+    }
+    super({ random: seededRandom(seed), syncMs })
+    this.#syncedPaths = syncedPaths
     this.disk.makeDirectory(DIRECTORY)
     for (const [name, content] of Object.entries(files))
       this.disk.replaceFile(`${DIRECTORY}/${namesOf(name)[0]}`, content)
@@ -33,9 +42,12 @@ export class SegmentFiles extends LogFixture {
   }
 
   get files(): Files {
-    return Object.fromEntries(
-      this.names.map((name) => [name.replace(/^0+(?=\d)/, ''), this.disk.readFile(`${DIRECTORY}/${name}`)]),
-    )
+    return Object.fromEntries(this.names.map((name) => [abbreviated(name), this.disk.readFile(`${DIRECTORY}/${name}`)]))
+  }
+
+  /** The files that have been fsynced, in order. `.` is the directory. */
+  get fsyncs(): string[] {
+    return this.#syncedPaths.map((path) => abbreviated(path.slice(DIRECTORY.length + 1)) || '.')
   }
 
   get events(): unknown[] {
