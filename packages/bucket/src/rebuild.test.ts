@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bytesSource } from '@ottla/base/objects'
+import { bytesSource, ObjectStoreError } from '@ottla/base/objects'
 import { MANIFEST_NAME, parseObjectName } from '@ottla/storage/remote'
 import { textOf } from '@ottla/storage/testing/segment-notation.ts'
 import { type BucketAccess, BucketError } from './access.ts'
@@ -119,3 +119,21 @@ test('no command replaces a manifest that a leader has written since it was read
     if (folder.manifest) await assert.rejects(discardFrom(access, { folder, offset: 20, isDryRun: false }), refusal)
   }
 })
+
+for (const [object, given, offset] of [
+  ['the quarantine object', { listed: BOTH }, 20],
+  ['the copy of a corrupt manifest', { stored: A, manifest: 'corrupt' }, null],
+  ['the filler of a gap', { listed: BOTH, stored: B }, null],
+] satisfies [string, FolderCase, number | null][]) {
+  test(`the manifest is not written if ${object} cannot be stored`, async (t) => {
+    const { access, folder } = await folderOf(given)
+    const partition = await recoverPartition(access, folder)
+    const failure = new ObjectStoreError('There is no space', 'full')
+    const put = t.mock.method(access.store, 'put', () => Promise.reject(failure))
+    const command =
+      offset === null ? rebuildManifest(access, partition) : discardFrom(access, { folder, offset, isDryRun: false })
+    await assert.rejects(command, failure)
+    const isManifest = put.mock.calls.map(({ arguments: [key] }) => key === PREFIX + MANIFEST_NAME)
+    assert.deepEqual(isManifest, [false])
+  })
+}

@@ -91,6 +91,20 @@ test('replay of a corrupt journal reports the corruption, preserves the file, an
   assert.deepEqual([await endOf(fixture, 't-0'), fixture.disk.exists(`/data/t-0/${RECORDS_LOST_NAME}`)], [2, true])
 })
 
+test('group numbers continue after a restart, so that the loss of the last group of a retained file is detected', async () => {
+  const { fixture, logs } = await journaled(2)
+  fixture.losePower(logs)
+  const [retained] = fixture.files
+  fixture.disk.failNext({ operation: 'open', path: FIRST, code: 'EACCES' })
+  await fixture.start()
+  const other = await fixture.open('t-1')
+  for (let i = 0; i < 2; i++) await fixture.append([other])
+  fixture.end('power failure')
+  fixture.disk.open(retained!).write(Buffer.from([0xff]), 2 * 4096 + 100)
+  await fixture.start()
+  assert.equal(fixture.messages.filter((message) => message.startsWith('Journal file is corrupt')).length, 1)
+})
+
 test('reopening a failed log restores its lost batches from the journal', async () => {
   const { fixture, logs } = await journaled(2)
   logs[0]!.takeOffline(new Error('failed'))

@@ -77,6 +77,16 @@ test('appends are acknowledged while a checkpoint is flushing their log', async 
   assert.ok(fixture.time.monotonicMs() - startedMs < 50)
 })
 
+test('a checkpoint waits for the group commit in flight, and flushes its batches before it removes the file', async () => {
+  const { fixture, logs } = await started(1, { fileMsMax: 500 })
+  await fixture.append(logs)
+  const [first] = fixture.files
+  fixture.syncMs = (path) => (path === first ? 5_000 : 1)
+  await fixture.append(logs)
+  await fixture.time.run(100)
+  assert.deepEqual([fixture.files.includes(first!), logs[0]!.flushedOffset, fixture.messages], [false, 3, []])
+})
+
 test('a segment with journaled batches stays open until it is flushed', async () => {
   const { fixture, logs } = await started(1)
   const { openSegments } = fixture.shared

@@ -152,6 +152,19 @@ test('the history begins with the commit that raises the level, and has one entr
   )
 })
 
+test('a commit from a lagging image conflicts, so that no position of the history is used twice', async () => {
+  const { store, epoch, watcher, writer, within } = await elected()
+  await within(writer.commit(level(5), epoch))
+  const resume = store.pauseWatch()
+  store.faults.nextCommit = 'unknown, applied'
+  await within(writer.commit(CHANGE, epoch))
+  const later = writer.commit(put(PRODUCER_IDS_KEY, encodeProducerIds(8000)), epoch)
+  assert.equal(await within(later.then(({ type }) => type)), 'conflict')
+  resume()
+  await within(writer.catchUp())
+  assert.deepEqual([watcher.image.history.counter, watcher.image.producerIds.next], [2, 7000])
+})
+
 test('the store is compacted every 1000 revisions, and retains the last 1000', async () => {
   const { store, epoch, writer, timers } = await elected()
   const committing = async () => {

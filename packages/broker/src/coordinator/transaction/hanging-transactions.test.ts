@@ -186,6 +186,15 @@ test('the time starts again when the observed transactions have ended', async ()
   assert.deepEqual([await leader.check(OVERDUE_CHECK - 1), await leader.check(1)], [[], [72]])
 })
 
+test('a step of the wall clock neither shortens nor extends the time', async () => {
+  for (const stepMs of [3_600_000, -3_600_000]) {
+    using leader = new Leader()
+    await leader.check(1)
+    leader.time.jumpWall(stepMs)
+    assert.deepEqual([await leader.check(OVERDUE_CHECK - 2), await leader.check(1)], [[], [70]])
+  }
+})
+
 test('the time starts only when a transaction is open', async () => {
   using leader = new Leader()
   leader.partition.log.firstOpenOffset = Infinity

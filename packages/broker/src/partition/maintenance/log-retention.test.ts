@@ -231,6 +231,18 @@ test('a limit that is raised while the next start offset is saved takes that off
   }
 })
 
+test('expired records that are durable but not committed are retained', async () => {
+  const w = await filled({ hours: [2, 2] })
+  w.one.publish([{ ...w.topic, replicas: [1, 2], partitionEpoch: 1 }])
+  for (let count = 0; count < 2; count++) {
+    const buffer = testBatch({ valueBytes: 100, timestampsMs: [NOW_MS - 2 * 3_600_000] })
+    w.partition.append({ buffer, at: 0, end: buffer.length, acks: 1, timeoutMs: 1000 })
+  }
+  await w.until(w.partition.log.whenSynced())
+  await w.check()
+  assert.deepEqual([w.partition.highWatermark, w.kept()], [2, [2, [2, 3]]])
+})
+
 test('the active segment expires only if the log may roll', async () => {
   type World = Awaited<ReturnType<typeof filled>>
   // biome-ignore format: a table

@@ -22,7 +22,7 @@ interface Case {
   readonly deposedDuring?: 'read' | 'save' | 'restart'
 }
 
-/** Returns the effects in their order. The log has the offsets 0 to 5, and those from 4 on are newer than the uploaded records. */
+/** Returns the effects in their order. The log has the offsets 0 to 5, and those from 4 on are newer than the first uploaded segment. */
 async function restart(given: Case) {
   const { listedFrom = 1, sharedEndOffset = 3, logStartOffset = 0, producersWaiting = 0 } = given
   const objects = new MemoryObjectStore()
@@ -32,7 +32,7 @@ async function restart(given: Case) {
   await fixture.finished(partition.log.whenSynced())
   partition.log.changes.advanceLogStartOffset(logStartOffset)
   const listed = listedFrom === null ? '' : `${listedFrom}-10 by 2, 10-15 by 3, 15-20 by 3`
-  const segments = segmentsOf(listed, { maxTimestamp: NOW_MS })
+  const segments = segmentsOf(listed).map((segment, index) => ({ ...segment, maxTimestamp: NOW_MS + 10 * index }))
   for (const { name } of segments.slice(-1)) await objects.put(PREFIX + name, bytesSource(Buffer.alloc(160)))
   const steps: string[] = []
   const during = async (step: Case['deposedDuring'], error?: Error): Promise<void> => {

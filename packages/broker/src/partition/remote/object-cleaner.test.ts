@@ -221,6 +221,23 @@ test('an unlisted object is deleted at an age of three days, even if the leader 
   assert.deepEqual([remote.stats.quarantinedObjects, remote.stats.quarantinedBytes], [3, 3])
 })
 
+test('an orphan is deleted only if the manifest does not list it after the fence', async () => {
+  const exists: boolean[] = []
+  for (const isListedLate of [false, true]) {
+    const objects = new MemoryObjectStore()
+    const { fixture, remote, run } = await leader(objects, { leaderEpoch: 2, segments: 3 })
+    await run()
+    const { segments } = await manifestIn(objects)
+    await remote.update((all) => all.slice(1), 2)
+    // A write whose outcome was unknown takes effect after the leader has read the manifest.
+    if (isListedLate) await editManifest(objects, () => ({ segments }))
+    fixture.time.jumpWall(2 ** 41)
+    await fixture.finished(new ObjectCleaner(remote, { reserveRetry: () => null }).clean(2))
+    exists.push((await namesIn(objects)).includes(segments[0]!.name))
+  }
+  assert.deepEqual(exists, [false, true])
+})
+
 test('a leader keeps the objects of later leaders', async () => {
   const objects = new MemoryObjectStore()
   const { fixture, remote, run } = await leader(objects, { leaderEpoch: 5, segments: 2 })

@@ -333,6 +333,18 @@ test('no file is removed, and the broker does not stop, before the new name is d
   assert.equal(await parts.finished(closed), 'closed')
 })
 
+test('a name is vacated, and its files are removed, only after the repeated rename is durable', async () => {
+  const { parts, disk, time, directory, deleted, gone } = await withOpenLog(true)
+  disk.failNext({ operation: 'rename', path: '/data/t-0', code: 'EIO' })
+  await parts.finished(deleted.remove([gone], DELETE_DELAY_MS))
+  disk.holdSyncs('/data')
+  const vacated = deleted.vacate(directory, 't-0', 0).then(() => 'vacated')
+  assert.equal(await parts.finished(Promise.race([vacated, time.sleep(1000)])), undefined)
+  assert.equal(disk.exists('/data/renamed/00000000000000000000.log'), true)
+  disk.releaseSyncs()
+  assert.equal(await parts.finished(vacated), 'vacated')
+})
+
 test('a log that cannot be closed is logged once, and its directory is still removed', async () => {
   const { disk, time, logger, log, deleted, gone } = await withOpenLog()
   log.abandon = () => Promise.reject(new DiskError('Cannot close', 'EIO'))
