@@ -93,3 +93,13 @@ test('a starting broker has one epoch, and is neither live nor expired until its
   time.advance(60_000)
   assert.deepEqual([session.epoch, session.lease!.epoch, session.isLive, session.isExpired], [17, 1, false, false])
 })
+
+test('a step of the wall clock neither hastens nor delays the expiry', () => {
+  for (const stepMs of [3_600_000, -3_600_000]) {
+    const { time, lease, expiriesMs } = running()
+    lease.isLive = false
+    time.jumpWall(stepMs)
+    time.advance(2_000)
+    assert.deepEqual(expiriesMs, [12_000])
+  }
+})

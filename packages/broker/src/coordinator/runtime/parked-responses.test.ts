@@ -99,3 +99,14 @@ test('the number of parked steps is bounded', () => {
   parked.park(answers('excess'), 5, 100)
   assert.deepEqual([outcomes, parked.isFull], [['excess COORDINATOR_NOT_AVAILABLE'], true])
 })
+
+test('a step of the wall clock does not move the timeout', async () => {
+  for (const stepMs of [3_600_000, -3_600_000]) {
+    const { time, parked, outcomes, answers } = fixture()
+    parked.park(answers('a'), 1, 100)
+    parked.park(answers('b'), 2, 200)
+    time.jumpWall(stepMs)
+    await time.run(100)
+    assert.deepEqual(outcomes, ['a COORDINATOR_NOT_AVAILABLE'])
+  }
+})

@@ -65,3 +65,14 @@ test('a leader change fails all requests, even those that have a proof, and late
   add(240)
   assert.deepEqual([confirmations.neededMs, time.pendingTimers], [250, 1])
 })
+
+test('a step of the wall clock neither shortens nor extends the wait for a proof', async () => {
+  for (const stepMs of [3_600_000, -3_600_000]) {
+    const { time, state } = waiting()
+    time.jumpWall(stepMs)
+    await time.run(999)
+    assert.equal(state.outcomes.length, 0)
+    await time.run(1)
+    assert.deepEqual(state.outcomes, ['100 false', '200 false', '300 false'])
+  }
+})
