@@ -25,6 +25,11 @@ export interface ConfigKey {
   readonly sensitive: boolean
   /** Whether DescribeConfigs omits the setting unless it is set. */
   readonly internal: boolean
+  /**
+   * For a setting that is stored in the metadata: the level of `ottla.metadata` that any value but the default needs. The package's README
+   * explains how to choose it.
+   */
+  readonly level?: number
   /** For a topic setting: the broker settings that provide its default. The first one that is set takes precedence. */
   readonly brokerSynonyms: readonly BrokerSynonym[]
   /** For a group setting: the broker settings that provide its default and its bounds. */
@@ -82,6 +87,7 @@ export interface RowOptions {
   readonly required?: true
   readonly sensitive?: true
   readonly internal?: true
+  readonly level?: number
   readonly from?: readonly (string | BrokerSynonym)[]
   readonly defaultFrom?: string
   readonly minFrom?: string
@@ -100,7 +106,7 @@ const row =
   (type: ConfigType): Row =>
   (name, defaultValue, options = {}) => {
     const { importance = 'medium', update = 'read-only', valid = {}, min, max, from = [], ...rest } = options
-    const { required = false, sensitive = false, internal = false, ...bounds } = rest
+    const { required = false, sensitive = false, internal = false, ...optional } = rest
     const range = { ...(min === undefined ? {} : { min }), ...(max === undefined ? {} : { max }) }
     const brokerSynonyms = from.map((synonym) => (typeof synonym === 'string' ? { name: synonym } : synonym))
     return {
@@ -114,7 +120,7 @@ const row =
       sensitive,
       internal,
       brokerSynonyms,
-      ...bounds,
+      ...optional,
     }
   }
 

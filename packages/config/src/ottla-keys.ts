@@ -15,10 +15,10 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   list('console.shown.fields', '', { valid: anyItems }),
   // An empty token is rejected: it usually results from an unset variable or a failed command, and would grant access to everyone.
   password('console.token', null, { sensitive: true, valid: { nonEmpty: true } }),
-  long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0 }),
-  long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1 }),
-  long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1 }),
-  long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1 }),
+  long('diskless.cache.bytes', '1073741824', { update: 'cluster-wide', min: 0, level: 1 }),
+  long('diskless.merge.interval.ms', '600000', { update: 'cluster-wide', min: 1, level: 1 }),
+  long('diskless.upload.bytes', '4194304', { update: 'cluster-wide', min: 1, level: 1 }),
+  long('diskless.upload.interval.ms', '250', { update: 'cluster-wide', min: 1, level: 1 }),
   // These settings configure the HTTP gateway of `ottla start`.
   boolean('gateway.allow.anonymous', 'false'),
   list('gateway.allowed.origins', '', { valid: { ...anyItems, form: 'origin list' } }),
@@ -35,12 +35,12 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // Only tests change this setting. A manifest page of 500 segments takes a millisecond to process
   // (packages/storage/src/remote/manifest.ts).
   int('internal.remote.log.chapter.segments', '500', { importance: 'low', internal: true, min: 1 }),
-  long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1 }),
+  long('log.disk.reserve.bytes', '-1', { update: 'cluster-wide', min: -1, level: 1 }),
   // Defaults to true once every broker version that can join the cluster supports the journal (lifecycle/join-cluster.ts).
   boolean('log.journal', 'false'),
-  string('log.retention.time.basis', 'timestamp', { update: 'cluster-wide', valid: { oneOf: TIME_BASES } }),
-  boolean('log.write.caching', 'false', { update: 'cluster-wide' }),
-  boolean('metrics.partitions', 'true', { update: 'cluster-wide' }),
+  string('log.retention.time.basis', 'timestamp', { update: 'cluster-wide', valid: { oneOf: TIME_BASES }, level: 5 }),
+  boolean('log.write.caching', 'false', { update: 'cluster-wide', level: 1 }),
+  boolean('metrics.partitions', 'true', { update: 'cluster-wide', level: 1 }),
   // The value is sensitive because it may contain a password.
   string('metadata.store', 'embedded', { importance: 'high', sensitive: true, valid: { nonNull: true } }),
   string('object.store', null, { importance: 'high' }),
@@ -49,7 +49,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.
-  int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0 }),
+  int('unclean.recovery.timeout.ms', '300000', { update: 'cluster-wide', min: 0, level: 1 }),
 ]
 
 const SUBJECT_NAME_STRATEGIES = ['TopicNameStrategy', 'RecordNameStrategy', 'TopicRecordNameStrategy'].map(
@@ -58,18 +58,24 @@ const SUBJECT_NAME_STRATEGIES = ['TopicNameStrategy', 'RecordNameStrategy', 'Top
 
 export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
   ...['key', 'value'].flatMap((part) => [
-    boolean(`confluent.${part}.schema.validation`, 'false'),
+    boolean(`confluent.${part}.schema.validation`, 'false', { level: 3 }),
     string(`confluent.${part}.subject.name.strategy`, SUBJECT_NAME_STRATEGIES[0]!, {
       valid: { oneOf: SUBJECT_NAME_STRATEGIES },
+      level: 3,
     }),
   ]),
-  boolean('deletion.protection', 'false'),
-  boolean('diskless.enable', 'false'),
+  // The schema registry sets this before its first write, so every level must accept it.
+  boolean('deletion.protection', 'false', { level: 1 }),
+  boolean('diskless.enable', 'false', { level: 4 }),
   // For a mirror topic: the name of its link, the source topic's id, and whether mirroring should stop.
-  string('mirror.link', null, { internal: true }),
-  string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] } }),
-  string('mirror.source.id', null, { internal: true }),
-  string('retention.time.basis', 'timestamp', { from: ['log.retention.time.basis'], valid: { oneOf: TIME_BASES } }),
-  long('share.delivery.delay.ms', '0', { min: 0 }),
-  boolean('write.caching', 'false', { from: ['log.write.caching'] }),
+  string('mirror.link', null, { internal: true, level: 3 }),
+  string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] }, level: 3 }),
+  string('mirror.source.id', null, { internal: true, level: 3 }),
+  string('retention.time.basis', 'timestamp', {
+    from: ['log.retention.time.basis'],
+    valid: { oneOf: TIME_BASES },
+    level: 5,
+  }),
+  long('share.delivery.delay.ms', '0', { min: 0, level: 1 }),
+  boolean('write.caching', 'false', { from: ['log.write.caching'], level: 1 }),
 ]

@@ -105,23 +105,14 @@ export function hasStreamsGroups({ levels }: Pick<FeaturesImage, 'levels'>): boo
   return (levels.get(STREAMS_FEATURE) ?? 0) >= 1
 }
 
-/**
- * Returns the feature level that must be finalized before the cluster can have links or tiered topics; null if that level is already
- * finalized.
- */
+/** Returns the feature level that must be finalized before the cluster can have links; null if that level is already finalized. */
 export function levelForLinks(features: Pick<FeaturesImage, 'levels'>): string | null {
   return levelToRaise(features, LINKS_LEVEL)
 }
 
-/**
- * Returns the feature level that must be finalized before the cluster can have diskless topics; null if that level is already finalized.
- */
-export function levelForDiskless(features: Pick<FeaturesImage, 'levels'>): string | null {
-  return levelToRaise(features, MANIFEST_PAGES_LEVEL)
-}
-
-function levelToRaise({ levels }: Pick<FeaturesImage, 'levels'>, level: number): string | null {
-  return (levels.get(METADATA_FEATURE) ?? 0) < level ? `${METADATA_FEATURE}=${level}` : null
+/** Returns the argument of `ottla cluster features --set` that finalizes this level of `ottla.metadata`; null if the cluster has it. */
+export function levelToRaise({ levels }: Pick<FeaturesImage, 'levels'>, level: number): string | null {
+  return (levels.get(METADATA_FEATURE) ?? 1) < level ? `${METADATA_FEATURE}=${level}` : null
 }
 
 /** Whether every broker can read manifest pages. */

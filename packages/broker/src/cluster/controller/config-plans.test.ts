@@ -47,6 +47,10 @@ const TIERED = { 'remote.storage.enable': 'true', 'cleanup.policy': 'delete' }
 const MIRROR = { 'mirror.link': 'east', 'mirror.source.id': TOPIC_ID }
 const PROMOTED = { ...MIRROR, 'mirror.promote': 'now' }
 const POLICY = 'cleanup.policy'
+const BASIS = 'retention.time.basis'
+const APPEND = { [BASIS]: 'append' }
+const NEEDS_5 =
+  /^UNSUPPORTED_VERSION Cannot set (log.)?retention.time.basis: .*run: ottla cluster features --set ottla.metadata=5$/
 
 const TOPICS: readonly [
   rule: string,
@@ -147,6 +151,59 @@ const TOPICS: readonly [
     PROMOTED,
     [set('mirror.link', 'west')],
     /^INVALID_CONFIG Cannot change mirror.link/,
+  ],
+  ['a setting is rejected below its level', {}, [set(BASIS, 'append')], NEEDS_5, { level: 4 }],
+  ['a setting is accepted at its level', {}, [set(BASIS, 'append')], APPEND],
+  ['a default needs no level', APPEND, [set(BASIS, 'timestamp')], { [BASIS]: 'timestamp' }, { level: 4 }],
+  [
+    'a default needs no level in capitals',
+    {},
+    [set('diskless.enable', 'FALSE')],
+    { 'diskless.enable': 'FALSE' },
+    { level: 1 },
+  ],
+  [
+    'a stored default does not admit another value',
+    { [BASIS]: 'timestamp' },
+    [set(BASIS, 'append')],
+    NEEDS_5,
+    { level: 4 },
+  ],
+  [
+    'a setting that was stored below its level blocks no other change',
+    APPEND,
+    [set('retention.ms', '1')],
+    { ...APPEND, 'retention.ms': '1' },
+    { level: 4 },
+  ],
+  [
+    'a setting that was stored below its level can be repeated',
+    APPEND,
+    [set(BASIS, 'append'), set('retention.ms', '1')],
+    { ...APPEND, 'retention.ms': '1' },
+    { level: 4, complete: true },
+  ],
+  ['a setting that was stored below its level can be removed', APPEND, [unset(BASIS)], {}, { level: 4 }],
+  [
+    'tiering needs level 3',
+    { [POLICY]: 'delete' },
+    [set('remote.storage.enable', 'true')],
+    /^UNSUPPORTED_VERSION .*ottla.metadata=3$/,
+    { level: 2 },
+  ],
+  [
+    'the highest missing level is named',
+    { [POLICY]: 'delete' },
+    [set('remote.storage.enable', 'true'), set(BASIS, 'append'), set('retention.ms', '1')],
+    NEEDS_5,
+    { level: 2 },
+  ],
+  [
+    'the schema registry can protect its topic at every level',
+    {},
+    [set('deletion.protection', 'true'), set('write.caching', 'false')],
+    { ...PROTECTED, 'write.caching': 'false' },
+    { level: 1 },
   ],
 ]
 for (const [rule, configs, changes, outcome, { level = 5, tierId = 'old', ...fields } = {}] of TOPICS) {
@@ -307,6 +364,24 @@ const RESOURCES: readonly [
     { [CORDONED]: '/c' },
   ],
   ['a cordon can be removed', 'broker', '1', { [CORDONED]: '/c' }, [unset(CORDONED)], {}],
+  ['a broker setting is rejected below its level', 'broker', '', {}, [set(`log.${BASIS}`, 'append')], NEEDS_5, 4],
+  [
+    'a broker setting is accepted at its level',
+    'broker',
+    '1',
+    {},
+    [set(`log.${BASIS}`, 'append')],
+    { [`log.${BASIS}`]: 'append' },
+  ],
+  [
+    'the disk reserve can be lowered while a rollback is possible, beside a setting of a later release',
+    'broker',
+    '',
+    { later: '1' },
+    [set('log.disk.reserve.bytes', '0')],
+    { later: '1', 'log.disk.reserve.bytes': '0' },
+    4,
+  ],
 ]
 for (const [rule, type, name, before, changes, outcome, level = 5] of RESOURCES) {
   test(rule, () => {

@@ -19,6 +19,7 @@ import {
   linkConfigProblem,
   TOPIC_KEYS,
   TopicConfig,
+  tieringChangeProblem,
   VALUE_LENGTH_MAX,
 } from '@ottla/config'
 import {
@@ -40,7 +41,8 @@ import { CORDONED_SETTING, EVERY_DIRECTORY } from './cordoned-brokers.ts'
 import { checkProtectedRetention } from './deletion-protection.ts'
 import { checkInternalPolicy } from './internal-topics.ts'
 import { attempt, type Plan } from './plan.ts'
-import { checkTiering, checkTopicConfigs } from './topic-plans.ts'
+import { checkSettingLevels } from './setting-levels.ts'
+import { checkTopicConfigs } from './topic-plans.ts'
 
 type Values = ReadonlyMap<string, string>
 
@@ -89,10 +91,8 @@ function alterTopic(
   const topic = image.topicsByName.get(command.name)
   const own: Values = topic?.configs ?? new Map()
   const effective = new TopicConfig(config, own)
-  const configs = changed(command, own, {
-    keyOf: (name) => TOPIC_KEYS.get(name),
-    current: (key) => effective.text(key.name) ?? '',
-  })
+  const keyOf = (name: string) => TOPIC_KEYS.get(name)
+  const configs = changed(command, own, { keyOf, current: (key) => effective.text(key.name) ?? '' })
   checkTopicConfigs(configs, config)
   if (topic === undefined) {
     throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The topic '${command.name}' does not exist.`)
@@ -101,7 +101,8 @@ function alterTopic(
   checkProtectedRetention(own, configs)
   checkMirror(own, configs)
   checkDiskless(own, configs)
-  checkTiering(image, { before: own, after: configs }, config)
+  checkTiering(effective, new TopicConfig(config, configs))
+  checkSettingLevels(image, { before: own, after: configs, keyOf })
   checkInternalPolicy(topic.name, { before: own, after: configs }, config)
   const { id, name, revision, partitions } = topic
   const isEnabling = isTieringWanted(configs) && !isTieringWanted(own) && hasHistory(image.features)
@@ -126,6 +127,7 @@ function alterResource(image: MetadataImage, command: AlterConfig, config: Broke
   else checkResource(command, { own, values }, config)
   if (type === 'broker') checkCordoned(image, command)
   if (sameValues(values, own)) return []
+  checkSettingLevels(image, { before: own, after: values, keyOf: KEY_OF[type] })
   const key = configDocumentKey(type, command.name)
   const ifRevision = [{ key, revision }]
   if (values.size === 0) return [{ ifRevision, puts: [], deletes: [key] }]
@@ -179,6 +181,11 @@ function checkMirror(before: Values, after: Values): void {
     ? 'use ottla link promote to stop mirroring the topic'
     : 'only a link can create mirror topics (ottla link create)'
   throw new ProtocolError('INVALID_CONFIG', `Cannot change ${setting}: ${reason}`)
+}
+
+function checkTiering(before: TopicConfig, after: TopicConfig): void {
+  const problem = tieringChangeProblem(before, after)
+  if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
 }
 
 function checkDiskless(before: Values, after: Values): void {

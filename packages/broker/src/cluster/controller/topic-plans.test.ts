@@ -160,3 +160,13 @@ test('a broker whose log directories are all cordoned gets no new replicas', () 
   const openAgain = cordoned({ dynamic: { 2: '' }, inFile: [2] })
   assert.equal(created(openAgain, { replicationFactor: 3 })[0]!.replicas.length, 3)
 })
+
+test('a topic is created only at the level that its settings need', () => {
+  const configs = [{ name: 'retention.time.basis', value: 'append' }]
+  const command = { name: 'new', partitionCount: 1, replicationFactor: 1, assignments: [], configs }
+  const at = (level: number) => clusterImage([{}], { levels: { 'ottla.metadata': level } })
+  const [rejected] = planCreateTopics(at(4), [command], CONTEXT)
+  assert.ok(rejected instanceof ProtocolError)
+  assert.match(rejected.message, /^Cannot set retention.time.basis: .*ottla cluster features --set ottla.metadata=5$/)
+  assert.equal(created(at(5), command).length, 1)
+})

@@ -7,11 +7,9 @@ import {
   ATTACHMENT,
   type Attachment,
   type BrokerConfig,
-  isDiskless,
   isTieringWanted,
   parseAttachment,
-  TopicConfig,
-  tieringChangeProblem,
+  TOPIC_KEYS,
   topicConfigProblem,
   VALUE_LENGTH_MAX,
 } from '@ottla/config'
@@ -27,8 +25,6 @@ import {
   encodePartitions,
   encodeTopic,
   isEligible,
-  levelForDiskless,
-  levelForLinks,
   type MetadataImage,
   nameKey,
   type PartitionImage,
@@ -50,6 +46,7 @@ import { createdPartition, replicationFactorOf } from './partition-change.ts'
 import { electionRules } from './partition-writes.ts'
 import { type PlacementRequest, placeableBrokers, placeReplicas } from './placement.ts'
 import { attempt, type Plan, SET_BYTES_MAX, SET_OPERATIONS_MAX, splitChangeSet } from './plan.ts'
+import { checkSettingLevels } from './setting-levels.ts'
 import { removalOf } from './topic-deletion-plans.ts'
 
 /** The maximum number of partitions that one request may create, as in Kafka. */
@@ -116,7 +113,7 @@ function planCreateTopic(
   const own = newConfigs({ ...command, configs: settings }, context.config)
   const attachment = attachmentOf(image, command, own)
   checkLinkExists(image, own)
-  checkTiering(image, { before: new Map(), after: own }, context.config)
+  checkSettingLevels(image, { before: new Map(), after: own, keyOf: (name) => TOPIC_KEYS.get(name) })
   const isManual = command.assignments.length > 0
   const assignments = isManual ? manual(image, command) : automatic(image, command, context)
   const replicationFactor = assignments[0]!.length
@@ -188,24 +185,6 @@ function checkLinkExists(image: MetadataImage, configs: ReadonlyMap<string, stri
   const link = configs.get('mirror.link')
   if (link === undefined || dynamicConfig(image, 'link', link).values.size > 0) return
   throw new ProtocolError('INVALID_CONFIG', `Cannot create a mirror: cluster link "${link}" does not exist`)
-}
-
-/** Throws ProtocolError if tiered storage cannot be enabled or disabled in this way. */
-export function checkTiering(
-  { features }: MetadataImage,
-  { before, after }: { readonly before: ReadonlyMap<string, string>; readonly after: ReadonlyMap<string, string> },
-  config: BrokerConfig,
-): void {
-  const problem = tieringChangeProblem(new TopicConfig(config, before), new TopicConfig(config, after))
-  if (problem !== null) throw new ProtocolError('INVALID_CONFIG', problem)
-  const levelNeeded = isDiskless(after) ? levelForDiskless(features) : levelForLinks(features)
-  const level = isTieringWanted(after) ? levelNeeded : null
-  if (level === null) return
-  const advice = `Upgrade all brokers, then run: ottla cluster features --set ${level}`
-  throw new ProtocolError(
-    'UNSUPPORTED_VERSION',
-    `Tiered storage requires a higher feature level in this cluster. ${advice}`,
-  )
 }
 
 /** Throws INVALID_CONFIG unless these are valid topic-level overrides. */
