@@ -6,6 +6,8 @@ import { alterPartitionReassignments, createTopics, electLeaders, incrementalAlt
 import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
+import { copyOf, restore } from './disk-copy.ts'
+import { DATA_DIRECTORY } from './machine.ts'
 
 const TOPIC = 't'
 const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
@@ -167,3 +169,44 @@ for (const [promise, isDead, leader, end] of [
     assert.deepEqual(w.ends(leader), [end])
   })
 }
+
+/** Backs up broker 1 with two records, adds three, and restores the backup. */
+async function restoreOne(w: Awaited<ReturnType<typeof fixture>>): Promise<void> {
+  const { cluster } = w
+  await w.put(2)
+  await cluster.stopBroker(1)
+  const backup = copyOf(cluster.disk(1), DATA_DIRECTORY)
+  await cluster.startBroker(1)
+  await w.put(3)
+  await cluster.stopBroker(1)
+  cluster.replaceDisk(1)
+  restore(cluster.disk(1), backup)
+  await cluster.startBroker(1)
+  await cluster.time.run(5000)
+}
+
+const eventsOf = (cluster: SimulatedCluster): unknown[] =>
+  cluster.ids.flatMap((id) => cluster.logger(id).lines.map(({ fields }) => fields?.['event']))
+
+test('a sole replica that is restored from a backup has no leader until the operator accepts the loss', async () => {
+  await using w = await fixture({ replicas: [1], settings: { 'unclean.recovery.timeout.ms': '1000' } })
+  const { cluster } = w
+  await restoreOne(w)
+  assert.equal(w.state().leader, -1)
+  assert.ok(eventsOf(cluster).includes('election.no-candidates'))
+  await cluster.stopBroker(1)
+  await cluster.startBroker(1)
+  await cluster.time.run(5000)
+  assert.equal(w.state().leader, -1, 'a restart does not accept the loss')
+  const [outcome] = await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
+  assert.equal(outcome!.replicas, 'broker 1 (elected) has offsets 0 to 1, the last in leader epoch 0')
+  await w.put(1)
+  assert.deepEqual(w.ends(1), [3])
+})
+
+test('with unclean.leader.election.enable, a restored sole replica leads after a reported unclean election', async () => {
+  await using w = await fixture({ replicas: [1], configs: { 'unclean.leader.election.enable': 'true' } })
+  await restoreOne(w)
+  assert.equal(w.state().leader, 1)
+  assert.ok(eventsOf(w.cluster).includes('election.unclean'))
+})

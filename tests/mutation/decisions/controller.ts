@@ -130,7 +130,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${FOLDER}/broker-plans.ts`,
     decides: ['elected', 'fenced'],
-    functions: ['planRegisterBroker', 'intactLogsOf', 'outdatedDirectories', 'planProducerIds'],
+    functions: ['planRegisterBroker', 'hasStaleData', 'intactLogsOf', 'outdatedDirectories', 'planProducerIds'],
     equivalent: [
       ['() => false → () => undefined', 'Both are falsy.'],
       [

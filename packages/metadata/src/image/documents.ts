@@ -10,7 +10,7 @@
  *                                                                  listener: the name of its inter-broker listener
  *   brokers/<id>               { v, incarnation, rack, listeners, fenced, epoch, directories?, lostData?,
  *                                                                    intactLogs?: { topic id: [index] }, stoppedUncleanly?,
- *                                                                    lostPageCache? }
+ *                                                                    lostPageCache?, staleData? }
  *                                                                  epoch null: the revision of this document
  *   supports/<id>              { v, incarnation, features: { name: [min, max] }, controlsAccess?, protection?: { setting: value },
  *                                machine?, cordoned? }
@@ -230,6 +230,7 @@ export function encodeBroker(broker: BrokerDocument): string {
   const intact = Array.from(lostData ? (broker.intactLogs ?? []) : [], ([topicId, indexes]) => [topicId, [...indexes]])
   const past = {
     ...(lostData && { lostData }),
+    ...(lostData && broker.staleData === true && { staleData: true }),
     ...(intact.length > 0 && { intactLogs: Object.fromEntries(intact) }),
     ...(stoppedUncleanly === true && { stoppedUncleanly }),
     ...(stoppedUncleanly === true && broker.lostPageCache === true && { lostPageCache: true }),
@@ -247,6 +248,7 @@ export function decodeBroker(key: string, text: string): BrokerDocument {
     epoch: fields['epoch'] === null ? null : numberOf(fields['epoch']),
     directories: fields['directories'] === undefined ? [] : arrayOf(fields['directories']).map(stringOf),
     lostData: fields['lostData'] === true,
+    ...(fields['staleData'] === true && { staleData: true }),
     ...(fields['intactLogs'] !== undefined && { intactLogs: indexesByTopic(fields['intactLogs']) }),
     ...(fields['stoppedUncleanly'] === true && { stoppedUncleanly: true }),
     ...(fields['lostPageCache'] === true && { lostPageCache: true }),

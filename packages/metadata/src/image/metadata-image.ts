@@ -36,6 +36,11 @@ export interface BrokerRegistration {
    * (KIP-858). Cleared when the broker is unfenced.
    */
   readonly lostData: boolean
+  /**
+   * Whether `lostData` is due to an outdated copy. Only then does `intactLogs` cover the partitions with a single replica. Cleared with
+   * `lostData`. Absent means false.
+   */
+  readonly staleData?: boolean
   /** If `lostData` is set, the partitions whose logs are intact, by topic id. All other logs are lost. Absent means none. */
   readonly intactLogs?: ReadonlyMap<Uuid, ReadonlySet<number>>
   /**

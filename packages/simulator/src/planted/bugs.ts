@@ -723,8 +723,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'broker/src/cluster/controller/broker-plans.ts',
-        from: 'isAnyMissing || outdatedDirectories(image, command).length > 0',
-        to: 'isAnyMissing',
+        from: 'staleData === true || outdatedDirectories(image, command).length > 0',
+        to: 'staleData === true',
       },
       {
         file: 'broker/src/cluster/controller/broker-plans.ts',

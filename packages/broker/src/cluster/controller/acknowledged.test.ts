@@ -369,8 +369,12 @@ test('every leader has all acknowledged records under any broker failures, reass
 })
 
 test('every leader has all acknowledged records, even if brokers restart with data restored from a stale backup', async () => {
-  // This test runs no reassignments, because a sole replica becomes the leader even if its data is stale.
   const events = ['balance', 'configure', 'power failure', 'copy', 'restore', 'restore']
+  await live({ isCaching: false, events, mayEndWithoutLeader: true })
+})
+
+test('every leader has all acknowledged records, even if a reassignment has left a single replica that is then restored', async () => {
+  const events = ['reassign', 'take back', 'copy', 'restore', 'restore']
   await live({ isCaching: false, events, mayEndWithoutLeader: true })
 })
 

@@ -75,6 +75,9 @@ const lostExcept = (...indexes: number[]) => ({
   ...(indexes.length > 0 && { intactLogs: new Map([[TOPIC_ID, new Set(indexes)]]) }),
 })
 
+const staleExcept = (...indexes: number[]) => ({ ...lostExcept(...indexes), staleData: true })
+const SOLE = { replicas: [1], isr: [1] }
+
 const REGISTRATIONS: readonly [rule: string, Before, Partial<RegisterBroker>, losses: Partial<BrokerRegistration>][] = [
   ['a clean restart loses nothing, even on another machine', {}, { machine: 'other' }, {}],
   ['a crash is recorded', {}, CRASH, UNCLEAN],
@@ -93,24 +96,36 @@ const REGISTRATIONS: readonly [rule: string, Before, Partial<RegisterBroker>, lo
   ['a new broker has no page cache to lose', {}, { id: 9, ...CRASH }, UNCLEAN],
   ['a missing directory loses its logs', {}, ONLY_A, lostExcept(0)],
   ['a missing directory loses its logs, even if it was never reported', { data: null }, ONLY_A, lostExcept(0)],
-  ['an outdated directory loses its logs', {}, generations(5, 6), lostExcept(1)],
-  ['a directory without a generation is outdated', {}, { generations: new Map([['a', 6]]) }, lostExcept(0)],
+  ['an outdated directory loses its logs', {}, generations(5, 6), staleExcept(1)],
+  ['a directory without a generation is outdated', {}, { generations: new Map([['a', 6]]) }, staleExcept(0)],
   ['a newer generation loses nothing', {}, generations(7, 6), {}],
   ['an added directory loses nothing', {}, { directories: ['a', 'b', 'new'] }, {}],
   [
     'a log in a directory that the last run did not use is lost',
     { partitions: [{}, {}, {}] },
     { directories: ['a', 'b', 'c'], ...generations(6, 5) },
-    lostExcept(0),
+    staleExcept(0),
   ],
   [
     'the logs of all remaining directories are intact',
     { data: dataOf('a', 'b', 'c'), partitions: [{}, {}, {}] },
     { directories: ['a', 'b', 'c'], ...generations(6, 5) },
-    lostExcept(0, 2),
+    staleExcept(0, 2),
   ],
   ['a log that is no candidate is not listed', { partitions: [{ isr: [2], leader: 2 }] }, ONLY_A, lostExcept()],
-  ['a sole replica is not listed', { partitions: [{ replicas: [1], isr: [1] }] }, ONLY_A, lostExcept()],
+  ['a sole replica is not listed if directories are only missing', { partitions: [SOLE] }, ONLY_A, lostExcept()],
+  [
+    'a sole replica is lost only in the outdated directory',
+    { partitions: [SOLE, SOLE] },
+    generations(5, 6),
+    staleExcept(1),
+  ],
+  [
+    'stale data stays recorded after an unfinished startup',
+    { partitions: [SOLE, SOLE], registration: staleExcept(1) },
+    {},
+    staleExcept(1),
+  ],
   ['a log that an unfinished startup has lost stays lost', { registration: lostExcept(1) }, {}, lostExcept(1)],
   ['all logs that an unfinished startup has lost stay lost', { registration: lostExcept() }, {}, lostExcept()],
   [

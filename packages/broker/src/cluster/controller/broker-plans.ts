@@ -56,9 +56,10 @@ export function planRegisterBroker(
   const before = image.brokers.get(id)
   const isFirst = image.clusterId === ''
   const isAnyMissing = (before?.directories ?? []).some((one) => !directories.includes(one))
-  const lostData = before?.lostData === true || isAnyMissing || outdatedDirectories(image, command).length > 0
+  const staleData = hasStaleData(image, command)
+  const lostData = before?.lostData === true || isAnyMissing || staleData
   const stoppedUncleanly = before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch
-  const past = { lostData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
+  const past = { lostData, staleData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
   const cache = hasLostPageCache(image, command) && { lostPageCache: true }
   const broker = { incarnation, rack, listeners, directories, fenced: true, epoch: null, ...past, ...cache }
   const ranges = featureRanges(features)
@@ -86,6 +87,11 @@ export function planRegisterBroker(
   }
 }
 
+/** Whether a log directory is outdated, or was at an earlier, unfinished startup, which may have given it a new data generation. */
+function hasStaleData(image: MetadataImage, command: RegisterBroker): boolean {
+  return image.brokers.get(command.id)?.staleData === true || outdatedDirectories(image, command).length > 0
+}
+
 /** Whether the broker crashed and its machine may have rebooted since. The machine id is the boot id, if the system has one. */
 function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: RegisterBroker): boolean {
   const before = image.brokers.get(id)
@@ -97,7 +103,7 @@ function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: R
 /**
  * Returns the intact logs of a broker that has lost data. A log is intact if the broker is a leader candidate for the partition and the log
  * is in a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because
- * that startup may have recreated it as an empty log.
+ * that startup may have recreated it as an empty log. Sole replicas are listed only if the broker has stale data.
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -105,12 +111,13 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
   const used = [...(image.brokerData.get(id)?.directories.keys() ?? before?.directories ?? [])]
   const outdated = outdatedDirectories(image, command)
   const current = directories.filter((one) => used.includes(one) && !outdated.includes(one))
+  const isStale = hasStaleData(image, command)
   const intact = new Map<Uuid, Set<number>>()
   let count = 0
   for (const { id: topicId, name: topicName, partitions } of image.topicsById.values()) {
     for (const partition of partitions) {
       const { index } = partition
-      if (partition.replicas.length === 1 || !possibleLeaders(partition).includes(id)) continue
+      if ((partition.replicas.length === 1 && !isStale) || !possibleLeaders(partition).includes(id)) continue
       if (before?.lostData === true && before.intactLogs?.get(topicId)?.has(index) !== true) continue
       if (!current.some((directory) => hasLog(directory, { topicName, index }))) continue
       intact.set(topicId, (intact.get(topicId) ?? new Set<number>()).add(index))

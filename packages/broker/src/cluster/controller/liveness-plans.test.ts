@@ -711,6 +711,7 @@ const ELECTED = { leaderEpoch: 5, partitionEpoch: 8 }
 const LEADERLESS = { leader: -1, isr: [] }
 const SOLE = { replicas: [1], isr: [1] }
 const CACHING = { 'write.caching': 'true' }
+const STALE = { lostData: true, staleData: true }
 const CRASHED = { stoppedUncleanly: true }
 const REBOOTED = { stoppedUncleanly: true, lostPageCache: true }
 const intact = (topicId: string, index: number) => ({
@@ -728,10 +729,46 @@ const STEPS: readonly [rule: string, Partial<PartitionImage>, Cluster, ChangedFi
   ['a dead sole replica loses its leadership', SOLE, { fenced: [1] }, { ...LEADERLESS, elr: [1], ...ELECTED }],
   ['a starting sole replica leads in a new epoch', SOLE, ONE_STARTING, ELECTED],
   [
-    'a sole replica leads even if it has lost its log',
+    'a sole replica is elected if a directory is missing, because its broker waits for that directory',
     { ...SOLE, ...LEADERLESS, elr: [1] },
     { ...returned({ lostData: true }), ...ONE_STARTING },
     { leader: 1, isr: [1], elr: undefined, ...ELECTED },
+  ],
+  [
+    'a stale sole replica is no candidate',
+    { ...SOLE, ...LEADERLESS, elr: [1] },
+    { ...returned(STALE), ...ONE_STARTING },
+    { elr: undefined, partitionEpoch: 8 },
+  ],
+  [
+    'a stale sole replica loses its leadership',
+    SOLE,
+    { ...returned(STALE), ...ONE_STARTING },
+    { ...LEADERLESS, ...ELECTED },
+  ],
+  [
+    'a stale sole replica leaves the ISR without the ELR feature too',
+    { ...SOLE, leader: -1 },
+    { ...returned(STALE), ...ONE_STARTING, levels: { 'eligible.leader.replicas.version': 0 } },
+    { isr: [], partitionEpoch: 8 },
+  ],
+  [
+    'a stale sole replica is not elected when its broker is unfenced',
+    { ...SOLE, ...LEADERLESS },
+    { ...returned(STALE), ...ONE_STARTING },
+    {},
+  ],
+  [
+    'an intact sole replica leads beside a stale directory',
+    SOLE,
+    { ...returned({ ...STALE, ...intact(TOPIC, 0) }), ...ONE_STARTING },
+    ELECTED,
+  ],
+  [
+    'the stale data of another broker does not affect a sole replica',
+    SOLE,
+    { fenced: [1, 2], sessions: [1, 3], registrations: { 2: STALE } },
+    ELECTED,
   ],
   ['a broker that is unfenced takes no partition from its leader', { leader: 2, isr: [2, 3] }, ONE_STARTING, {}],
   [

@@ -225,12 +225,15 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   return (partition, topic) => {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
     const isr = partition.isr.filter((id) => eligible.has(id))
+    const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
     if (partition.replicas.length === 1) {
-      // A sole replica is elected even if it has lost records. Leave it as the leader while its broker starts, to save a metadata write.
+      const isStale = lost.some(({ id, staleData }) => staleData && id === partition.replicas[0])
+      if (isStale) return changePartition(partition, { lost: partition.replicas }, rulesOf(topic))
+      // Otherwise a sole replica is elected. After a crash there is no log to compare it with, and its broker waits for a missing directory
+      // itself (`partition/storage/missing-directories.ts`). Leave it as the leader while its broker starts, to save a metadata write.
       const keepsLeader = mayRejoinSoon(image, partition.leader, options)
       return keepsLeader ? partition : changePartition(partition, { isr }, rulesOf(topic))
     }
-    const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
     const next = changePartition(partition, { isr, lost: lost.map(({ id }) => id), doubted }, rulesOf(topic))
     // No other candidate can reveal whether a sole candidate has lost acknowledged records with its page cache.
     const candidates = possibleLeaders(next)
