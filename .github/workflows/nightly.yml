@@ -24,6 +24,15 @@ jobs:
           name: regression-seeds
           path: regression-seeds.jsonl
 
+  # The search must still find each bug that was planted for it.
+  planted:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm ci
+      - run: npm run fuzz -- --plant all --minutes 5
+
   mutation:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -3,7 +3,7 @@
  * exports the entries of one part as `DECIDING_FILES`.
  */
 import { globSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { REPOSITORY } from '../support/processes.ts'
 
 export type Decision = 'deleted' | 'truncated' | 'elected' | 'fenced' | 'acknowledged' | 'authorized'
@@ -30,6 +30,8 @@ export async function decidingFiles(): Promise<DecidingFile[]> {
 export function testsOf({ path, tests }: Pick<DecidingFile, 'path' | 'tests'>): string[] {
   const own = path.replace(/\.ts$/, '.test.ts')
   if (tests === undefined) return [own]
-  const found = tests.flatMap((pattern) => globSync(join(path, '..', pattern), { cwd: REPOSITORY }).toSorted())
+  const folder = posix.dirname(path)
+  const names = tests.flatMap((pattern) => globSync(pattern, { cwd: join(REPOSITORY, folder) }).toSorted())
+  const found = names.map((name) => posix.join(folder, name))
   return [...new Set(found.includes(own) ? [own, ...found] : found)]
 }

@@ -16,12 +16,17 @@ function mutant(status: string, replacement = 'now >= deadline'): Mutant {
 test('counts each outcome, and names the survivors by their code', () => {
   const statuses = ['Killed', 'RuntimeError', 'Timeout', 'Ignored', 'Survived', 'NoCoverage']
   assert.deepEqual(fileReport({ path: 'due.ts' }, { source, mutants: statuses.map((status) => mutant(status)) }), {
-    counts: { killed: 2, 'timed out': 1, equivalent: 0, survived: 2 },
+    counts: { killed: 1, 'timed out': 1, equivalent: 0, survived: 3 },
     problems: [
+      'due.ts:2: ended the process: now > deadline → now >= deadline',
       'due.ts:2: survived: now > deadline → now >= deadline',
       'due.ts:2: not reached: now > deadline → now >= deadline',
     ],
   })
+})
+
+test('a file without mutants does not pass', () => {
+  assert.deepEqual(fileReport({ path: 'due.ts' }, { source, mutants: [] }).problems, ['due.ts: has no mutants'])
 })
 
 test('an entry of the equivalent mutants excuses one survivor, and is reported if it excuses none', () => {

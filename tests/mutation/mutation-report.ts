@@ -21,6 +21,7 @@ export interface FileReport {
 }
 
 export const COLUMNS = ['killed', 'timed out', 'equivalent', 'survived'] as const
+const OUTCOMES: Readonly<Record<string, string>> = { NoCoverage: 'not reached', RuntimeError: 'ended the process' }
 const CODE_CHARS_MAX = 70
 
 export function fileReport(
@@ -29,20 +30,19 @@ export function fileReport(
 ): FileReport {
   const counts = { killed: 0, 'timed out': 0, equivalent: 0, survived: 0 }
   const unused = equivalent.map(([mutant]) => mutant)
-  const problems: string[] = []
+  const problems = mutants.length === 0 ? [`${path}: has no mutants`] : []
   const lines = source.split('\n')
   for (const mutant of mutants.toSorted((a, b) => a.location.start.line - b.location.start.line)) {
     if (mutant.status === 'Ignored') continue
     const name = nameOf(mutant, lines)
-    // Stryker reports a mutant that ends the test process as a runtime error.
-    if (mutant.status === 'Killed' || mutant.status === 'RuntimeError') counts.killed++
+    if (mutant.status === 'Killed') counts.killed++
     else if (mutant.status === 'Timeout') counts['timed out']++
     else if (unused.includes(name)) {
       unused.splice(unused.indexOf(name), 1)
       counts.equivalent++
     } else {
       counts.survived++
-      const outcome = mutant.status === 'NoCoverage' ? 'not reached' : 'survived'
+      const outcome = OUTCOMES[mutant.status] ?? 'survived'
       problems.push(`${path}:${mutant.location.start.line}: ${outcome}: ${name}`)
     }
   }

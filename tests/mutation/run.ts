@@ -8,7 +8,6 @@
  *   run.ts --list                        the deciding files and their functions
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -16,6 +15,7 @@ import { parseArgs } from 'node:util'
 import { REPOSITORY, succeed } from '../support/processes.ts'
 import { type DecidingFile, decidingFiles, testsOf } from './deciding-files.ts'
 import { COLUMNS, fileReport, type Mutant } from './mutation-report.ts'
+import { MUTATORS } from './mutators.ts'
 import type { TestsByFile } from './stryker-plugins.ts'
 
 const STRYKER = '@stryker-mutator/core'
@@ -36,8 +36,10 @@ async function installStryker(): Promise<Stryker> {
     const args = ['install', '--prefer-offline', '--ignore-scripts', `${STRYKER}@${STRYKER_VERSION}`]
     await succeed('npm', args, { cwd: folder, timeoutMs: INSTALL_MS_MAX })
   }
-  const manifest = createRequire(join(folder, 'package.json')).resolve(`${STRYKER}/package.json`)
-  return (await import(pathToFileURL(join(dirname(manifest), 'dist/src/index.js')).href)).Stryker
+  const load = (path: string) => import(pathToFileURL(join(folder, 'node_modules', path)).href)
+  const { allMutators } = await load('@stryker-mutator/instrumenter/dist/src/mutators/mutate.js')
+  allMutators.push(...MUTATORS)
+  return (await load(`${STRYKER}/dist/src/index.js`)).Stryker
 }
 
 function targetsOf(argument: string, listed: readonly DecidingFile[]): Target[] {
@@ -48,8 +50,10 @@ function targetsOf(argument: string, listed: readonly DecidingFile[]): Target[] 
   throw new Error(`Cannot mutate "${argument}": it is neither a source file nor a folder with deciding files`)
 }
 
-async function mutate(targets: readonly Target[], jobs: number): Promise<Mutant[]> {
-  const Stryker = await installStryker()
+async function mutate(
+  targets: readonly Target[],
+  { Stryker, jobs }: { Stryker: Stryker; jobs: number },
+): Promise<Mutant[]> {
   const testsByFile: TestsByFile = Object.fromEntries(targets.map((target) => [target.path, testsOf(target)]))
   const paths = Object.keys(testsByFile)
   const sandbox = mkdtempSync(join(tmpdir(), 'ottla-mutation-'))
@@ -81,24 +85,25 @@ function printRow(cells: readonly (string | number)[], name: string): void {
 
 /** Returns whether every mutant was killed or is equivalent. */
 async function mutateAll(targets: readonly Target[], jobs: number): Promise<boolean> {
+  const Stryker = await installStryker()
   const totals = COLUMNS.map(() => 0)
-  const problems: string[] = []
+  let hasProblems = false
   printRow(COLUMNS, 'file')
   // One run for each folder keeps the heap of the test processes small.
   for (const group of Map.groupBy(targets, ({ path }) => dirname(path)).values()) {
-    const all = await mutate(group, jobs)
+    const all = await mutate(group, { Stryker, jobs })
     for (const target of group) {
       const mutants = all.filter(({ fileName }) => fileName === join(REPOSITORY, target.path))
       const report = fileReport(target, { source: readFileSync(target.path, 'utf8'), mutants })
       const counts = COLUMNS.map((column) => report.counts[column])
       for (const [index, count] of counts.entries()) totals[index]! += count
-      problems.push(...report.problems)
+      hasProblems ||= report.problems.length > 0
       printRow(counts, target.path)
+      for (const problem of report.problems) console.log(problem)
     }
   }
   printRow(totals, 'all')
-  for (const problem of problems) console.log(problem)
-  return problems.length === 0
+  return !hasProblems
 }
 
 const { values, positionals } = parseArgs({

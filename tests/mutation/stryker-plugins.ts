@@ -69,7 +69,8 @@ class Runner {
     for (const [id, test] of await this.#load(Object.values(this.#testsByFile).flat())) {
       this.#instrumentation.currentTestId = id
       const startMs = performance.now()
-      const failureMessage = await this.#failureOf(test)
+      // A test that passes only once in a process would seem to kill every mutant.
+      const failureMessage = (await this.#failureOf(test)) ?? (await this.#failureOf(test))
       const status = failureMessage === null ? 0 : 1
       tests.push({ id, name: test.name, timeSpentMs: performance.now() - startMs, status, failureMessage })
     }
@@ -133,7 +134,12 @@ class Runner {
 
 /** The parts of Babel's NodePath that `shouldIgnore` reads. */
 interface SyntaxPath {
-  readonly node: { readonly type: string; readonly elements?: unknown[]; readonly key?: { readonly name?: string } }
+  readonly node: {
+    readonly type: string
+    readonly async?: boolean
+    readonly elements?: unknown[]
+    readonly key?: { readonly name?: string }
+  }
   get(field: string): SyntaxPath
   toString(): string
 }
@@ -147,14 +153,15 @@ function shouldIgnore(path: SyntaxPath): string | undefined {
   if (call.node.type.endsWith('CallExpression') && DIAGNOSTIC_CALL.test(String(call.get('callee')))) return 'diagnostic'
   // Stryker fills an empty array with a string, which the type checker would reject.
   if (type === 'ArrayExpression' && path.node.elements?.length === 0) return 'ill-typed'
-  if (type === 'ClassMethod' && key?.name === 'verify') return 'diagnostic'
-  if ((type === 'StringLiteral' || type === 'TemplateLiteral') && / /.test(withoutExpressions(String(path))))
-    return 'prose'
+  if (type === 'ClassMethod' && key?.name === 'verify' && !path.node.async) return 'diagnostic'
+  if ((type === 'StringLiteral' || type === 'TemplateLiteral') && isProse(String(path))) return 'prose'
   return undefined
 }
 
-function withoutExpressions(literal: string): string {
-  return literal.replaceAll(/\$\{[^}]*\}/g, '')
+/** A key that is joined from values has spaces too, but no word. */
+function isProse(literal: string): boolean {
+  const text = literal.replaceAll(/\$\{[^}]*\}/g, '')
+  return text.includes(' ') && /[a-z]{2}/i.test(text)
 }
 
 export const strykerPlugins = [
