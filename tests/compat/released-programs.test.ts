@@ -3,11 +3,11 @@
  * expected results are those of the release too.
  */
 import assert from 'node:assert/strict'
-import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { REPOSITORY, run } from '../support/processes.ts'
-import { extract, releases } from '../support/releases.ts'
+import { extract, type Release, releases } from '../support/releases.ts'
 import { TempDirectory } from '../support/temp-directory.ts'
 
 /** Earlier releases did not test their manual. */
@@ -23,26 +23,31 @@ const TESTS = [
 /** In a clone, examples and tests import workspaces. Each of these names resolves to the public entry point with the same exports. */
 const ENTRY_POINTS = { client: 'index', broker: 'broker', server: 'broker', streams: 'streams', testing: 'testing' }
 /**
- * The tests that must fail, by release and file. In 0.2.0 the event time of a stream followed the clock by default, which dropped a paused
- * producer's records as late. 0.3.0 corrected that, and one default cannot serve the programs of both (docs/operate/upgrading.md).
+ * The only programs that are changed: by release, a file and the id of a stream application in it. In 0.2.0 event time followed the clock
+ * by default, which dropped a paused producer's records as late. 0.3.0 corrected that, and one default cannot serve the programs of both.
+ * These three rely on the clock, and get the option that docs/operate/upgrading.md names.
  */
-const CORRECTED: Readonly<Record<string, readonly string[]>> = {
-  '0.2.0 examples/streams/applications.test.ts': [
-    'a reminder is sent only for an order that is neither paid nor cancelled, even after a restart',
-  ],
-  '0.2.0 tests/e2e/manual.test.ts': [
-    'the example at docs/develop/streams.md:12 runs to completion',
-    'the example at docs/develop/streams.md:302 runs to completion',
-    'the examples of the manual',
+const RELYING_ON_THE_CLOCK: Readonly<Record<string, readonly (readonly [file: string, id: string])[]>> = {
+  '0.2.0': [
+    ['examples/streams/unpaid-orders.ts', 'unpaid-orders'],
+    ['docs/develop/streams.md', 'shop'],
+    ['docs/develop/streams.md', 'reminders'],
   ],
 }
 const RUN_MS_MAX = 600_000
 
 /** Lays out a clone in which the pages, examples and tests are those of the release, and everything else is this version. */
-async function layOut(clone: TempDirectory, commit: string): Promise<void> {
+async function layOut(clone: TempDirectory, { name, commit }: Release): Promise<void> {
   await extract(commit, { into: clone.path, paths: ['README.md', 'docs', 'examples', 'tests'] })
+  for (const [file, id] of RELYING_ON_THE_CLOCK[name] ?? []) {
+    const text = readFileSync(clone.of(file), 'utf8')
+    writeFileSync(
+      clone.of(file),
+      text.replace(`new StreamsApp({ id: '${id}'`, "$&, advanceByClockAndDropLateAfter: '30s'"),
+    )
+  }
   cpSync(`${REPOSITORY}package.json`, clone.of('package.json'))
-  for (const name of ['dist', 'packages', 'scripts', 'node_modules']) symlinkSync(REPOSITORY + name, clone.of(name))
+  for (const path of ['dist', 'packages', 'scripts', 'node_modules']) symlinkSync(REPOSITORY + path, clone.of(path))
   for (const folder of ['examples', 'tests']) {
     for (const [workspace, entry] of Object.entries(ENTRY_POINTS)) {
       const path = clone.of(folder, 'node_modules/@ottla', workspace)
@@ -54,18 +59,15 @@ async function layOut(clone: TempDirectory, commit: string): Promise<void> {
   }
 }
 
-for (const { name, commit } of releases().filter(({ format }) => format >= FIRST_FORMAT)) {
+for (const release of releases().filter(({ format }) => format >= FIRST_FORMAT)) {
   for (const file of TESTS) {
-    test(`the programs that ${file} of ${name} runs work unchanged`, async () => {
+    test(`the programs that ${file} of ${release.name} runs still work`, async () => {
       using clone = new TempDirectory('released-programs')
-      await layOut(clone, commit)
+      await layOut(clone, release)
       const args = ['-u', 'NODE_TEST_CONTEXT', process.execPath, '--test-reporter=tap', file]
       const { exitCode, output, errors } = await run('env', args, { cwd: clone.path, timeoutMs: RUN_MS_MAX })
-      const report = `${output}${errors}`
-      const failed = Array.from(report.matchAll(/^ *not ok \d+ - (.*)$/gm), ([, title]) => title)
-      const expected = CORRECTED[`${name} ${file}`] ?? []
-      assert.deepEqual({ failed, exitCode }, { failed: expected, exitCode: expected.length === 0 ? 0 : 1 }, report)
-      assert.match(report, /^# pass [1-9]/m)
+      assert.equal(exitCode, 0, `${output}${errors}`)
+      assert.match(`${output}`, /^# pass [1-9]/m)
     })
   }
 }

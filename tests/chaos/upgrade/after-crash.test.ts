@@ -124,7 +124,7 @@ async function keepsJobs(release: Release): Promise<void> {
   await queue.add('delayed', { delayMs: 3_000 })
 
   await standalone.losePowerAndUpgrade()
-  await queue.add('duplicate', { id: 'once' })
+  assert.equal((await queue.add('duplicate', { id: 'once' })).isDuplicate, true)
   assert.deepEqual(await workOn(2), ['delayed', 'waiting'])
 }
 
