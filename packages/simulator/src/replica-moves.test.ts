@@ -42,7 +42,7 @@ test('the leader and its followers move between log directories under load, with
   const { leader, isr, leaderEpoch, partitionEpoch } = cluster.image.topicsByName.get('t')!.partitions[0]!
   assert.deepEqual(
     { leader, isr, leaderEpoch, partitionEpoch },
-    { leader: 1, isr: IDS, leaderEpoch: 2, partitionEpoch: 2 },
+    { leader: 1, isr: IDS, leaderEpoch: 0, partitionEpoch: 0 },
   )
   assert.deepEqual(await time.until(readValues(client, 't')), sent)
   for (const id of IDS)

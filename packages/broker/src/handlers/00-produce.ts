@@ -5,7 +5,7 @@
  * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three cases a batch has to
  * wait, and the connection's next requests wait with it to preserve batch order:
  *
- * - its partition is still being opened on this broker, or compared with the object store (produce/pending-partitions.ts);
+ * - its partition is being opened on this broker, moved to another log directory, or compared with the object store (produce/pending-partitions.ts);
  * - it is expensive to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (`appendInTransaction`).
  */
@@ -41,7 +41,7 @@ import type { TransactionGuard } from '../partition/leader/transaction-guards.ts
 import type { Partition } from '../partition/partition.ts'
 import { LeaderHints } from './partitions/leader-hint.ts'
 import { findPartition, missingTopic, resolveTopic } from './partitions/lookup.ts'
-import { PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
+import { holdsBatches, PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import {
   ConnectionCloseError,
@@ -137,8 +137,7 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, reque
   if (rejection !== null) return failedRow(index, rejection.error, rejection.message)
   const partition = find(producing, topic, requested)
   const isFound = typeof partition !== 'string'
-  const mayCome =
-    coming !== null && (isFound ? partition.isRecoveringBriefly : partition !== 'TOPIC_AUTHORIZATION_FAILED')
+  const mayCome = coming !== null && (isFound ? holdsBatches(partition) : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const arrival = mayCome ? coming.arrivalOf(requested, records.length) : null
   if (arrival !== null) return produceOnArrival(producing, requested, arrival)
   return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
@@ -207,7 +206,8 @@ function produceOnArrival(producing: Producing, requested: RequestedBatch, arriv
  * verifications can be batched into one request.
  */
 function appendWhenInspected(producing: Producing, partition: Partition, inspection: Promise<InspectedCopy>): Produced {
-  const { leaderRole, rules } = partition
+  const { leaderRole, rules, batchHold } = partition
+  batchHold.admitted()
   const continued = inspection.then((inspected) => {
     // Reject the batch if this broker was reelected during schema validation. The new leader state does not record which earlier batches
     // were rejected, so this batch could overtake them.
@@ -219,12 +219,14 @@ function appendWhenInspected(producing: Producing, partition: Partition, inspect
   })
   // Attach a handler now, because `appendPostponed` may still be awaiting an earlier batch, and an unhandled rejection would crash the
   // process.
-  continued.catch(() => {})
+  void continued.catch(() => {}).then(() => batchHold.settled())
   return continued
 }
 
 function appendWhenVerified(producing: Producing, partition: Partition, first: FirstBatch): Produced {
   const { ownedBatch, agreement } = verifyTransaction(producing.parts.leaderTransactions, partition, first)
+  partition.batchHold.admitted()
+  void agreement.catch(() => {}).then(() => partition.batchHold.settled())
   return agreement.then((agreed) => () => {
     const isRejected = typeof agreed === 'object' && 'error' in agreed
     if (isRejected) partition.noteRejected(sequenceOf(ownedBatch.buffer, ownedBatch.at), agreed.error)
@@ -243,7 +245,9 @@ function appendWhenVerified(producing: Producing, partition: Partition, first: F
 function rowWhenStored(waiter: PendingBatch, stored: Promise<AppendResult>): Row {
   const row: Row = { index: waiter.partition.index, errorCode: 0, baseOffset: -1 }
   waiter.expect()
+  waiter.partition.batchHold.admitted()
   void stored.then((result) => {
+    waiter.partition.batchHold.settled()
     Object.assign(row, rowOf(waiter.partition, result))
     waiter.settle(null)
   })

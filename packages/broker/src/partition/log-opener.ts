@@ -25,7 +25,7 @@ import {
 } from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
 import { mayStartEmpty } from './maintenance/lost-files.ts'
-import { Partition, type PartitionCluster } from './partition.ts'
+import { type ClosedReplica, Partition, type PartitionCluster } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
 import type { DiskReserves } from './storage/disk-reserve.ts'
 import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
@@ -46,8 +46,6 @@ export interface Replica {
 interface Opening {
   readonly replica: Replica
   readonly done: Promise<void>
-  /** Set if `reopen` has closed the log. */
-  readonly wasMoved?: true
   spansReload?: true
 }
 
@@ -235,21 +233,22 @@ export class LogOpener implements AsyncDisposable {
   }
 
   /**
-   * Opens a log again once `close` has resolved, as after a clean restart: a leader with followers waits for a new leader epoch. The log
-   * counts as being opened from now on, so changes to the image are applied afterwards. It is not opened if `close` resolves to false.
+   * Opens a log again once `close` has resolved. A leader continues in its epoch. If this attempt fails, the log is treated like any other
+   * that has failed in this epoch. The log counts as being opened from now on, so changes to the image are applied afterwards. It is not
+   * opened if `close` resolves to null.
    */
-  reopen(replica: Replica, close: () => Promise<boolean>): Promise<void> {
+  reopen(replica: Replica, close: () => Promise<ClosedReplica | null>): Promise<void> {
     this.#stoppedIn.set(keyOfReplica(replica), failedEpochOf(replica.image))
-    const done = close().then((isClosed) => (isClosed ? this.#openAndContinue(replica) : this.#continue(replica)))
-    this.#opening.set(nameOf(replica), { replica, done, wasMoved: true })
+    const done = close().then((closed) => (closed ? this.#openAndContinue(replica, closed) : this.#continue(replica)))
+    this.#opening.set(nameOf(replica), { replica, done })
     return done
   }
 
-  async #openAndContinue(replica: Replica): Promise<void> {
+  async #openAndContinue(replica: Replica, beforeMove?: ClosedReplica): Promise<void> {
     // Opening a small log never yields to the event loop. Without this wait, a topic with a thousand partitions would block the event loop
     // for a second.
     await nextTurn(this.#options.timers)
-    await this.#open(replica).catch((error) => this.#notOpened(replica, error))
+    await this.#open(replica, beforeMove).catch((error) => this.#notOpened(replica, error))
     this.#continue(replica)
   }
 
@@ -325,7 +324,7 @@ export class LogOpener implements AsyncDisposable {
     return missing.mayHave(keyOf(topic.id, image.index), { name, image, mayLoseRecords })
   }
 
-  async #open(replica: Replica): Promise<void> {
+  async #open(replica: Replica, beforeMove: ClosedReplica | undefined): Promise<void> {
     const { topic, image } = replica
     if (this.#isMissing(replica)) return this.#offline.failed(keyOfReplica(replica))
     const { disk, random, brokerId } = this.#options
@@ -368,7 +367,7 @@ export class LogOpener implements AsyncDisposable {
       scratch: this.#scratch,
       onOffline: this.#host.onOffline,
       failedEpoch: failed?.epochs.failed ?? this.#stoppedEpochOf(replica),
-      highWatermark: failed?.highWatermark ?? highWatermark,
+      highWatermark: (failed ?? beforeMove)?.highWatermark ?? highWatermark,
       // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its tombstones may be
       // missing. Earlier versions did not record this offset, and may have removed tombstones anywhere in the compacted range.
       removedTombstonesEnd:
@@ -383,7 +382,7 @@ export class LogOpener implements AsyncDisposable {
       reserve: this.#host.reserves.of(directory),
       isIntact: (cleanShutdown || this.#isStarted) && !this.isOffline(topic.id, image.index),
       isReopened: !this.#isStarted || this.isOffline(topic.id, image.index),
-      wasMoved: this.#opening.get(nameOf(replica))?.wasMoved === true,
+      beforeMove,
       remoteStartOffset: remoteStarts.get(topic.name, image.index),
       hasEarlierTier: directory.checkpoints.hasEarlierTier({ topic: topic.name, partition: image.index }, topic.tierId),
       remoteStorage: this.#options.remoteStorage?.() ?? null,
@@ -414,7 +413,7 @@ export class LogOpener implements AsyncDisposable {
         this.#assertNoLostRecords(
           replica,
           { partition, directory, segmentJitter },
-          failed ? requiredOffsetOf(failed) : 0,
+          failed ? requiredOffsetOf(failed) : (beforeMove?.logEndOffset ?? 0),
         )
         await prepareOpened(disk, { partition, directory, segmentJitter })
       }

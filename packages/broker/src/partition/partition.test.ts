@@ -627,11 +627,18 @@ for (const [what, rules, baseOffset, leaderEpoch, logEndOffset] of [
   })
 }
 
-test('a partition counts as moved only if it was opened after a move, and has no tiers by default', async () => {
-  for (const options of [{}, { wasMoved: true }]) {
-    const { wasMoved, remote, knownStartOffset } = (await PartitionFixture.open(options)).partition
-    assert.deepEqual([wasMoved, remote, knownStartOffset], ['wasMoved' in options, null, null])
-  }
+test('a partition has no tiers by default', async () => {
+  const { remote, knownStartOffset } = (await PartitionFixture.open()).partition
+  assert.deepEqual([remote, knownStartOffset], [null, null])
+})
+
+test('a moved leader resumes its epoch and its state only if its log ends where it was closed', async () => {
+  const closed = { highWatermark: 8, failedEpoch: 1, recoveredEpoch: 2, isIntact: false, isComplete: true }
+  const options = { image: REPLICATED, highWatermark: 8, failedEpoch: 4, isIntact: true }
+  const whole = (await reopened({ ...options, beforeMove: { ...closed, logEndOffset: 10 } })).partition
+  assert.deepEqual([whole.isLeader, whole.closedState], [true, { ...closed, logEndOffset: 10 }])
+  const shorter = (await reopened({ ...options, beforeMove: { ...closed, logEndOffset: 12 } })).partition
+  assert.deepEqual([shorter.isLeader, shorter.awaitsNewEpoch, shorter.isComplete], [false, true, false])
 })
 
 test('the backup of a diskless log has the records instead of the references', async () => {

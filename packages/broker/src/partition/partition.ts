@@ -13,6 +13,7 @@ import type { Scratch } from '@ottla/protocol/records'
 import { Log, type LogOptions } from '@ottla/storage'
 import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
+import { BatchHold } from './leader/batch-hold.ts'
 import { type BatchRejection, rejectBatch } from './leader/batch-validation.ts'
 import { Completeness } from './leader/completeness.ts'
 import { FetchWaiters } from './leader/fetch-waiters.ts'
@@ -67,11 +68,21 @@ export interface PartitionOptions {
   readonly isIntact?: boolean
   /** Whether the replica was assigned to this broker before the broker started, or its log has since failed. */
   readonly isReopened?: boolean
-  /** Whether this process has closed the log cleanly, to move it to another log directory. */
-  readonly wasMoved?: boolean
+  /** Set if this process has just closed the log cleanly, to move it to another log directory. */
+  readonly beforeMove?: ClosedReplica | undefined
   /** Called at most once, when a write or fsync has failed. The partition then rejects all requests. */
   readonly onOffline?: (partition: Partition) => void
   readonly log: LogOptions
+}
+
+/** What a replica knew about its log when it was closed for a move. It still applies if the reopened log ends at the same offset. */
+export interface ClosedReplica {
+  readonly logEndOffset: number
+  readonly highWatermark: number
+  readonly failedEpoch: number
+  readonly recoveredEpoch: number | null
+  readonly isIntact: boolean
+  readonly isComplete: boolean
 }
 
 /** The cluster and broker services that a partition depends on. */
@@ -108,8 +119,7 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly epochs: LeadingEpochs
   readonly removedTombstones: RemovedTombstones
   readonly truncatedRecords: Pick<TruncatedRecords, 'save'>
-  /** See `PartitionOptions`. */
-  readonly wasMoved: boolean
+  readonly batchHold: BatchHold
   readonly #localBrokerId: number
   readonly #clock: Clock
   readonly #timers: Timers
@@ -157,7 +167,7 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.topicId = options.topicId
     this.topicName = options.topicName
     this.index = options.image.index
-    this.wasMoved = options.wasMoved === true
+    this.batchHold = new BatchHold(options.clock)
     this.#localBrokerId = options.localBrokerId
     this.#clock = options.clock
     this.#timers = options.timers
@@ -178,7 +188,8 @@ export class Partition implements FollowedPartition, TieredPartition {
     })
     // Recovery ended with an fsync, so all records of a sole replica are committed. A tiered log must first agree with its manifest.
     const isAlone = options.image.replicas.length === 1 && !this.isTiered
-    const failed = options.failedEpoch ?? NEVER_FAILED
+    const resumed = options.beforeMove?.logEndOffset === log.logEndOffset ? options.beforeMove : undefined
+    const failed = resumed?.failedEpoch ?? options.failedEpoch ?? NEVER_FAILED
     this.epochs = new LeadingEpochs(options.image, { ofLog: log.leaderEpochs, failed })
     const { removedTombstonesEnd: endOffset = log.logEndOffset, cleanOffset = 0 } = options
     this.removedTombstones = new RemovedTombstones({ endOffset, cleanOffset })
@@ -195,7 +206,23 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#completeness = new Completeness(this.#localBrokerId, {
       isNew: isNew && isTrusted(this.#image, this.#localBrokerId),
     })
+    if (resumed !== undefined) this.#resume(resumed)
     this.#takeRole()
+  }
+
+  #resume({ highWatermark, recoveredEpoch, isIntact, isComplete }: ClosedReplica): void {
+    assert(this.highWatermark >= highWatermark, 'A move must not lower the high watermark')
+    this.#followerWork.recoveredEpoch = recoveredEpoch
+    this.#isIntact = isIntact
+    this.#completeness.set(isComplete)
+  }
+
+  /** The state for the instance that replaces this one after a move. Valid once the log has been closed cleanly. */
+  get closedState(): ClosedReplica {
+    const { logEndOffset, highWatermark, isComplete } = this
+    const { recoveredEpoch } = this.#followerWork
+    const failedEpoch = this.epochs.failed
+    return { logEndOffset, highWatermark, failedEpoch, recoveredEpoch, isIntact: this.#isIntact, isComplete }
   }
 
   get log(): Log {

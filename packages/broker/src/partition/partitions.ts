@@ -59,6 +59,8 @@ export class Partitions implements AsyncDisposable {
   readonly #held = new Map<string, (Held | undefined)[]>()
   /** The replicas that are being closed for a move. Compaction and retention may still be working on them. */
   readonly #closing = new Map<Partition, Held>()
+  /** The replica that a move has closed, until its log has been reopened. Replicas move one at a time. */
+  #closedForMove: Partition | null = null
   #image: MetadataImage | null = null
   #config: BrokerConfig | null = null
   #topicSettings: TopicSettings | null = null
@@ -149,6 +151,12 @@ export class Partitions implements AsyncDisposable {
   /** Returns the partition, or undefined if this broker has no replica of the partition, or has not opened its log yet. */
   find(topicId: string, index: number): Partition | undefined {
     return this.#held.get(topicId)?.[index]?.partition
+  }
+
+  /** Returns the closed partition while a move switches it to another log directory. Its waiters are woken when the switch has ended. */
+  findClosed(topicId: string, index: number): Partition | undefined {
+    const closed = this.#closedForMove
+    return closed?.topicId === topicId && closed.index === index ? closed : undefined
   }
 
   /** Whether this broker has a replica whose log failed or could not be opened. Requests fail with KAFKA_STORAGE_ERROR. */
@@ -392,7 +400,7 @@ export class Partitions implements AsyncDisposable {
     this.#options.onOpened?.(partition)
   }
 
-  /** See `ReplicaMovesOptions`. Produce requests wait for the log as they do for a new one. */
+  /** See `ReplicaMovesOptions`. */
   #reopen(held: Held, whileClosed: () => Promise<void>): Promise<void> | null {
     const { partition } = held
     const { topicId, index, log } = partition
@@ -401,9 +409,10 @@ export class Partitions implements AsyncDisposable {
     if (replica === null || !isOpen || this.#opener.isOpening(replica.topic, index)) return null
     delete this.#held.get(topicId)![index]
     this.#closing.set(partition, held)
+    this.#closedForMove = partition
     this.#options.onGone?.(partition)
-    return this.#opener.reopen(replica, async () => {
-      // A sole replica first acknowledges what it has appended, so that producers do not send it again.
+    const reopening = this.#opener.reopen(replica, async () => {
+      // A sole replica first commits what its coordinator has appended, so that the waiting requests succeed.
       if (replica.image.replicas.length === 1) await unlessRejected(log.whenSynced())
       this.#resign(partition)
       await unlessRejected(partition[Symbol.asyncDispose]())
@@ -411,11 +420,15 @@ export class Partitions implements AsyncDisposable {
       if (partition.isOffline) {
         // The log is recovered like any other that has failed.
         await this.#hold(held)
-        return false
+        return null
       }
       noteOffsets(held)
       await whileClosed()
-      return true
+      return partition.closedState
+    })
+    return reopening.finally(() => {
+      this.#closedForMove = null
+      partition.waiters.wake()
     })
   }
 

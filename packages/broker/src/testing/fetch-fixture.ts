@@ -117,6 +117,7 @@ export class FetchFixture {
         this.checks++
         return this.isHere ? this.partition : undefined
       },
+      findClosed: () => undefined,
       isOffline: () => false,
     }
     this.parts = {

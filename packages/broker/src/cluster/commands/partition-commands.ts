@@ -53,7 +53,7 @@ export interface FailedLog {
   readonly isCopied?: boolean
   /**
    * True if the log has not failed, but the leader has closed it cleanly in `failedEpoch` and reopened it in another log directory. It
-   * remains the leader, in a new epoch. A controller of an earlier version treats the report as a failure, and elects another replica.
+   * remains the leader, in a new epoch. Only brokers of version 0.3.0 send this; later ones keep their epoch.
    */
   readonly isMoved?: boolean
 }

@@ -610,3 +610,35 @@ test('responses are grouped by topic name or id, in the order of the request', a
     )
   }
 })
+
+const closedForMove =
+  ({ isOffline = false } = {}): Event =>
+  ({ parts, partition }) =>
+    Object.assign(parts.partitions, { find: () => undefined, findClosed: () => partition, isOffline: () => isOffline })
+const DURING_MOVE = { ...IN_SESSION, ...FOLLOWER, before: closedForMove() }
+
+test('a follower is sent no change while the log is closed for a move, and is woken afterwards', async () => {
+  const { partition, target, read } = await prepared(DURING_MOVE)
+  Object.assign(target, { highWatermark: 6, logStartOffset: 2 })
+  const result = await read()
+  target.listen()
+  assert.deepEqual([mustInclude(result), isFound(result), partition.waiters.count], [false, true, 1])
+})
+
+const REJECTED_DURING_MOVE: [what: string, Case, error: string][] = [
+  ['a consumer', { ...DURING_MOVE, follower: null }, 'NOT_LEADER_OR_FOLLOWER'],
+  ['a full fetch', { ...DURING_MOVE, incremental: false }, 'NOT_LEADER_OR_FOLLOWER'],
+  ['a log that has failed', { ...DURING_MOVE, before: closedForMove({ isOffline: true }) }, 'KAFKA_STORAGE_ERROR'],
+  [
+    'another log that is not open',
+    { ...DURING_MOVE, before: (fixture) => Object.assign(fixture, { isHere: false }) },
+    'NOT_LEADER_OR_FOLLOWER',
+  ],
+]
+
+for (const [what, given, error] of REJECTED_DURING_MOVE) {
+  test(`a move does not hide the error for ${what}`, async () => {
+    const { read } = await prepared(given)
+    assert.equal(errorName((await read()).response.errorCode), error)
+  })
+}

@@ -60,11 +60,25 @@ export function readPartition(fetch: PartitionFetch, target: SessionPartition, b
   // fetch.
   target.found(null)
   const found = find(fetch, target.requested)
-  if (typeof found === 'string') return failedResult(target, null, found, target.requested)
+  if (typeof found === 'string') return resultWithoutPartition(fetch, target, found)
   const reading = (fetch.isFollower ? readForFollower : readFound)(fetch, found, target, bytesLeft)
   // Do not listen to a throttled partition, because each append would needlessly wake the fetch. The fetch waits for `maxWaitMs` instead.
   if (fetch.throttle?.hasHeldBack(found) !== true) target.found(found)
   return reading
+}
+
+/**
+ * Returns the error, unless a follower asks for a log that is closed for a move. An error would make the follower back off, while producers
+ * wait for it. Its incremental response therefore reports no change, and the partition is read again when the log has been reopened.
+ */
+function resultWithoutPartition(fetch: PartitionFetch, target: SessionPartition, error: ErrorName): PartitionResult {
+  const { requested, highWatermark, logStartOffset } = target
+  const failed = failedResult(target, null, error, requested)
+  if (error !== 'NOT_LEADER_OR_FOLLOWER' || !fetch.isFollower || !fetch.request.session.incremental) return failed
+  const closed = fetch.parts.partitions.findClosed(requested.topicId, requested.partition)
+  if (closed === undefined) return failed
+  target.found(closed)
+  return { ...failed, partition: closed, response: { ...failed.response, errorCode: 0, highWatermark, logStartOffset } }
 }
 
 /** Reads for a follower, and attaches the leader's log state as captured before the read. See `LeaderMarks`. */

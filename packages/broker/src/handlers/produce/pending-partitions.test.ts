@@ -4,6 +4,7 @@ import type { MetadataImage } from '@ottla/metadata'
 import { errorName } from '@ottla/protocol'
 import { testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { call, errorsOf } from '../../testing/admin-fixture.ts'
+import { batchOf } from '../../testing/broker-fixture.ts'
 import { broker, FetchFixture } from '../../testing/fetch-fixture.ts'
 import { LEADER } from '../../testing/partition-fixture.ts'
 import { produce } from '../00-produce.ts'
@@ -105,3 +106,18 @@ test('a failed batch keeps its own error while another batch of the same request
   const { partitionResponses } = (await produced).responses[0]!
   assert.deepEqual(errorsOf(partitionResponses), ['NOT_LEADER_OR_FOLLOWER', 'NOT_LEADER_OR_FOLLOWER'])
 })
+
+for (const [what, batch] of Object.entries({
+  inspection: { codec: 'gzip', records: [{ value: 'v'.repeat(10_000_000) }] },
+  'transaction coordinator': { transactional: true, producerId: 7, producerEpoch: 0, baseSequence: 0 },
+} as const)) {
+  test(`a move can see that a batch is waiting for its ${what}, until the batch is in the log`, async () => {
+    const { parts, partition, log } = await FetchFixture.open()
+    const topicData = [{ name: 't', partitionData: [{ index: 0, records: batchOf(batch) }] }]
+    const request = { transactionalId: 'x', acks: 1, timeoutMs: 30_000, topicData }
+    const produced = call(produce(parts), { version: 10, request })
+    assert.deepEqual([partition.batchHold.hasAdmitted, partition.logEndOffset], [true, 0])
+    await log.time.until(produced)
+    assert.deepEqual([partition.batchHold.hasAdmitted, partition.logEndOffset], [false, 1])
+  })
+}

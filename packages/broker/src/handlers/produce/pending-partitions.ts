@@ -7,10 +7,13 @@
  * Batches also wait for a new leader that is comparing its log with the object store. Otherwise the leader could reject a producer's first
  * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
  * librdkafka before 2.3.
+ *
+ * Finally, batches wait while a move switches the leader's log to another directory (partition/leader/batch-hold.ts).
  */
 
 import { deferred } from '@ottla/base'
 import type { MetadataImage, TopicImage } from '@ottla/metadata'
+import type { Partition } from '../../partition/partition.ts'
 import { resolveTopic } from '../partitions/lookup.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 
@@ -27,7 +30,7 @@ export interface RequestedPartition {
 
 const WAIT_MS_MAX = 1000
 const CHECK_INTERVAL_MS = 5
-/** The broker-wide limit on the size of waiting batches. Further batches are rejected immediately. */
+/** The broker-wide limit on the size of waiting batches. Further batches do not wait, and are rejected unless their log is open. */
 const WAITING_BYTES_MAX = 33_554_432
 
 export class PendingPartitions {
@@ -45,13 +48,13 @@ export class PendingPartitions {
 
   /**
    * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
-   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isRecoveringBriefly`. Returns null
-   * if the batch should not wait.
+   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isRecoveringBriefly` or a move
+   * holds its batches. Returns null if the batch should not wait.
    */
   arrivalOf(requested: RequestedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
     const mayCome = this.#isUnknown(requested) ? hasOthers(this.#parts.image()) : this.#isOpening(requested)
-    return mayCome || this.#isRecoveringBriefly(requested) ? this.#wait(requested, bytes) : null
+    return mayCome || this.#isHeld(requested) ? this.#wait(requested, bytes) : null
   }
 
   async #wait(requested: RequestedPartition, bytes: number): Promise<void> {
@@ -64,7 +67,7 @@ export class PendingPartitions {
       await Promise.race([this.#newestImage(), enough.promise])
       timer.cancel()
     }
-    while ((clock.monotonicMs() < endMs && this.#isOpening(requested)) || this.#isRecoveringBriefly(requested)) {
+    while ((clock.monotonicMs() < endMs && this.#isOpening(requested)) || this.#isHeld(requested)) {
       this.#pause ??= timers.sleep(CHECK_INTERVAL_MS).finally(() => {
         this.#pause = null
       })
@@ -90,9 +93,14 @@ export class PendingPartitions {
     return partitions.find(topic.id, requested.index) === undefined && !partitions.isOffline(topic.id, requested.index)
   }
 
-  #isRecoveringBriefly(requested: RequestedPartition): boolean {
+  /** Whether this broker leads the partition, and a takeover or a move holds its batches. Each has its own time limit. */
+  #isHeld(requested: RequestedPartition): boolean {
+    const { brokerId, partitions } = this.#parts
+    const { index } = requested
     const topic = this.#topicOf(requested)
-    return topic !== null && this.#parts.partitions.find(topic.id, requested.index)?.isRecoveringBriefly === true
+    if (topic?.partitions[index]?.leader !== brokerId) return false
+    const partition = partitions.find(topic.id, index) ?? partitions.findClosed(topic.id, index)
+    return partition !== undefined && holdsBatches(partition)
   }
 
   /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */
@@ -111,6 +119,10 @@ export class PendingPartitions {
     this.#query = query
     return query
   }
+}
+
+export function holdsBatches(partition: Partition): boolean {
+  return partition.isRecoveringBriefly || partition.batchHold.isActive
 }
 
 /** Whether the cluster has other brokers. If not, a topic that is missing from the local metadata cannot exist. */

@@ -395,3 +395,12 @@ test('a follower keeps its log if the leader cannot read its own transactions', 
   }
   assert.equal(needsReset(role, { fetchOffset: 10, firstOpenOffset: 0 }), false)
 })
+
+test('an ISR change is pending from its proposal until an image shows the outcome', async () => {
+  const { role, fetch, publish } = await leading()
+  const pending = [role.hasProposal]
+  fetch(3, 10)
+  pending.push(role.hasProposal)
+  publish({ isr: [1, 2, 3] })
+  assert.deepEqual([...pending, role.hasProposal], [false, true, false])
+})

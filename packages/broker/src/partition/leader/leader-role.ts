@@ -226,6 +226,11 @@ export class LeaderRole {
     return this.#acknowledgements.count
   }
 
+  /** Whether an ISR change may still be committed that the image does not show yet. */
+  get hasProposal(): boolean {
+    return this.#term.hasProposal
+  }
+
   /** Must be called for each appended batch. Notifies the request's waiter when the batch satisfies its `acks`. */
   appended(request: AckRequest, baseOffset: number): void {
     // Without followers, the fsync alone commits this batch, so no write callback is needed.

@@ -3,13 +3,15 @@
  *
  * 1. Create `<topic>-<partition>.<topic id>-future` in the destination. It is the durable record of the request, so a restart resumes the move.
  * 2. Copy the log while it is in use (log-copy.ts), until little remains.
- * 3. Close the log cleanly, copy the rest, and write its offsets to the checkpoints of the destination.
- * 4. Rename the copy to the partition's name. This commits the move.
- * 5. Reopen the log, as after a clean restart. partition-directories.ts first deletes the old directory.
+ * 3. Hold new batches (batch-hold.ts), and wait until the leader has drained (`isDrained`).
+ * 4. Close the log cleanly, copy the rest, and write its offsets to the checkpoints of the destination.
+ * 5. Rename the copy to the partition's name. This commits the move.
+ * 6. Reopen the log in the same leader epoch, and release the batches. partition-directories.ts first deletes the old directory.
  *
  * Invariant: a directory with the partition's name always holds the complete log, and while there are two, they are equal and closed.
- * Before step 4 a failure or crash leaves the replica where it was. After it, the next attempt to open the log performs step 5.
+ * Before step 5 a failure or crash leaves the replica where it was. After it, the next attempt to open the log performs step 6.
  */
+import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { type Clock, pause, type Timers } from '@ottla/base/time'
@@ -26,6 +28,10 @@ import { ReplicationQuota } from '../throttle/replication-quota.ts'
 const REMAINING_BYTES_MAX = 8 * 1024 * 1024
 /** How often a move checks whether its log has come online, or the throttle has been raised. */
 const RECHECK_MS = 1000
+/** How long step 3 waits. The held batches are then released, and the move tries again after `DRAIN_RETRY_MS`. */
+const DRAIN_MS_MAX = 3000
+const DRAIN_RETRY_MS = 10_000
+const DRAIN_CHECK_MS = 2
 
 export interface ReplicaMovesOptions {
   readonly disk: Disk
@@ -60,9 +66,11 @@ interface Move {
   readonly future: FutureDirectory
   readonly copy: LogCopy
   readonly stop: AbortController
-  /** Set from step 3 on. The move can then no longer be cancelled. */
+  /** Set from step 4 on. The move can then no longer be cancelled. */
   closed: Held | null
   isCommitted: boolean
+  /** The earliest monotonic time for step 3. */
+  drainFromMs: number
 }
 
 export class ReplicaMoves implements AsyncDisposable {
@@ -150,6 +158,7 @@ export class ReplicaMoves implements AsyncDisposable {
       stop: new AbortController(),
       closed: null,
       isCommitted: false,
+      drainFromMs: Number.NEGATIVE_INFINITY,
     })
     this.#running ??= this.#run()
   }
@@ -182,7 +191,7 @@ export class ReplicaMoves implements AsyncDisposable {
 
   /** Runs one pass, and completes the move if little remains. Returns false if the move has to wait for its log. Never rejects. */
   async #advance(move: Move): Promise<boolean> {
-    const { heldAt, reopen } = this.#options
+    const { heldAt, clock } = this.#options
     const { future, copy, stop } = move
     const held = heldAt(future.topicId, future.index)
     if (held === undefined || !held.partition.log.isUsable) return false
@@ -195,8 +204,25 @@ export class ReplicaMoves implements AsyncDisposable {
       return true
     }
     if (stop.signal.aborted || copy.remainingBytes(log) > REMAINING_BYTES_MAX) return true
-    const reopening = reopen(held, () => this.#commit(move, held))
+    // Holding batches is pointless while the leader waits for the controller, which may be unavailable for long.
+    if (clock.monotonicMs() < move.drainFromMs || held.partition.leaderRole?.hasProposal === true) return false
+    const { batchHold } = held.partition
+    batchHold.begin()
+    return await this.#switch(move, held).finally(() => batchHold.end())
+  }
+
+  /** Steps 3 to 6. Returns false if the log cannot be closed now. */
+  async #switch(move: Move, held: Held): Promise<boolean> {
+    const { reopen, clock, timers } = this.#options
+    const { signal } = move.stop
+    const endMs = clock.monotonicMs() + DRAIN_MS_MAX
+    while (!isDrained(held.partition) && !signal.aborted) {
+      if (clock.monotonicMs() >= endMs) return this.#postpone(move)
+      await pause(DRAIN_CHECK_MS, { timers, signal })
+    }
+    const reopening = signal.aborted ? null : reopen(held, () => this.#commit(move, held))
     if (reopening === null) return false
+    assert(held.partition.leaderRole?.hasProposal !== true, 'A log must not be moved while an ISR change is pending')
     move.closed = held
     await reopening
     if (move.isCommitted) this.#forget(move)
@@ -204,6 +230,18 @@ export class ReplicaMoves implements AsyncDisposable {
     move.closed = null
     this.published()
     return true
+  }
+
+  #postpone(move: Move): false {
+    const { clock, logger } = this.#options
+    const { topicName: topic, index } = move.future
+    move.drainFromMs = clock.monotonicMs() + DRAIN_RETRY_MS
+    logger.info('A move to another log directory is waiting for records to be committed; retrying', {
+      event: 'replica.move-postponed',
+      topic,
+      partition: index,
+    })
+    return false
   }
 
   async #throttle(move: Move, bytes: number): Promise<void> {
@@ -224,7 +262,7 @@ export class ReplicaMoves implements AsyncDisposable {
     if (!this.#options.reserves.of(directory).admitMoved(bytes)) throw noSpace(directory)
   }
 
-  /** Steps 3 and 4, with the log closed. The last pass is not throttled. Never rejects. */
+  /** Steps 4 and 5, with the log closed. The last pass is not throttled. Never rejects. */
   async #commit(move: Move, held: Held): Promise<void> {
     const { future, copy, stop } = move
     const { topicName: topic, index, log } = held.partition
@@ -250,6 +288,14 @@ export class ReplicaMoves implements AsyncDisposable {
     )
     return this.#cancel(move)
   }
+}
+
+/**
+ * Whether a new leader role can replace this one within its epoch. A producer that is still waiting would receive an error, and send its
+ * batch again. A pending ISR change would be forgotten, so that records could be committed without a follower that then joins the ISR.
+ */
+function isDrained({ leaderRole, batchHold }: Partition): boolean {
+  return leaderRole === null || (leaderRole.producersWaiting === 0 && !leaderRole.hasProposal && !batchHold.hasAdmitted)
 }
 
 function noSpace({ path }: LogDirectory): DiskError {

@@ -4,7 +4,7 @@
  * an electable replica may have come back online. Reports are idempotent.
  *
  * Logs that were imported from another cluster are also reported, until their partition's leader epoch is higher than any epoch in the log.
- * So are followers that have run out of disk space, until they have left the ISR, and leaders that need a new epoch after a move.
+ * So are followers that have run out of disk space, until they have left the ISR.
  */
 import type { Logger } from '@ottla/base/logging'
 import { pause, type Timers } from '@ottla/base/time'
@@ -138,17 +138,8 @@ export function* failedLogs(
     const failedEpoch = partitions.find(topicId, index)?.epochs.failed ?? NEVER_FAILED
     yield { topicId, index, failedEpoch, ...(partitions.isDamaged(topicId, index) && { isDamaged: true }) }
   }
-  for (const {
-    topicId,
-    index,
-    epochs,
-    isBelowImportedEpoch,
-    awaitsNewEpoch,
-    isOutOfSpace,
-    wasMoved,
-  } of partitions.all()) {
+  for (const { topicId, index, epochs, isBelowImportedEpoch, awaitsNewEpoch, isOutOfSpace } of partitions.all()) {
     if (isBelowImportedEpoch) yield { topicId, index, failedEpoch: epochs.copied, isCopied: true }
-    else if (awaitsNewEpoch && wasMoved) yield { topicId, index, failedEpoch: epochs.failed, isMoved: true }
     else if (awaitsNewEpoch || isOutOfSpace) yield { topicId, index, failedEpoch: epochs.failed }
   }
 }

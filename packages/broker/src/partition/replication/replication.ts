@@ -113,8 +113,7 @@ export class Replication implements AsyncDisposable {
     // Once the log is reopened, a new `Partition` replaces this one and follows the leader.
     if (partition.isOffline || this.#isOver) return this.remove(partition)
     this.#fetchers.update(partition)
-    if (partition.isBelowImportedEpoch || (partition.wasMoved && partition.awaitsNewEpoch))
-      this.failedLogReports.logFailed()
+    if (partition.isBelowImportedEpoch) this.failedLogReports.logFailed()
     if (partition.image.replicas.length === 1) return
     this.#deadFollowerWatch.start()
     if (this.#lagTimer === null) this.#watchFollowers()
