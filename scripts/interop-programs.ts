@@ -255,6 +255,15 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: [KAFKA],
   },
   {
+    name: 'planned',
+    path: 'chaos/planned/run.ts',
+    usage: '[ottla|kafka] [OPERATION…]',
+    summary: 'Counts the duplicates, losses and errors that planned operations cause for producers without idempotence',
+    needs: ['etcd', 'openssl', LIBRDKAFKA, `${KAFKA} for kafka`],
+    duration: '1 to 2 min',
+    isNightly: true,
+  },
+  {
     name: 'protoc',
     path: 'compat/schemas/protoc.ts',
     usage: '[--count 2000] [--seed TEXT] [--show] [IMPORT_ROOT…]',
