@@ -256,7 +256,7 @@ const RESOURCES: readonly [
     'west',
     {},
     [set('bootstrap.servers', 'source:9092')],
-    /^UNSUPPORTED_VERSION .*ottla.metadata=3/,
+    /^UNSUPPORTED_VERSION Cluster links require .*ottla.metadata=3/,
     2,
   ],
   ['a link needs a valid name', 'link', 'a b', {}, [], /^INVALID_REQUEST Invalid link name/],
