@@ -1,4 +1,4 @@
-/** Moves a cluster's objects to another history of its metadata, after a restore. */
+/** Moves a cluster's objects to another history of its metadata, after a restore, or gives a cluster an empty store. */
 import { randomUuid } from '@ottla/base'
 import { type OwnerPosition, readOwner, writeOwner } from '@ottla/storage/remote'
 import { type BucketAccess, BucketError } from './access.ts'
@@ -21,4 +21,12 @@ export async function claimBucket(
     )
   const owner = { write: `${randomUuid(random)}.1`, durationMs: EXPIRY_MS, members: [], position }
   await writeOwner(store, { clusterId, owner, before })
+}
+
+/** Writes the cluster's first owner object, by which its brokers recognize the store. Rejects with BucketError or ObjectStoreError. */
+export async function initializeBucket({ store, random }: BucketAccess, clusterId: string): Promise<void> {
+  if ((await readOwner(store, clusterId)) !== null)
+    throw new BucketError(`This object store is already initialized for cluster ${clusterId}. Nothing was changed`)
+  const owner = { write: `${randomUuid(random)}.1`, durationMs: EXPIRY_MS, members: [], position: null }
+  await writeOwner(store, { clusterId, owner, before: null })
 }

@@ -18,7 +18,8 @@ default AWS credential chain. See docs/operate/disaster-recovery.md.`
 
 const VERIFY_HELP = `
 Reports missing and corrupt objects, gaps, and manifests that are lost or outdated, with their offsets and the remedy. Fails if
-there are any, or if something could not be read. Quarantined objects are listed, but do not fail the command. Brokers may keep running.`
+there are any, or if something could not be read. Quarantined objects are listed, but do not fail the command. Brokers may keep running.
+Only the brokers' logs reference the unmerged records of diskless topics, so these are checked only with --log-dir.`
 
 const REBUILD_HELP = `
 Rewrites manifests that are lost, corrupt or older than the objects, and deletes nothing. Brokers never do this themselves: they log
@@ -26,7 +27,8 @@ Rewrites manifests that are lost, corrupt or older than the objects, and deletes
 
 const CLAIM_HELP = `
 A cluster that was restored from a backup changes nothing in the bucket, because it might be a test clone. It logs this command with its
-options. Stop the original cluster first, and check the restored retention settings, which then apply to all records in the bucket.`
+options. Stop the original cluster first, and check the restored retention settings, which then apply to all records in the bucket.
+Brokers do not use a store that has no objects of their cluster. --initialize makes them use it, without the records in the earlier store.`
 
 const ATTACH_HELP = `
 STORE is the new cluster's object store. Each topic is copied into the new cluster's folder, and then created with its name, partitions,
@@ -49,6 +51,11 @@ export function addBucket(program: Command, run: Runner): void {
   )
   offline('verify', 'check the manifests against the objects')
     .option('--deep', 'also download every segment, and check its checksums and indexes')
+    .option(
+      '--log-dir <path>',
+      "also check the objects that the diskless logs in this broker's log directory reference; repeatable",
+      collect,
+    )
     .addHelpText('after', VERIFY_HELP)
     .action((store, options) => run(async (context) => (await inspection()).verify(context, store, options)))
   offline('rebuild', 'rebuild lost or outdated manifests from the objects')
@@ -72,6 +79,7 @@ export function addBucket(program: Command, run: Runner): void {
       '--position <position>',
       "the restored cluster's metadata position; omit it below level 5 of ottla.metadata",
     )
+    .option('--initialize', 'let the cluster continue with this empty store, instead of the one that it has used')
     .option('--json', 'print JSON')
     .addHelpText('after', `${CLAIM_HELP}\n${STORE_HELP}`)
     .action((store, options) =>

@@ -1,5 +1,6 @@
 /** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
@@ -9,6 +10,7 @@ import { Producer } from '@ottla/client/producer'
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { BrokerProcess } from '../../support/broker-process.ts'
 import { ottlaAt } from '../../support/ottla-command.ts'
+import { OTTLA } from '../../support/processes.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 
@@ -213,4 +215,50 @@ test('a restored broker uploads nothing until the command in its log has claimed
   assert.match(await offline([...claim, ...options]), /^Claimed/)
   await waitUntil('the upload', async () => (segments() === 5 ? { found: true } : { missing: 'segment' }))
   assert.equal((await readValues(client, 'orders')).length, 6)
+})
+
+test('a broker with an empty store is not in sync until the command in its log has initialized the store', async () => {
+  using directory = new TempDirectory('bucket')
+  const [other, data, offline] = [directory.of('other'), directory.of('data'), ottlaAt(null)]
+  const start = (objects: string) => {
+    mkdirSync(objects, { recursive: true })
+    const settings = ['remote.log.storage.system.enable=true', `object.store=file://${objects}`]
+    const args = ['--http', '127.0.0.1:0', ...settings.flatMap((one) => ['--set', one])]
+    return BrokerProcess.start({ dataDir: data, args })
+  }
+  const inSync = (broker: BrokerProcess, wanted: RegExp) =>
+    waitUntil(`${wanted}`, async () => {
+      const response = await fetch(`${broker.httpUrl}/in-sync`)
+      const text = `${response.status} ${await response.text()}`
+      return wanted.test(text) ? { found: true } : { missing: text }
+    })
+  const verify = ['bucket', 'verify', `file://${directory.of('objects')}`]
+  {
+    await using first = await start(directory.of('objects'))
+    await using client = await openClient({ bootstrap: first.bootstrap })
+    const configs = { 'remote.storage.enable': 'true', 'diskless.enable': 'true' }
+    await createTopics(client, [{ name: 'logs', partitions: 1, configs }])
+    await using producer = new Producer(client)
+    await producer.send('logs', { value: 'v' })
+    const descriptors = `${directory.of('objects')}/*/*/topic.json`
+    await waitUntil('the descriptor', async () =>
+      globSync(descriptors).length > 0 ? { found: true } : { missing: 'it' },
+    )
+  }
+  rmSync(`${directory.of('objects')}/diskless`, { recursive: true })
+  assert.match(await offline(verify), /^logs: the unmerged records of 1 partition were not checked/m)
+  const found = spawnSync(OTTLA, [...verify, '--log-dir', data], { encoding: 'utf8' })
+  assert.equal(found.status, 1)
+  assert.match(found.stdout, /missing: logs-0, offsets 0 to 0: the shared object does not exist/)
+  await using broker = await start(other)
+  await inSync(broker, /^503 object.store is "file:.*other", .* The cluster uses "file:.*objects"/)
+  assert.deepEqual(globSync(`${other}/*`), [])
+  const options = await waitUntil('the remedy', async () => {
+    const [, logged] = /ottla bucket claim STORE (--cluster [\w-]+ --initialize)/.exec(broker.logLines.join()) ?? []
+    return logged === undefined ? { missing: 'remedy' } : { found: logged.split(' ') }
+  })
+  const claim = ['bucket', 'claim', `file://${other}`, ...options]
+  assert.match(await offline(claim), /^Initialized/)
+  await inSync(broker, /^200/)
+  assert.match(await offline(claim, { code: 1 }), /already initialized/)
 })

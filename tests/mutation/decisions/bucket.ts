@@ -10,6 +10,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['fenced'],
     functions: ['assertOwner', 'refreshIfDue', '#readAndWrite', '#standingFor'],
   },
+  { path: `${TIERING}/store-location.ts`, decides: ['fenced'], functions: ['mayInitialize', 'shouldPropose'] },
   { path: `${TIERING}/takeover.ts`, decides: ['fenced', 'truncated'], functions: ['planTakeover', 'disputedRange'] },
   { path: `${TIERING}/takeover-facts.ts`, decides: ['truncated'], functions: ['isDisputeEmpty', 'unlistedNames'] },
   { path: `${TIERING}/log-restart.ts`, decides: ['truncated'], functions: ['restartLog', 'saveTail', 'notSaved'] },

@@ -8,7 +8,7 @@
  */
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
-import { DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
+import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
@@ -164,6 +164,7 @@ export async function assemble(
     makeRemoteStorage: await loadRemoteStorage(storage.config, ports),
     isController: () => controller.isActive,
     advanceHistory: () => controller.advanceHistory(),
+    commit: (changes) => commitAndApply(changes, { store, watcher }),
     session: { isLive: () => session.isLive, confirm },
     queryLeaders: async (topicPartitions, which) => {
       const byTopic = Map.groupBy(topicPartitions, ({ topicId }) => topicId)
@@ -258,11 +259,12 @@ function makeLogs(
     makeRemoteStorage,
     isController,
     advanceHistory,
+    commit,
     session,
     queryLeaders,
     ...links
   }: Pick<PartitionsOptions, 'cluster' | 'onOpened'> &
-    Pick<ObjectRemoteStorageOptions, 'isController' | 'advanceHistory' | 'session' | 'queryLeaders'> & {
+    Pick<ObjectRemoteStorageOptions, 'isController' | 'advanceHistory' | 'commit' | 'session' | 'queryLeaders'> & {
       readonly makeRemoteStorage: MakeRemoteStorage | null
     },
 ): Logs {
@@ -312,6 +314,7 @@ function makeLogs(
       incarnation,
       isController,
       advanceHistory,
+      commit,
       session,
       queryLeaders,
       partitions: () => partitions.all(),
@@ -325,6 +328,16 @@ function makeLogs(
     new LogCleaner({ partitions, threads, clock, timers, logger, probes, config, mapBytesMax }),
   )
   return { partitions, remoteStorage, cleaner, tail, replyBytes }
+}
+
+/** Resolves to whether the changes are committed, and then only once the image has them or the broker is stopping. */
+async function commitAndApply(
+  changes: ChangeSet,
+  { store, watcher }: Pick<BrokerStorage, 'store'> & Pick<Assembly, 'watcher'>,
+): Promise<boolean> {
+  const outcome = await store.commit(changes)
+  if (outcome.type === 'committed') await Promise.allSettled([watcher.reached(outcome.revision)])
+  return outcome.type === 'committed'
 }
 
 function openWatcher({ lifetime, storage, current }: CommonParts): Promise<MetadataWatcher> {

@@ -63,6 +63,7 @@ export async function startServing(
     await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
   const serving = await bind(parts, { options, previous })
   const registration = await lifetime.step(register(parts))
+  if (parts.remoteStorage !== null) await lifetime.step(parts.remoteStorage.start())
   await openLogs(parts)
   await beginGeneration(parts)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
@@ -136,6 +137,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
     replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
+    objectStoreProblem: () => parts.remoteStorage?.locationProblem ?? null,
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,

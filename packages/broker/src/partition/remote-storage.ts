@@ -6,9 +6,19 @@
  */
 import { Gauge } from '@ottla/base'
 import { taskFields } from '@ottla/base/logging'
-import { hasFailed, type ObjectSource, type ObjectStore, ObjectStoreError, type PutOptions } from '@ottla/base/objects'
+import {
+  hasFailed,
+  type ListOptions,
+  type ObjectEntry,
+  type ObjectPart,
+  type ObjectRange,
+  type ObjectSource,
+  type ObjectStore,
+  ObjectStoreError,
+  type PutOptions,
+} from '@ottla/base/objects'
 import type { Timer } from '@ottla/base/time'
-import type { MetadataImage, Uuid } from '@ottla/metadata'
+import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
 import { DisklessLog } from './diskless/diskless-log.ts'
@@ -19,6 +29,7 @@ import { RemoteLog } from './remote/remote-log.ts'
 import { makeRemoteParts, type RemoteParts } from './remote/remote-parts.ts'
 import type { RemoteStorage, TieredPartition } from './remote/remote-records.ts'
 import { RemoteWriter } from './remote/remote-writer.ts'
+import { StoreLocation, type StoreLocationOptions } from './remote/store-location.ts'
 import { TopicCatalog } from './remote/topic-catalog.ts'
 import { TopicFolders } from './remote/topic-folders.ts'
 
@@ -29,6 +40,7 @@ export interface ObjectRemoteStorageOptions extends Omit<SharedObjectsOptions, '
   readonly cacheBytesMax: number
   readonly partitions: () => Iterable<TieredPartition>
   readonly advanceHistory: BucketOwnershipOptions['advanceHistory']
+  readonly commit: StoreLocationOptions['commit']
   /** Deletes records in the same way as a DeleteRecords request. */
   readonly deleteRecords: (topicId: string, index: number, offset: number) => Promise<unknown>
 }
@@ -90,7 +102,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
 
   constructor(options: ObjectRemoteStorageOptions) {
     this.#options = options
-    this.#store = new FencedStore(options.store, { ...options, intervalMs: () => this.#intervalMs })
+    const location = options.config().text('object.store')!
+    this.#store = new FencedStore(options.store, { ...options, location, intervalMs: () => this.#intervalMs })
     this.#track(probeAtStartup(this.#store, options.logger))
     const hasTopic = (folder: Uuid): Promise<boolean> => this.#isInUse(folder)
     this.#deletedTopics = new DeletedTopicSweep({ ...options, store: this.#store, hasTopic })
@@ -107,6 +120,19 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
       advanceLogStart: async ({ topicId, index }, offset) => void (await options.deleteRecords(topicId, index, offset)),
       runSoon: (partition) => this.#track(this.#runSoon(partition)),
     })
+  }
+
+  /** Called once the broker is registered, and before it can create a topic. Waits for the metadata store, but not for the object store. */
+  async start(): Promise<void> {
+    const { location } = this.#store
+    while (!this.#isOver && !(await location.propose())) await this.#options.timers.sleep(STORE_RETRY_BACKOFF_MS)
+    // The location logs a wrong store, and the first check of the ownership logs a failure.
+    this.#track(location.assertRight().catch(() => undefined))
+  }
+
+  /** See `StoreLocation.problem`. */
+  get locationProblem(): string | null {
+    return this.#store.location.problem
   }
 
   open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {
@@ -361,33 +387,63 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 }
 
-type FencedStoreOptions = HedgedRequestsOptions & Omit<BucketOwnershipOptions, 'store'>
+type FencedStoreOptions = HedgedRequestsOptions &
+  Omit<BucketOwnershipOptions, 'store' | 'location'> &
+  Omit<StoreLocationOptions, 'store'>
 
-/** The object store of a broker. Every mutating request passes through this wrapper, and requires ownership (bucket-ownership.ts). */
+/**
+ * The object store of a broker. Every mutating request passes through this wrapper, and requires ownership (bucket-ownership.ts). Only the
+ * cluster's own store is written, or can show that an object does not exist (store-location.ts).
+ */
 class FencedStore extends TimedStore {
+  readonly location: StoreLocation
   readonly ownership: BucketOwnership
-  /** Its writes fail only if the bucket is known to belong to another history. */
+  /** Its writes fail only if the bucket is not the cluster's, or is known to belong to another history. */
   readonly withoutWaiting: BucketOwnershipOptions['store']
   readonly #image: FencedStoreOptions['image']
 
   constructor(store: ObjectStore, options: FencedStoreOptions) {
     super(store, options)
     this.#image = options.image
-    const unfenced: BucketOwnershipOptions['store'] = {
+    const unfenced: Pick<TimedStore, 'get' | 'put' | 'list'> = {
       get: (key, range) => super.get(key, range),
       put: (key, source, condition) => super.put(key, source, condition),
+      list: (prefix) => super.list(prefix),
     }
-    this.ownership = new BucketOwnership({ ...options, store: unfenced })
+    this.location = new StoreLocation({ ...options, store: unfenced })
+    this.ownership = new BucketOwnership({ ...options, store: unfenced, location: this.location })
     this.withoutWaiting = {
       get: (key, range) => this.get(key, range),
       put: async (key, source, condition) => {
         await this.ownership.assertOwner({ mayBeWaiting: true })
+        await this.location.assertRight()
         return await unfenced.put(key, source, condition)
       },
     }
   }
 
+  override async get(key: string, range: Pick<ObjectRange, 'position' | 'bytesMax'>): Promise<ObjectPart> {
+    try {
+      return await super.get(key, range)
+    } catch (error) {
+      if (hasFailed(error, 'absent')) await this.#assertConclusive()
+      throw error
+    }
+  }
+
+  override async list(prefix: string, options?: Omit<ListOptions, 'signal'>): Promise<readonly ObjectEntry[]> {
+    await this.#assertConclusive()
+    return await super.list(prefix, options)
+  }
+
+  /** A missing object or a listing can look like damage, whose remedy depends on whether this cluster is a clone. */
+  async #assertConclusive(): Promise<void> {
+    await this.location.assertRight()
+    await this.ownership.checked()
+  }
+
   override async put(key: string, source: ObjectSource, options?: PutOptions): Promise<string> {
+    if (!this.location.isRight) await this.location.assertRight()
     // The key of a shared object is unique to this process, so the write overwrites nothing, and producers need not wait.
     if (key.startsWith(objectPrefix(this.#image().clusterId))) this.ownership.assertNotForeign()
     else if (!this.ownership.isOwner) await this.ownership.assertOwner()

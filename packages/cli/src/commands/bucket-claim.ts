@@ -1,7 +1,7 @@
 /** Implements `ottla bucket claim`. */
 
 import { hasFailed } from '@ottla/base/objects'
-import { claimBucket, parsePosition } from '@ottla/bucket'
+import { claimBucket, initializeBucket, parsePosition } from '@ottla/bucket'
 import { UsageError } from '../arguments.ts'
 import { openBucket } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
@@ -11,6 +11,7 @@ import { json } from '../output.ts'
 export interface ClaimOptions {
   readonly cluster: string
   readonly position?: string
+  readonly initialize?: boolean
   readonly json?: boolean
 }
 
@@ -19,7 +20,13 @@ export async function claim(context: CommandContext, store: string, options: Cla
   const position = text === null ? null : parsePosition(text)
   if (text !== null && position === null)
     throw new UsageError('--position must be TIMELINE:TERM:COUNTER, as in the message of the restored cluster')
+  if (text !== null && options.initialize === true) throw new UsageError('--initialize takes no --position')
   await using access = await openBucket(context, store)
+  if (options.initialize === true) {
+    await initializeBucket(access, clusterId)
+    const done = `Initialized the object store for cluster ${clusterId}; its brokers use it within seconds\n`
+    return await print(context, options.json === true ? json({ clusterId, position: null }) : done)
+  }
   await claimBucket(access, { clusterId, position }).catch((error: unknown) => {
     if (!hasFailed(error, 'precondition-failed')) throw error
     throw new CommandError('Cannot claim the bucket: another copy of the cluster is still running. Stop it, and retry')

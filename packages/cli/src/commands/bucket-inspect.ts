@@ -3,12 +3,14 @@ import { printable } from '@ottla/base'
 import {
   type BucketAccess,
   type BucketFinding,
+  isDiskless,
   type QuarantinedObject,
   quarantinedIn,
   readPartition,
   readPartitions,
   type StoredTopic,
   verifyPartition,
+  verifyReferences,
 } from '@ottla/bucket'
 import {
   offsetsText,
@@ -22,7 +24,7 @@ import {
   withoutObjectsText,
 } from '../bucket/selection.ts'
 import { type CommandContext, print } from '../context.ts'
-import { CommandError } from '../exit-codes.ts'
+import { CommandError, NotFoundError } from '../exit-codes.ts'
 import { bytesText, countOf, json, table } from '../output.ts'
 
 const SKIP = '"ottla bucket rebuild --skip-lost" lets consumers skip these offsets'
@@ -35,6 +37,8 @@ const REMEDIES: Readonly<Record<BucketFinding['kind'], string>> = {
   quarantined:
     'No action is needed unless records are missing. If they are, run "ottla bucket rebuild" or "ottla bucket restore"',
 }
+const SHARED_REMEDY =
+  'Restore the object; a broker with another object.store may have written it there. If it is lost, run "ottla topic delete-records" up to the end of these offsets'
 const DESCRIPTOR_REMEDY =
   'A running controller rewrites the descriptor within an hour. Otherwise attach the topic by its id'
 
@@ -64,7 +68,7 @@ type Finding = BucketFinding & Omit<SelectedPartition, 'partition'> & { partitio
 export async function verify(
   context: CommandContext,
   store: string,
-  options: SelectionOptions & { readonly deep?: boolean },
+  options: SelectionOptions & { readonly deep?: boolean; readonly logDir?: readonly string[] },
 ): Promise<void> {
   await using access = await openBucket(context, store)
   const topics = await selectTopics(access, options)
@@ -82,6 +86,17 @@ export async function verify(
     totals.bytes += verified.bytes
     for (const finding of verified.findings) await report({ ...selected, ...finding, remedy: REMEDIES[finding.kind] })
   }
+  const diskless = topics.filter(isDiskless)
+  const checked = new Map(diskless.map((topic) => [topic, new Set<number>()]))
+  for (const directory of options.logDir ?? []) {
+    if (!context.disk.exists(directory)) throw new NotFoundError(`The log directory "${directory}" does not exist`)
+    for await (const log of verifyReferences(access, { disk: context.disk, directory, topics: diskless })) {
+      const { clusterId, topicId, descriptor } = log.topic
+      const selected = { clusterId, topicId, topic: descriptor!.name, partition: log.partition }
+      checked.get(log.topic)!.add(log.partition)
+      for (const finding of log.findings) await report({ ...selected, ...finding, remedy: SHARED_REMEDY })
+    }
+  }
   const countOfKind = (kind: Finding['kind']): number => findings.filter((one) => one.kind === kind).length
   const [quarantined, unreadable] = [countOfKind('quarantined'), countOfKind('unreadable')]
   const problems = findings.length - quarantined - unreadable
@@ -89,10 +104,18 @@ export async function verify(
   const text = `${read}: ${countOf(problems, 'problem')}, ${unreadable} unreadable, ${quarantined} quarantined\n`
   const summary = { ...totals, problems, unreadable, quarantined }
   const withoutObjects = await Array.fromAsync(withoutObjectsIn(access, topics))
-  const notes = withoutObjects.map(
-    ({ topic, partitions }) => `${printable(topic)}: ${withoutObjectsText(partitions)}\n`,
+  const withoutLogs = withoutLogsIn(checked)
+  const notes = [
+    ...withoutObjects.map(({ topic, partitions }) => `${printable(topic)}: ${withoutObjectsText(partitions)}\n`),
+    ...withoutLogs.map(
+      ({ topic, partitions }) =>
+        `${printable(topic)}: the unmerged records of ${countOf(partitions.length, 'partition')} were not checked; pass a replica's --log-dir\n`,
+    ),
+  ]
+  await print(
+    context,
+    options.json === true ? json({ findings, withoutObjects, withoutLogs, summary }) : notes.join('') + text,
   )
-  await print(context, options.json === true ? json({ findings, withoutObjects, summary }) : notes.join('') + text)
   if (problems > 0) throw new CommandError(`Found ${countOf(problems, 'problem')} in the object store`)
   if (unreadable > 0) throw new CommandError('The check is incomplete: some objects could not be read')
 }
@@ -104,6 +127,14 @@ async function* withoutObjectsIn(access: BucketAccess, topics: readonly StoredTo
     const partitions = partitionsWithoutObjects(descriptor!.partitions, await readPartitions(access, topic))
     if (partitions.length > 0) yield { clusterId, topicId, topic: descriptor!.name, partitions }
   }
+}
+
+/** Returns the diskless topics that have partitions whose logs were not checked. */
+function withoutLogsIn(checked: ReadonlyMap<StoredTopic, ReadonlySet<number>>) {
+  return [...checked].flatMap(([{ clusterId, topicId, descriptor }, indexes]) => {
+    const partitions = [...new Set(Array(descriptor!.partitions).keys()).difference(indexes)]
+    return partitions.length === 0 ? [] : [{ clusterId, topicId, topic: descriptor!.name, partitions }]
+  })
 }
 
 function descriptorFinding({ clusterId, topicId }: StoredTopic): Finding {

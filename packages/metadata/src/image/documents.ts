@@ -51,6 +51,8 @@
  *                                                                  names; the name null is the default
  *   history/…                  see `history.ts`
  *   reports/…                  the brokers' copies of the metadata, while the cluster is on hold; attached to their leases
+ *   object-store               { v, location, proposedBy? }        the cluster has initialized an object store; with proposedBy, it
+ *                                                                  has not yet, and that broker has chosen the location
  *   producer-ids               { v, next }                         the first id not yet allocated to a broker
  *
  * Validity: a partitions document has at most DOCUMENT_PARTITIONS_MAX partitions. It is sized for PARTITIONS_BYTES_MAX bytes,
@@ -97,6 +99,7 @@ import {
   type ConfigResourceType,
   isReassigned,
   NO_LEADER,
+  type ObjectStoreImage,
   type PartitionImage,
   type ScramUser,
   type SecurityProtocol,
@@ -128,6 +131,7 @@ export const CLUSTER_KEY = 'cluster'
 export const FEATURES_KEY = 'features'
 export const CONTROLLER_KEY = 'controller'
 export const PRODUCER_IDS_KEY = 'producer-ids'
+export const OBJECT_STORE_KEY = 'object-store'
 export const REPORTS_PREFIX = 'reports/'
 const ACL_PREFIX = 'acls/'
 const QUOTA_PREFIX = 'quotas/'
@@ -459,6 +463,17 @@ export function decodeQuotas(key: string, text: string): { entity: QuotaEntity; 
     ([name, limit]) => [name, Number(limit)] as const,
   )
   return { entity: Object.fromEntries(parts), values: new Map(values) }
+}
+
+export type ObjectStoreDocument = Omit<ObjectStoreImage, 'revision'>
+
+export function encodeObjectStore({ location, proposedBy }: ObjectStoreDocument): string {
+  return encode({ location, proposedBy })
+}
+
+export function decodeObjectStore(text: string): ObjectStoreDocument {
+  const { location, proposedBy } = decode(OBJECT_STORE_KEY, text)
+  return { location: stringOf(location), ...(proposedBy !== undefined && { proposedBy: numberOf(proposedBy) }) }
 }
 
 export function encodeProducerIds(next: number): string {

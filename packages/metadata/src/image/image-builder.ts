@@ -74,6 +74,9 @@ class Draft {
           revision: change.value === null ? 0 : change.revision,
         }
         return
+      case documents.OBJECT_STORE_KEY:
+        this.#image.objectStore = objectStoreOf(change)
+        return
       case 'history':
         this.#image.history = applyToHistory(this.#image.history, [change])
         return
@@ -244,6 +247,10 @@ function controllerOf(change: Change): Pick<MetadataImage, 'controllerId' | 'con
 function featuresOf(change: Change): MetadataImage['features'] {
   if (change.value === null) return emptyImage.features
   return { levels: documents.decodeFeatures(change.value), epoch: change.revision }
+}
+
+function objectStoreOf({ value, revision }: Change): MetadataImage['objectStore'] {
+  return value === null ? null : { ...documents.decodeObjectStore(value), revision }
 }
 
 function brokerOf(change: Change, id: number): BrokerRegistration | null {

@@ -197,6 +197,15 @@ export interface ProducerIdsImage {
   readonly revision: number
 }
 
+/** The object store of the cluster. Earlier versions ignore this document. */
+export interface ObjectStoreImage {
+  /** The value of `object.store` on the broker that wrote the document. Others may reach the same store under another name. */
+  readonly location: string
+  /** Set until the store is initialized: the broker that chose the location. */
+  readonly proposedBy?: number
+  readonly revision: number
+}
+
 export interface FeaturesImage {
   /** The finalized level of each feature. A feature that is missing has level 0. */
   readonly levels: ReadonlyMap<string, number>
@@ -271,6 +280,7 @@ export interface MetadataImage {
   readonly tokens: ReadonlyMap<string, TokenImage>
   readonly features: FeaturesImage
   readonly producerIds: ProducerIdsImage
+  readonly objectStore: ObjectStoreImage | null
   readonly history: History
   /** Keyed by topic id, and sorted by `first`. Includes ids whose topic does not exist yet or has been deleted. */
   readonly partitionsDocuments: ReadonlyMap<Uuid, readonly PartitionsDocument[]>
@@ -299,6 +309,7 @@ export const emptyImage: MetadataImage = {
   tokens: new Map(),
   features: { levels: new Map(), epoch: -1 },
   producerIds: { next: 0, revision: 0 },
+  objectStore: null,
   history: NO_HISTORY,
   partitionsDocuments: new Map(),
 }

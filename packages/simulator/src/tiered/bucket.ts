@@ -6,7 +6,15 @@
 import { seededRandom } from '@ottla/base'
 import type { LogFields } from '@ottla/base/logging'
 import { bytesSource, type ObjectStore } from '@ottla/base/objects'
-import { claimBucket, discardFrom, needsRebuild, readPartition, rebuildManifest, recoverPartition } from '@ottla/bucket'
+import {
+  claimBucket,
+  discardFrom,
+  initializeBucket,
+  needsRebuild,
+  readPartition,
+  rebuildManifest,
+  recoverPartition,
+} from '@ottla/bucket'
 import { containsPosition, type History } from '@ottla/metadata'
 import { objectPrefix } from '@ottla/storage'
 import {
@@ -115,6 +123,17 @@ export class Bucket {
       .find((one) => one !== null && containsPosition(history, one))
     if (position !== undefined) await claimBucket(this.#access(), { clusterId, position })
     return position !== undefined
+  }
+
+  /** Runs the `ottla bucket claim --initialize` that a broker has logged for an empty bucket. Resolves with true if that was necessary. */
+  async initialize(): Promise<boolean> {
+    const { clusterId } = this.#cluster.image
+    if (this.#logged('object-store.wrong-location').length === 0) return false
+    if ((await readOwner(this.#store, clusterId)) !== null) return false
+    // A broker resumes by itself if a late upload has arrived since.
+    if ((await this.keys(`${clusterId}/`)).length > 0) return false
+    await initializeBucket(this.#access(), clusterId)
+    return true
   }
 
   #access() {

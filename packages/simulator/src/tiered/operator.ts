@@ -160,6 +160,8 @@ export class Operator {
     const anomalies: string[] = []
     // Without a restore nobody claims the bucket, so a cluster that mistakes itself for a clone fails the final checks.
     if (trial.counts.has('cluster restored') && (await new Bucket(cluster).claim())) trial.log('the bucket is claimed')
+    if (trial.counts.has('bucket rolled back') && (await new Bucket(cluster).initialize()))
+      trial.log('the empty bucket is initialized')
     for (const topic of this.topics) {
       const error = topic.replica(topic.state.leader)?.remote?.lastError
       if (!error || this.#remedied.has(error)) continue

@@ -61,7 +61,11 @@ export function* batchLines(
 }
 
 /** Yields the batches, and a problem report for any invalid bytes between batches. */
-async function* partsOf(file: DiskFile, baseOffset: number, fromOffset: number): AsyncGenerator<PlacedBatch | Problem> {
+export async function* partsOf(
+  file: DiskFile,
+  baseOffset: number,
+  fromOffset: number,
+): AsyncGenerator<PlacedBatch | Problem> {
   const end = file.size()
   for (let position = 0; position < end; ) {
     const page = new Page(fromOffset)

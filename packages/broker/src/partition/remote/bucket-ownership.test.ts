@@ -34,6 +34,7 @@ function fixture() {
     const brokers = () => new Map(metadata.registered.map((one, id) => [id, { incarnation: one }]))
     return new BucketOwnership({
       ...{ store: { get: store.get.bind(store), put }, clock: time, logger, incarnation, intervalMs: () => 30_000 },
+      location: { recognize: async () => true, record: async () => {} },
       image: () => ({ clusterId: 'c', brokers: brokers(), history: metadata.history }) as unknown as MetadataImage,
       session: { isLive: () => metadata.isReachable, confirm: async () => metadata.isReachable },
       isController: () => metadata.registered[0] === incarnation,
@@ -65,13 +66,15 @@ interface Check {
   readonly confirmedCounter?: number
   readonly writeFailures?: readonly ObjectStoreError['failure'][]
   readonly intervalMs?: number
+  /** Whether the cluster has initialized a store, so that one without an owner object is not its own. */
+  readonly isInitialized?: boolean
 }
 
 /** Returns the process `me`, which records its requests in `steps`. */
 async function observed({ found, isController = false, intervalMs = 30_000, ...given }: Check) {
   const [store, time, steps] = [new MemoryObjectStore(), new FakeTime(), [] as string[]]
   await time.run(5000)
-  const now = { counter: 17, isLive: true, failures: [...(given.writeFailures ?? [])] }
+  const now = { counter: 17, isLive: true, isRecorded: false, failures: [...(given.writeFailures ?? [])] }
   const request = async (step: string): Promise<void> => {
     assert.ok(steps.push(step) < 20)
     await store.list('')
@@ -87,6 +90,13 @@ async function observed({ found, isController = false, intervalMs = 30_000, ...g
   const terms = [{ id: TERM, timeline: 0, first: 3 }]
   const ownership = new BucketOwnership({
     ...{ clock: time, logger, incarnation: 'me', intervalMs: () => intervalMs },
+    location: {
+      recognize: async ({ hasOwner }) => hasOwner || given.isInitialized !== true,
+      record: async () => {
+        await time.settle()
+        now.isRecorded = true
+      },
+    },
     store: {
       get: (key, range) => request('read').then(() => store.get(key, range)),
       put: async (...put) => {
@@ -120,6 +130,8 @@ const RACES = ['precondition-failed', 'precondition-failed'] as const
 /** The last column is the counter in the owner object afterwards. */
 const CHECKS: [rule: string, Check, steps: string, standing: string, counter: number | undefined][] = [
   ['the first process creates the object', {}, 'read write', 'owner', 17],
+  ['no object is created in the wrong store', { isInitialized: true }, 'read', 'waiting', undefined],
+  ['the object identifies an initialized store', { ...LISTED, isInitialized: true }, 'read', 'owner', 16],
   ['a listed broker only reads', LISTED, 'read', 'owner', 16],
   ['an unlisted broker adds itself, and does not advance the history', UNLISTED, 'read write', 'owner', 17],
   ['a listed broker leaves the other members to the controller', listing('me'), 'read', 'owner', 16],
@@ -167,6 +179,20 @@ for (const [rule, given, ...expected] of CHECKS) {
     const { ownership, standing, steps, store } = await observed(given)
     await ownership.refreshIfDue().catch((error: ObjectStoreError) => steps.push(error.failure))
     assert.deepEqual([steps.join(' '), standing(), (await readOwner(store, 'c'))?.position?.counter], expected)
+  })
+}
+
+for (const [who, given, isRecorded] of [
+  ['the first process', {}, true],
+  ['a listed broker', LISTED, true],
+  ['a broker without a session', { ...LISTED, sessionEndsAt: 'read' }, false],
+  ['the first process in a full store', { writeFailures: ['full'] }, false],
+  ['a copy', AHEAD, false],
+] satisfies [string, Check, boolean][]) {
+  test(`${who} ${isRecorded ? 'records' : 'does not record'} the store as initialized`, async () => {
+    const { ownership, now } = await observed(given)
+    await ownership.checked()
+    assert.equal(now.isRecorded, isRecorded)
   })
 }
 
@@ -227,6 +253,12 @@ test('an owner creates a deleted object again, and logs nothing', async () => {
   time.stall(30_000)
   await ownership.refreshIfDue()
   assert.deepEqual([(await readOwner(store, 'c'))?.position?.counter, logger.lines], [17, []])
+})
+
+test('only the first check is awaited, and a wrong store pauses the process', async () => {
+  const { ownership, steps, logger } = await observed({ isInitialized: true })
+  for (const _ of [1, 2]) await ownership.checked()
+  assert.deepEqual([steps, logger.lines.map(({ fields }) => fields.event)], [['read'], ['object-store-lease.awaited']])
 })
 
 test('a pause and its end are logged', async () => {

@@ -24,6 +24,11 @@ export class NotOwnerError extends ObjectStoreError {}
 
 export interface BucketOwnershipOptions extends WithProbes {
   readonly store: Pick<TimedStore, 'get' | 'put'>
+  /** See store-location.ts. */
+  readonly location: {
+    recognize(found: { readonly hasOwner: boolean }): Promise<boolean>
+    record(): Promise<void>
+  }
   readonly clock: Clock
   readonly logger: Logger
   readonly incarnation: Uuid
@@ -69,6 +74,11 @@ export class BucketOwnership {
 
   get isForeign(): boolean {
     return this.#standing === 'foreign'
+  }
+
+  /** Resolves when the first check has ended, even if it has failed. */
+  async checked(): Promise<void> {
+    if (this.#standing === null) await Promise.allSettled([this.#refresh()])
   }
 
   /** Rejects with NotOwnerError, or with the ObjectStoreError that has prevented the first check. */
@@ -118,17 +128,26 @@ export class BucketOwnership {
   }
 
   #refresh(): Promise<void> {
-    this.#refreshing ??= this.#readAndWrite().finally(() => {
-      this.#refreshing = null
-    })
+    this.#refreshing ??= this.#readAndWrite()
+      .then(() => this.#recordLocation())
+      .finally(() => {
+        this.#refreshing = null
+      })
     return this.#refreshing
+  }
+
+  /** A full store has an owner, but may still lack the object. */
+  async #recordLocation(): Promise<void> {
+    const { location, session } = this.#options
+    if (this.isOwner && this.#seen !== null && session.isLive()) await location.record()
   }
 
   /** If another process has written the object first, this reads it once more. */
   async #readAndWrite(isRetry = false): Promise<void> {
-    const { store, clock, image, session, isController, advanceHistory } = this.#options
+    const { store, location, clock, image, session, isController, advanceHistory } = this.#options
     this.#refreshedMs = clock.monotonicMs()
     const before = await readOwner(store, image().clusterId)
+    if (!(await location.recognize({ hasOwner: before !== null }))) return this.#enter('waiting')
     const standing = await this.#standingFor(before)
     if (standing !== 'owner') return this.#enter(standing)
     const listed = this.#lists(this.#processId) ? 'owner' : 'waiting'
