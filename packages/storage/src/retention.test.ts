@@ -86,14 +86,15 @@ test('size-based retention deletes the oldest segments as long as the remaining 
   assert.equal(decision(logOf([[0, 0]]), { ...EVER, retentionBytes: 0 }), 'from 0')
 })
 
-test('sealed segments that end at or below the log start offset are deleted under any cleanup policy', () => {
+test('segments that end at or below the log start offset are deleted under any cleanup policy', () => {
   const segments: [number, number][] = [[5, 0], [5, 0], [5, 0]] // biome-ignore format: a table
   const rows: [logStartOffset: number, expected: string][] = [
     [0, 'from 0'],
     [9, 'from 9'],
     [10, 'start offset 1, from 10'],
     [19, 'start offset 1, from 19'],
-    [30, 'start offset 2, from 30'],
+    [29, 'start offset 2, from 29'],
+    [30, 'start offset 3, from 30'],
   ]
   for (const [logStartOffset, expected] of rows) {
     const log = logOf(segments, { logStartOffset })
@@ -104,6 +105,13 @@ test('sealed segments that end at or below the log start offset are deleted unde
       'compacted, or nothing',
     )
   }
+})
+
+test('an active segment below the log start offset is retained if it is empty, or if the log cannot roll', () => {
+  const empty = logOf([[5, 0], [0, null]], { logStartOffset: 10 }) // biome-ignore format: a table
+  assert.equal(decision(empty, EVER), 'start offset 1, from 10')
+  const stuck = logOf([[5, 0], [5, 0]], { logStartOffset: 20, canRoll: false }) // biome-ignore format: a table
+  assert.equal(decision(stuck, EVER), 'start offset 1, from 20')
 })
 
 test('applies start offset, size and time retention in sequence', () => {

@@ -1,5 +1,5 @@
 /**
- * Decides which segments retention deletes, following Kafka's rules. Pure.
+ * Decides which segments retention deletes, following Kafka's rules, except that rule 1 also covers the active segment. Pure.
  *
  * Segments are deleted oldest first, without gaps, and only if they end at or below the high watermark. An empty active segment is
  * retained. Three rules apply in turn, each to the remaining segments:
@@ -116,9 +116,8 @@ export function datedByClosing(segments: readonly OwnSegment[], nowMs: number): 
 }
 
 function startOffsetBreach(log: RetainedLog): Breach {
-  const { segments, logStartOffset } = log
   let to = 0
-  while (to < segments.length - 1 && isDeletable(log, to) && endOffsetOf(log, to) <= logStartOffset) to++
+  while (isDeletable(log, to) && endOffsetOf(log, to) <= log.logStartOffset) to++
   return { reason: 'start offset', from: 0, to }
 }
 

@@ -88,10 +88,16 @@ test('offsets can be looked up by position and time, and records before an offse
     /old +0 +4 +2026-01-01T00:00:00.004Z/,
   )
   const deletion = ['topic', 'delete-records', 'old', '--before']
-  assert.match(await ottla([...deletion, `@${OLD_MS + 4}`]), /^PARTITION +BEGINS AT .*\n +0 +4 +0 +10\n +1 +0 +0 +0\n$/)
+  assert.match(
+    await ottla([...deletion, `@${OLD_MS + 4}`]),
+    /^PARTITION +BEGINS AT .*\n +0 +4 +0 +10\n +1 +0 +0 +0\nThis may have freed no disk space: .*\n$/,
+  )
   assert.match(await ottla([...deletion, '6', '--partitions', '0', '--dry-run']), /0 +6 +4 +10\nNothing was deleted/)
   assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +4/)
-  assert.match(await ottla([...deletion, '6', '--partitions', '0']), /0 +6 +4 +10\n$/)
+  assert.match(
+    await ottla([...deletion, '6', '--partitions', '0']),
+    /0 +6 +4 +10\nThis may have freed no disk space: .*\n$/,
+  )
   assert.match(await ottla(['topic', 'offsets', 'old', '--at', 'beginning']), /old +0 +6/)
   assert.match(await ottla([...deletion, 'beginning'], { code: 2 }), /expected end/)
 })
@@ -107,7 +113,7 @@ test('delete-records deletes nothing for a future timestamp, an out-of-range off
   assert.match(await rejected(1, '4'), /Nothing was deleted, .*: partition 1 ends at 0/)
   assert.match(await rejected(4, '4', '--partitions', '0,7'), /no partition 7: it has 2/)
   assert.match(await ottla(['topic', 'offsets', 'ledger', '--at', 'beginning']), /ledger +0 +0/)
-  assert.match(await ottla(['topic', 'delete-records', 'ledger', '--before', 'end']), / 0 +10 +0 +10\n/)
+  assert.match(await ottla(['topic', 'delete-records', 'ledger', '--before', 'end']), / 0 +10 +0 +10\n +1 +0 +0 +0\n$/)
 })
 
 test('previews and executes a reassignment file, and lists unhealthy partitions', async () => {

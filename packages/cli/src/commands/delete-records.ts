@@ -37,6 +37,8 @@ interface Deletion extends TopicPartition {
 /** Allows for clock skew between this machine and the machine that generated the timestamp. */
 const CLOCK_DIFFERENCE_MS_MAX = 60_000
 
+const SPACE_NOTE = 'This may have freed no disk space: a segment stays on disk until all of its records are deleted.\n'
+
 export async function deleteBefore(
   context: CommandContext,
   topic: string,
@@ -55,6 +57,8 @@ export async function deleteBefore(
   }
   const done = await executeDeletion(context, client, deletions)
   await show(context, done.deletions, options)
+  if (options.json !== true && done.deletions.some(({ began, begins, ends }) => began < begins && begins < ends))
+    context.streams.writeError(SPACE_NOTE)
   throwFirst([...done.errors, ...errors])
 }
 

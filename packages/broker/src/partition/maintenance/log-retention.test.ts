@@ -275,7 +275,7 @@ test('the start offset moves only forward and within the log, with one checkpoin
   // biome-ignore format: a table
   const rows: [name: string, offsets: number[], outcomes: (number | string)[], local: number[], writes: number][] = [
     ['to the present start', [0], [0], [0, 1, 2, 3], 0],
-    ['to the end', [4], [4], [3], 1],
+    ['to the end', [4], [4], [4], 1],
     ['beyond the end', [5], ['NOT_LEADER_OR_FOLLOWER'], [0, 1, 2, 3], 0],
     ['several times', [2, 3, 5, 1], [3, 3, 'NOT_LEADER_OR_FOLLOWER', 3], [3], 1],
   ]

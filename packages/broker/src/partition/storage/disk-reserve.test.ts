@@ -4,6 +4,7 @@ import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { errorName } from '@ottla/protocol'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
+import { DeleteRecords } from '@ottla/protocol/apis/21-delete-records.ts'
 import { BrokerFixture, batchOf, fetchOne, produceError, produceOne } from '../../testing/broker-fixture.ts'
 import { PartitionFixture } from '../../testing/partition-fixture.ts'
 import { DiskReserve, DiskReserves } from './disk-reserve.ts'
@@ -99,6 +100,26 @@ test('below the reserve producers are rejected and consumers are not, until dele
     alarming.map(({ fields }) => fields.event),
     ['log-directory.below-reserve'],
   )
+})
+
+test('deleting all records of a topic frees its active segment, so that producers resume', async () => {
+  await using fixture = await BrokerFixture.start({ settings: { 'log.disk.reserve.bytes': `${5 * MEBIBYTE}` } })
+  const client = await fixture.connect()
+  await fixture.createTopic(client, 't')
+  const large = batchOf({ records: [{ value: 'x'.repeat(500_000) }] })
+  for (let sent = 0; sent < 4; sent++) assert.equal(await produceError(client, large), 'NONE')
+  const { totalBytes, usableBytes } = fixture.disk.space('/')
+  fixture.disk.capacityBytes = totalBytes - usableBytes + MEBIBYTE * 4.9
+  const afterDeleting = async (offset: number) => {
+    const topics = [{ name: 't', partitions: [{ partitionIndex: 0, offset }] }]
+    await client.request(DeleteRecords, 2, { topics, timeoutMs: 1000 })
+    await fixture.time.run(3000)
+  }
+  await afterDeleting(3)
+  assert.equal(await produceError(client, batchOf()), 'KAFKA_STORAGE_ERROR')
+  await afterDeleting(4)
+  const { errorCode, baseOffset } = await produceOne(client, batchOf())
+  assert.deepEqual([errorCode, baseOffset], [0, 4])
 })
 
 for (const [method, usableBytes, bytes, isAdmitted] of [
