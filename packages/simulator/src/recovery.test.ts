@@ -146,7 +146,7 @@ test('a controller whose disk hangs resigns, so that the other brokers can chang
 })
 
 for (const isAlone of [false, true]) {
-  test(`a broker applies new settings while its ${isAlone ? 'only' : 'first'} disk hangs`, async (t) => {
+  test(`a broker applies new settings while its ${isAlone ? 'only' : 'first'} disk hangs${isAlone ? ', or gives up its session until it can' : ''}`, async () => {
     const { cluster, client } = await fixture({ twoDirectories: isAlone ? [] : [1, 2, 3] })
     const { time } = cluster
     const id = cluster.ids.find((one) => one !== cluster.image.controllerId)!
@@ -160,7 +160,11 @@ for (const isAlone of [false, true]) {
       failures.map(({ task }) => task),
       isAlone ? ['metadata-copy'] : [],
     )
-    if (isAlone) t.todo('A broker whose only disk hangs keeps serving with outdated metadata')
+    if (isAlone) {
+      await time.untilTrue(() => cluster.image.brokers.get(id)!.fenced, 22_000)
+      cluster.disk(id).releaseSyncs()
+      await time.untilTrue(() => !cluster.image.brokers.get(id)!.fenced, 2_000)
+    }
     assert.equal([...cluster.broker(id).partitions()][0]!.rules.maxMessageBytes, 5000)
   })
 }

@@ -40,6 +40,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['planLiveness', 'needsReconciling', 'planUnregisterBroker', 'isGone', 'mayRejoinSoon'],
     equivalent: [
       [
+        '{ const cannotWrite = image.session…, {}, rulesOf(topic)) : partition } → {}',
+        'This is a shortcut: the general case elects the same leader for a healthy ISR.',
+      ],
+      [
+        'image.sessions.get(partition.leader)?.cannotWrite === true → true',
+        'This is a shortcut: an empty change keeps a leader that can write.',
+      ],
+      [
         '!isLeader && partition.leader !== NO_LEADER → false',
         'This is a shortcut: the partition would be returned unchanged anyway.',
       ],

@@ -78,12 +78,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     functions: ['#advanceGeneration', '#publish'],
     equivalent: [['true → false', 'The first generation sets `#isNoted` before it is read']],
   },
+  { path: `${MEMBERSHIP}/disk-watch.ts`, decides: ['fenced', 'elected'], functions: ['#state', 'check', 'isHung'] },
   {
     path: `${MEMBERSHIP}/registration.ts`,
     decides: ['fenced'],
     functions: ['register', '#fenceItself', '#endWhenReplaced', '#writeSessionKey', 'isSuccessor', 'holderOfAddress'],
     equivalent: [
       ['{ signal: this.#stop.signal } → {}', 'The wait ends with the watcher, and `end` does nothing after a stop'],
+      ["{ // An embedded store may be on th…'session.update-failed', error }) } → {}", 'Only a log line differs'],
       ['round.abort() → ;', 'The wait ends when the session key is gone, and aborts a signal that no one reads'],
       ['{ signal } → {}', 'The same wait as that of `round.abort()`'],
       [`'brokers/' → ""`, 'Only the revision of the read is used, which is the same for every prefix'],

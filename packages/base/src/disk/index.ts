@@ -12,4 +12,4 @@ export {
 export type { DiskOperation } from './memory-device.ts'
 export { MemoryDisk } from './memory-disk.ts'
 export { NodeDisk } from './node-disk.ts'
-export { SyncQueue } from './sync-queue.ts'
+export { type SyncProgress, SyncQueue } from './sync-queue.ts'

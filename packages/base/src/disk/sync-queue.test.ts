@@ -194,6 +194,29 @@ describe('SyncQueue', () => {
     assert.equal(disk.readFile('/one/a').toString(), 'new')
   })
 
+  test('counts the started and ended fsyncs of each directory, including failed ones and those that bypass the queue', async () => {
+    const disk = new MemoryDisk()
+    for (const path of ['/one', '/two']) disk.makeDirectory(path)
+    const queue = new SyncQueue(disk, { directories: ['/one', '/two'] })
+    const [one, two] = [queue.progressOf('/one'), queue.progressOf('/two')]
+    const file = disk.open('/two/a', { create: true })
+    disk.holdSyncs('/two')
+    const waiting = [queue.syncNames('/two'), queue.syncAtOnce(file)]
+    await queue.syncNames('/one')
+    assert.deepEqual(
+      [one, two],
+      [
+        { started: 1, ended: 1 },
+        { started: 2, ended: 0 },
+      ],
+    )
+    disk.releaseSyncs()
+    await Promise.all(waiting)
+    disk.failNext({ operation: 'sync', code: 'EIO' })
+    await assert.rejects(queue.syncAtOnce(file), { code: 'EIO' })
+    assert.deepEqual(two, { started: 3, ended: 3 })
+  })
+
   test('coalesces concurrent sync requests for a directory into one fsync', async () => {
     const disk = new MemoryDisk()
     const queue = new SyncQueue(disk)

@@ -23,6 +23,12 @@ const SYNC_CONCURRENCY_DEFAULT = 12
 /** The queue capacity. It is never reached in practice: each file or directory is queued at most once, and open files are limited. */
 const WAITING_MAX = 2 ** 20
 
+/** Live counts of the fsyncs on one disk. An fsync ends when it succeeds or fails, so the difference is the number in flight. */
+export interface SyncProgress {
+  readonly started: number
+  readonly ended: number
+}
+
 /** A queue entry, which represents the fsyncs of one file or directory, or one rename. */
 interface Task {
   /** The open file, the path of the directory, or a symbol for a rename. */
@@ -42,6 +48,7 @@ interface Lane {
   readonly background: BoundedQueue<Task>
   isInBackground: boolean
   running: number
+  readonly progress: { started: number; ended: number }
 }
 
 export class SyncQueue {
@@ -68,7 +75,8 @@ export class SyncQueue {
     this.#concurrency = Math.max(1, Math.floor(concurrency / directories.length))
     this.#lanes = directories.map((directory) => {
       const queue = () => new BoundedQueue<Task>({ lengthMax: WAITING_MAX })
-      return { directory, waiting: queue(), background: queue(), isInBackground: false, running: 0 }
+      const progress = { started: 0, ended: 0 }
+      return { directory, waiting: queue(), background: queue(), isInBackground: false, running: 0, progress }
     })
   }
 
@@ -79,6 +87,11 @@ export class SyncQueue {
 
   get runningSyncs(): number {
     return this.#lanes.reduce((sum, { running }) => sum + running, 0)
+  }
+
+  /** The progress of the fsyncs and renames in one of the directories. */
+  progressOf(directory: string): SyncProgress {
+    return this.#laneOf(directory).progress
   }
 
   /**
@@ -92,7 +105,13 @@ export class SyncQueue {
   /** Like `sync`, but bypasses the queue, for a file that many other files depend on. The caller must request one fsync at a time. */
   async syncAtOnce(file: DiskFile): Promise<void> {
     this.requests.add()
-    await this.#counted(() => file.sync())()
+    const { progress } = this.#laneOf(file.path)
+    progress.started++
+    try {
+      await this.#counted(() => file.sync())()
+    } finally {
+      progress.ended++
+    }
   }
 
   /** Like `sync`, for a directory: covers all entries that were created, renamed or removed before the call. */
@@ -223,6 +242,7 @@ export class SyncQueue {
     task.next = null
     task.running = true
     task.lane.running++
+    task.lane.progress.started++
     task.run().then(
       () => {
         this.#finished(task)
@@ -238,6 +258,7 @@ export class SyncQueue {
   #finished(task: Task): void {
     task.running = false
     task.lane.running--
+    task.lane.progress.ended++
     if (task.next !== null) this.#enqueue(task)
     else this.#tasks.delete(task.key)
     this.#startNext(task.lane)

@@ -9,6 +9,7 @@ import { newUuid, supportsJournal } from '@ottla/metadata'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
+import { DiskWatch } from '../cluster/membership/disk-watch.ts'
 import { Registration } from '../cluster/membership/registration.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
@@ -165,6 +166,22 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
     missing: () => partitions.missing.awaited,
   })
   await lifetime.step(lifetime.parts.use(generations).begin())
+}
+
+/** Lets other brokers take over while this one cannot write. A standalone broker has no one to hand over to. */
+export function watchDisks({ ports, lifetime, storage, partitions }: Assembly, registration: Registration): void {
+  if (storage.isAlone) return
+  const watch = new DiskWatch({
+    ...ports,
+    directories: storage.directories.map((directory) => ({
+      path: directory.path,
+      reserve: partitions.reserves.of(directory),
+      syncs: storage.syncs.progressOf(directory.path),
+    })),
+    metadataWrites: storage.copy?.progress ?? null,
+    onState: (state) => registration.setDiskState(state),
+  })
+  lifetime.parts.use(watch).start()
 }
 
 interface ReturnedData {

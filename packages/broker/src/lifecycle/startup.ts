@@ -16,7 +16,7 @@ import {
 } from '@ottla/metadata'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
-import { beginGeneration, openLogs, register } from './join-cluster.ts'
+import { beginGeneration, openLogs, register, watchDisks } from './join-cluster.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { isMemoryShort, memoryPools } from './memory-pools.ts'
 import { openStorage } from './open-storage.ts'
@@ -66,6 +66,7 @@ export async function startServing(
   if (parts.remoteStorage !== null) await lifetime.step(parts.remoteStorage.start())
   await openLogs(parts)
   await beginGeneration(parts)
+  watchDisks(parts, registration)
   // The broker joins the controller election only now, because a controller that is still recovering its logs would block every other
   // broker.
   parts.controller.joinElection()

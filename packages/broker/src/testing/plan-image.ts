@@ -21,6 +21,8 @@ export interface Cluster {
   readonly sessions?: readonly number[]
   /** The brokers that are in controlled shutdown. */
   readonly stopping?: readonly number[]
+  /** The brokers with a disk that is full or hangs. */
+  readonly cannotWrite?: readonly number[]
   /** Fields of the registrations, by broker id. */
   readonly registrations?: { readonly [id: number]: Partial<BrokerRegistration> }
   /** The settings of the topic. */
@@ -53,6 +55,7 @@ export function clusterImage(partitions: readonly Partial<PartitionImage>[], opt
   const sessionOf = (id: number) => ({
     incarnation: plaintext(id).incarnation,
     stopping: stopping.includes(id),
+    ...(options.cannotWrite?.includes(id) && { cannotWrite: true }),
     revision: 20,
   })
   const withPartitions = { ...topic, partitions: full }

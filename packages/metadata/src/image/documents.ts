@@ -308,13 +308,14 @@ export function decodeBrokerData(key: string, text: string): Omit<BrokerDataImag
   return missing === undefined ? known : { ...known, missing: textMap(missing) }
 }
 
-export function encodeSession({ incarnation, stopping }: SessionDocument): string {
-  return encode({ incarnation, stopping })
+export function encodeSession({ incarnation, stopping, cannotWrite }: SessionDocument): string {
+  return encode({ incarnation, stopping, ...(cannotWrite === true && { cannotWrite }) })
 }
 
 export function decodeSession(key: string, text: string): SessionDocument {
   const fields = decode(key, text)
-  return { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
+  const session = { incarnation: stringOf(fields['incarnation']), stopping: fields['stopping'] === true }
+  return fields['cannotWrite'] === true ? { ...session, cannotWrite: true } : session
 }
 
 /** Encodes a report of an unresponsive broker. It includes the session key's revision, so the report cannot apply to a later session. */

@@ -88,6 +88,11 @@ export interface SessionImage {
   readonly incarnation: Uuid
   /** Whether the broker is in controlled shutdown, and so must no longer lead partitions. */
   readonly stopping: boolean
+  /**
+   * Whether a disk of the broker is below its reserve or hangs, so that it leads only where no other in-sync replica can write. Versions up
+   * to 0.3.0 neither write nor read this field.
+   */
+  readonly cannotWrite?: boolean
   /** The session key's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }

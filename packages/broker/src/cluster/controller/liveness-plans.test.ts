@@ -948,3 +948,14 @@ test('an added partition without a leader needs a reconciliation', () => {
   const topic = { ...before.topicsById.get(TOPIC)!, partitions: [HEALTHY, OFFLINE] }
   assert.equal(needsReconciling(before, { ...before, topicsById: new Map([[TOPIC, topic]]) }), true)
 })
+
+test('a broker that cannot write loses only the leaderships that another replica can take, and stays in the ISR', () => {
+  const image = clusterImage([{}, { leader: 3 }, { replicas: [1], isr: [1] }], { cannotWrite: [1] })
+  const options = { config: loadConfig({ overrides: {} }).config, isGraceOver: true, seenSessions: new Map() }
+  const next = written(image, planLiveness(image, options))
+  assert.deepEqual(
+    [0, 1, 2].map((index) => changedFields(partitionIn(image, index), partitionIn(next, index))),
+    [{ leader: 2, leaderEpoch: 5, partitionEpoch: 8 }, {}, {}],
+  )
+  assert.deepEqual(planLiveness(next, options), [])
+})

@@ -214,7 +214,7 @@ function planInternalReplicas(image: MetadataImage, { config }: LivenessOptions)
   )
 }
 
-/** Removes ineligible brokers from ISRs and leaderships, and elects leaders for leaderless partitions. */
+/** Removes ineligible brokers from ISRs and leaderships, replaces leaders that cannot write, and elects leaders for leaderless partitions. */
 function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const rulesOf = electionRules(image, options.config)
   const eligible = new Set(image.brokers.keys().filter((id) => isEligible(image, id)))
@@ -223,7 +223,10 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
   const rebooted = brokers.filter((broker) => broker.lostPageCache).map((broker) => broker.id)
   return (partition, topic) => {
-    if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) return partition
+    if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) {
+      const cannotWrite = image.sessions.get(partition.leader)?.cannotWrite === true
+      return cannotWrite ? changePartition(partition, {}, rulesOf(topic)) : partition
+    }
     const isr = partition.isr.filter((id) => eligible.has(id))
     const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
     if (partition.replicas.length === 1) {

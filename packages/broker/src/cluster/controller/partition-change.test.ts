@@ -26,6 +26,7 @@ const rules = (alive: readonly number[], fields: Partial<ElectionRules> = {}): E
   isEligible: (id) => alive.includes(id),
   minInSyncReplicas: 2,
   hasSession: () => true,
+  cannotWrite: () => false,
   usesElr: true,
   ...fields,
 })
@@ -410,4 +411,35 @@ test('the replication factor counts only the target replicas of a reassignment',
 
 test('fencing the earlier requests of a leader bumps only the partition epoch', () => {
   assert.deepEqual(withoutEarlierRequests(partition()), partition(CHANGED))
+})
+
+// biome-ignore format: a table
+const UNWRITABLE: [rule: string, cannotWrite: number[], before: Partial<PartitionImage>, change: PartitionChange, leader: number][] = [
+  ['a leader hands over to the first in-sync replica', [1], {}, {}, 2],
+  ['a leader skips a follower that cannot write either', [1, 2], {}, {}, 3],
+  ['a leader stays if no replica can write', [1, 2, 3], { leader: 2 }, {}, 2],
+  ['a leader stays if only a replica outside the ISR can write', [1, 2], { isr: [1, 2] }, {}, 1],
+  ['a leader stays if only an ELR member can write', [1], { isr: [1], elr: [2] }, {}, 1],
+  ['a leader stays if only a dead replica can write', [1], { replicas: [1, 4], isr: [1, 4] }, {}, 1],
+  ['a leader hands over to a replica that joins the ISR', [1, 2], { isr: [1, 2] }, { isr: [1, 2, 3] }, 3],
+  ['a follower is passed over in a failover', [2], {}, { isr: [2, 3] }, 3],
+  ['a follower is elected if it is the last one', [2], {}, { isr: [2] }, 2],
+  ['an ELR member is elected if it is the last one', [2], { leader: -1, isr: [], elr: [2] }, {}, 2],
+  ['the preferred replica is passed over', [1], { leader: 3 }, { leader: 'preferred' }, 3],
+  ['the preferred replica is elected if no replica can write', [1, 2, 3], { leader: 3 }, { leader: 'preferred' }, 1],
+]
+
+for (const [rule, unwritable, fields, change, leader] of UNWRITABLE) {
+  test(`on a broker that cannot write, ${rule}`, () => {
+    const before = partition(fields)
+    const next = changePartition(before, change, rules([1, 2, 3], { cannotWrite: (id) => unwritable.includes(id) }))
+    assert.equal(next.leader, leader)
+    if (before.leader > 0) assert.deepEqual(next.isr, change.isr ?? before.isr)
+  })
+}
+
+test('a new partition is led by its first replica that can write, or else by its first replica', () => {
+  const leaderWith = (...unwritable: number[]) =>
+    createdPartition(0, [1, 2, 3], rules([1, 2, 3], { cannotWrite: (id) => unwritable.includes(id) })).leader
+  assert.deepEqual([leaderWith(2), leaderWith(1), leaderWith(1, 2, 3)], [1, 2, 1])
 })

@@ -11,6 +11,7 @@
  * - A replica that may have lost records in a crash is "in doubt". It moves to the last known ELR, and stays there for as long as it would
  *   have stayed in the ELR. It leads only after the logs have been compared (`replica-logs.ts`), or if there is no log to compare it with.
  * - A replica that is known to have lost records is no candidate. If it was the last one, the next election is unclean.
+ * - A broker that cannot write leads only if no live ISR member can. This changes the order of preference, never the candidates.
  * - The change that adds the last target replica of a reassignment to the ISR also completes the reassignment.
  * - When a broker stops being a replica, the leader epoch is bumped, so that its stale requests are rejected.
  */
@@ -22,6 +23,8 @@ export interface ElectionRules {
   readonly isEligible: (brokerId: number) => boolean
   /** Whether the broker has a session. An eligible broker may have no session during a new controller's initial grace period. */
   readonly hasSession: (brokerId: number) => boolean
+  /** See `SessionImage.cannotWrite`. */
+  readonly cannotWrite: (brokerId: number) => boolean
   /** The topic's `min.insync.replicas`. */
   readonly minInSyncReplicas: number
   /** Whether the feature eligible.leader.replicas.version is finalized. */
@@ -68,7 +71,7 @@ export function createdPartition(index: number, replicas: readonly number[], rul
   const isr = replicas.filter(rules.isEligible)
   const isBelowMinimum = isr.length < requiredInSync({ replicas }, rules.minInSyncReplicas)
   const elr = rules.usesElr && isBelowMinimum ? replicas.filter((id) => !isr.includes(id)) : []
-  const leader = isr[0] ?? NO_LEADER
+  const leader = writableOrAll(isr, rules)[0] ?? NO_LEADER
   assert(
     replicas.length > 0 && new Set(replicas).size === replicas.length,
     'A partition must have at least one replica, and each replica must be on a different broker',
@@ -105,6 +108,10 @@ export function changePartition(before: PartitionImage, change: PartitionChange,
   assert(
     leader === NO_LEADER || electable.includes(leader),
     'Only a log comparison may elect a replica that is no candidate',
+  )
+  assert(
+    leader === NO_LEADER || writableOrAll(isr.filter(rules.isEligible), rules).includes(leader),
+    'A broker that cannot write must not lead while another live ISR member can',
   )
   const isStranded = isr.length + elr.length + lastKnownElr.length === 0
   const damagedReplica = before.damagedReplica ?? possibleLeaders(before).find((id) => id === change.damaged)
@@ -218,7 +225,8 @@ function electLeader(
 ): Sets & { leader: number } {
   const { isr, elr } = sets
   const live = before.replicas.filter(rules.isEligible)
-  const inSync = live.filter((id) => isr.includes(id))
+  const liveIsr = live.filter((id) => isr.includes(id))
+  const inSync = writableOrAll(liveIsr, rules)
   const preferred = before.replicas[0]!
   if (change.leader === 'preferred' && inSync.includes(preferred)) return { ...sets, leader: preferred }
   if (inSync.includes(before.leader)) return { ...sets, leader: before.leader }
@@ -230,6 +238,12 @@ function electLeader(
   // Clear the ELR and the last known ELR. Records that exist only on those replicas are now discarded, so they must not be elected later.
   if (unclean !== undefined) return { leader: unclean, isr: [unclean], elr: [], lastKnownElr: [] }
   return { ...sets, leader: NO_LEADER }
+}
+
+/** Returns the brokers that can write. If there are none, it returns all, because moving the leadership would gain nothing. */
+function writableOrAll(brokerIds: readonly number[], rules: ElectionRules): readonly number[] {
+  const writable = brokerIds.filter((id) => !rules.cannotWrite(id))
+  return writable.length > 0 ? writable : brokerIds
 }
 
 /** Returns the last known ELR member if it is the only candidate and the only live replica, so that there are no logs to compare. */

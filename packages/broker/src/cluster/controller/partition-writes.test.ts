@@ -69,14 +69,15 @@ for (const [rule, fields, violation] of EDITS) {
 test('the election rules follow the topic’s settings, the sessions and the feature level', () => {
   const rulesIn = (cluster: Cluster) => {
     const image = clusterImage([{}], cluster)
-    const { isEligible, hasSession, ...rest } = electionRules(
+    const { isEligible, hasSession, cannotWrite, ...rest } = electionRules(
       image,
       loadConfig({ overrides: {} }).config,
     )(image.topicsById.get(TOPIC_ID)!)
+    assert.deepEqual([1, 2, 3].filter(cannotWrite), cluster.cannotWrite ?? [])
     return { eligible: [1, 2, 3].filter(isEligible), sessions: [1, 2, 3].filter(hasSession), ...rest }
   }
   const strict = { 'min.insync.replicas': '3', 'unclean.leader.election.enable': 'false', 'write.caching': 'true' }
-  assert.deepEqual(rulesIn({ configs: strict, fenced: [1], stopping: [2], sessions: [1, 2] }), {
+  assert.deepEqual(rulesIn({ configs: strict, fenced: [1], stopping: [2], sessions: [1, 2], cannotWrite: [2] }), {
     eligible: [3],
     sessions: [1, 2],
     minInSyncReplicas: 3,

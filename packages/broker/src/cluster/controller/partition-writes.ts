@@ -109,6 +109,7 @@ export function electionRules(
       rules = {
         isEligible: eligible,
         hasSession: (id) => image.sessions.has(id),
+        cannotWrite: (id) => image.sessions.get(id)?.cannotWrite === true,
         minInSyncReplicas: settings.number('min.insync.replicas'),
         allowsUnclean: settings.boolean('unclean.leader.election.enable'),
         cachesWrites: settings.boolean('write.caching'),

@@ -242,9 +242,13 @@ test('metadata that does not continue the stored history is rejected, and leaves
 test('a stalled write is reported until it completes', async () => {
   const { copy, logger, append } = fixture({ syncMs: 6_000, directories: ['/a'] })
   let stalls = 0
-  copy.onStalled = () => stalls++
+  copy.onStalled = () => {
+    stalls++
+    assert.deepEqual(copy.progress, { started: 1, ended: 0 })
+  }
   await append()
   assert.equal(stalls, 2)
+  assert.deepEqual(copy.progress, { started: 1, ended: 1 })
   assert.deepEqual(
     logger.lines.map(({ fields }) => fields['event']),
     ['metadata-copy.write-stalled', 'metadata-copy.written'],

@@ -4,7 +4,7 @@
  *
  * If no log directory accepts the write, the broker continues with an error. It cannot append records in that state, and it must still
  * apply the change that frees its disk. A stalled write is repeated in another log directory, so that one hung disk does not stop the
- * partitions on the others.
+ * partitions on the others. If it stalls in all of them, the broker gives up its session (membership/disk-watch.ts).
  */
 import { assert, deferred } from '@ottla/base'
 import { type Disk, DiskError } from '@ottla/base/disk'
@@ -83,6 +83,8 @@ export interface MetadataCopyOptions {
 export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
   /** Called repeatedly while a write is stalled, because the broker's image is then falling behind. */
   onStalled: () => void = () => {}
+  /** Counts the changes that are being stored. See `SyncProgress`. */
+  readonly progress = { started: 0, ended: 0 }
   readonly #options: MetadataCopyOptions
   readonly #entries = new Map<string, StoreEntry>()
   #history: History
@@ -143,9 +145,11 @@ export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
       this.onStalled()
     }
     let timer = timers.after(WRITE_MS_MAX, stalled)
+    this.progress.started++
     try {
       this.#report((await this.#append({ revision, changes })) ? null : await this.#rewrite(revision))
     } finally {
+      this.progress.ended++
       timer.cancel()
     }
   }
@@ -220,7 +224,7 @@ export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
     if (this.#state !== 'current') return
     this.#state = 'stalled'
     this.#options.logger.warn(
-      'A write of the local copy of the metadata has stalled. Until it completes, this broker sees no change of leaders, settings or ACLs. Check the disk, or stop this broker',
+      'A write of the local copy of the metadata has stalled. Until it completes, this broker sees no change of leaders, settings or ACLs. Check the disk. If the write hangs, other brokers take over automatically',
       { event: 'metadata-copy.write-stalled', ...TASK },
     )
   }

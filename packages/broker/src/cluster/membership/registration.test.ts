@@ -642,3 +642,87 @@ test('a broker can shut down while the metadata store is unavailable', async () 
   await broker.timers.run(5000)
   await left
 })
+
+test('the session key says that a broker cannot write, and is written only when that changes', async () => {
+  const { registration, store, watcher, timers, session, events, dispose } = await serving()
+  const seen: unknown[] = []
+  for (const state of ['writable', 'impaired', 'impaired', 'writable', 'writable'] as const) {
+    registration.setDiskState(state)
+    registration.setDiskState(state)
+    await timers.settle()
+    seen.push([watcher.image.sessions.get(2)!.cannotWrite === true, store.commits.length])
+  }
+  // biome-ignore format: a table
+  assert.deepEqual(seen, [[false, 0], [true, 1], [true, 1], [false, 2], [false, 2]])
+  assert.deepEqual([session.isLive, events], [true, ['session']])
+  await session.lease!.release()
+  assert.deepEqual((await store.read(sessionKey(2))).entries, [], 'The key still ends with the lease')
+  await dispose()
+})
+
+test('a broker has no session while its disks hang, and its next session says whether it can write', async () => {
+  const { registration, watcher, timers, session, events, logger, dispose } = await serving()
+  for (let count = 0; count < 2; count++) {
+    registration.setDiskState('hung')
+    assert.deepEqual([session.isLive, logger.lines.length], [false, 1])
+    await timers.run(SESSION_MS)
+    assert.equal(watcher.image.sessions.has(2), false)
+  }
+  registration.setDiskState('impaired')
+  await timers.settle()
+  assert.deepEqual(
+    [session.isLive, watcher.image.sessions.get(2)!.cannotWrite, events],
+    [true, true, ['session', 'session']],
+  )
+  await session.lease!.release()
+  await timers.settle()
+  assert.deepEqual(
+    logger.lines.map(({ fields }) => fields.event),
+    ['session.suspended', 'session.ended'],
+  )
+  await dispose()
+})
+
+test('a broker can stop while its disks hang, and starts no session then', async () => {
+  const { registration, timers, store, dispose } = await serving()
+  registration.setDiskState('hung')
+  await timers.settle()
+  await dispose()
+  assert.deepEqual(store.commits, [])
+})
+
+test('an update of the session key that fails is retried, and does not stop the broker', async (t) => {
+  const { registration, store, watcher, timers, events, dispose } = await serving()
+  t.mock.method(store, 'commit', () => Promise.reject(new Error('database or disk is full')), { times: 1 })
+  for (const expected of [undefined, true]) {
+    registration.setDiskState('impaired')
+    await timers.settle()
+    assert.deepEqual([watcher.image.sessions.get(2)!.cannotWrite, events], [expected, ['session']])
+  }
+  await dispose()
+})
+
+test('a broker whose disks hang at startup starts its first session only when they respond', async () => {
+  const { register, timers, watcher, setFenced, bounded } = await scripted()
+  const registration = await register()
+  registration.setDiskState('hung')
+  const served = registration.serve()
+  await timers.run(SESSION_MS)
+  assert.equal(watcher.image.sessions.has(2), false)
+  registration.setDiskState('writable')
+  await timers.settle()
+  assert.equal(watcher.image.sessions.has(2), true)
+  await setFenced(false)
+  await bounded(served)
+  await bounded(registration[Symbol.asyncDispose]())
+})
+
+test('a broker does not mark the session of another process', async () => {
+  const { registration, write, store, timers, dispose } = await serving()
+  await write({ 'alive/2': sessionOf('other') })
+  store.commits.length = 0
+  registration.setDiskState('impaired')
+  await timers.settle()
+  assert.deepEqual(store.commits, [])
+  await dispose()
+})

@@ -6,9 +6,9 @@
  * (liveness-plans.ts).
  *
  * The broker keeps running while the store is unreachable. If its session expires, it writes a new session key when the store is available
- * again.
+ * again. It gives up the session itself while its disks hang (disk-watch.ts).
  */
-import { aborted, deferred } from '@ottla/base'
+import { aborted, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
 import {
@@ -33,6 +33,7 @@ import {
 import type { RegisterBroker } from '../commands/controller-client.ts'
 import { planRegisterBroker } from '../controller/broker-plans.ts'
 import type { LeasedSession } from './broker-session.ts'
+import type { DiskState } from './disk-watch.ts'
 import { planRevocation } from './session-revocation.ts'
 
 export interface RegistrationOptions {
@@ -80,11 +81,17 @@ export class Registration implements AsyncDisposable {
   readonly #stop = new AbortController()
   #isStopping = false
   #renewing: Promise<void> = Promise.resolve()
+  #cannotWrite = false
+  /** The update of `cannotWrite` in the session key that is in flight, if any. */
+  #updating: Promise<void> | null = null
+  /** Resolves when the disks no longer hang. Null while they do not. */
+  #suspension: Deferred<void> | null = null
 
   private constructor(options: RegistrationOptions, epoch: number) {
     this.#options = options
     this.session = options.session
     this.session.registered(epoch)
+    this.#stop.signal.addEventListener('abort', () => this.#suspension?.resolve())
   }
 
   /** Resolves once this broker's own image contains the registration. Rejects with DuplicateBrokerError. */
@@ -113,6 +120,46 @@ export class Registration implements AsyncDisposable {
     this.#renewing = this.#renewSessions()
     const { watcher, broker } = this.#options
     await watcher.until((image) => registrationOf(image, broker)?.fenced === false)
+  }
+
+  /**
+   * Publishes the state of the disks. The caller repeats the call periodically, which retries a failed update, and releases a lease that was
+   * still being granted when the disks began to hang.
+   */
+  setDiskState(state: DiskState): void {
+    this.#cannotWrite = state !== 'writable'
+    if (state === 'hung') return this.#suspend()
+    this.#suspension?.resolve()
+    this.#suspension = null
+    this.#updating ??= this.#updateSessionKey().finally(() => {
+      this.#updating = null
+    })
+  }
+
+  /** Ends the session, as if the broker were cut off from the store. That takes no write to a disk, and no current image. */
+  #suspend(): void {
+    const { logger, broker } = this.#options
+    if (this.#suspension === null)
+      logger.error(
+        'This broker has given up its session because its disks hang, and its partitions fail over to other brokers. Check the disks; the broker rejoins automatically when they respond',
+        { event: 'session.suspended', brokerId: broker.id },
+      )
+    this.#suspension ??= deferred()
+    void this.session.lease?.release()
+  }
+
+  /** Makes one attempt to correct `cannotWrite`. The write is conditional on the key's revision, so it never revives an ended session. */
+  async #updateSessionKey(): Promise<void> {
+    const { store, watcher, broker, logger } = this.#options
+    const stored = watcher.image.sessions.get(broker.id)
+    if (stored?.incarnation !== broker.incarnation || !this.session.isLive || this.#isStopping) return
+    if ((stored.cannotWrite === true) === this.#cannotWrite) return
+    try {
+      await store.commit(this.#sessionWrite(this.session.lease!, stored.revision))
+    } catch (error) {
+      // An embedded store may be on the disk that is full.
+      logger.debug('Cannot update the session key; retrying', { event: 'session.update-failed', error })
+    }
   }
 
   /**
@@ -190,13 +237,14 @@ export class Registration implements AsyncDisposable {
         round.abort()
         if (this.#stop.signal.aborted) return
         this.session.ended()
-        this.#options.logger.warn(
-          'This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. If this recurs, check its load and network',
-          {
-            event: 'session.ended',
-            brokerId: this.#options.broker.id,
-          },
-        )
+        if (this.#suspension === null)
+          this.#options.logger.warn(
+            'This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. If this recurs, check its load and network',
+            {
+              event: 'session.ended',
+              brokerId: this.#options.broker.id,
+            },
+          )
         await this.#writeSessionKey()
         if (this.session.isLive) this.#options.onSession()
       }
@@ -221,17 +269,25 @@ export class Registration implements AsyncDisposable {
   /** Writes the session key, and attaches it to the current lease, or to a new lease if the current lease has expired. */
   async #writeSessionKey(): Promise<void> {
     const { watcher, broker } = this.#options
-    const key = sessionKey(broker.id)
     while (!this.#stop.signal.aborted) {
+      if (this.#suspension !== null) {
+        await this.#suspension.promise
+        continue
+      }
       const lease = await this.#liveLease()
       await untilIdIsFree(this.#options)
       const before = watcher.image.sessions.get(broker.id)
-      const value = encodeSession({ incarnation: broker.incarnation, stopping: this.#isStopping })
-      const ifRevision = [{ key, revision: before?.revision ?? 0 }]
-      const request = { ifRevision, puts: [{ key, value }], deletes: [], lease }
+      const request = this.#sessionWrite(lease, before?.revision ?? 0)
       const outcome = await settled({ ...this.#options, signal: this.#stop.signal }, request)
       if (outcome.type === 'committed') return this.session.shown()
     }
+  }
+
+  #sessionWrite(lease: Lease, revision: number): CommitRequest {
+    const { id, incarnation } = this.#options.broker
+    const key = sessionKey(id)
+    const value = encodeSession({ incarnation, stopping: this.#isStopping, cannotWrite: this.#cannotWrite })
+    return { ifRevision: [{ key, revision }], puts: [{ key, value }], deletes: [], lease }
   }
 
   async #liveLease(): Promise<Lease> {

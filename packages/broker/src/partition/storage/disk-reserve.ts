@@ -8,6 +8,8 @@
  * | below half the reserve | followers stop replicating all topics except the internal ones                  |
  * | above 5/4 of it        | leaders accept producers again                                                  |
  *
+ * A broker below its reserve also hands over its leaderships (cluster/membership/disk-watch.ts).
+ *
  * Followers stop later than leaders, so that replicas on disks of equal size stay in sync. The free space is measured every second, and
  * whenever a sixteenth of the reserve has been appended, so a fast producer cannot exhaust the reserve between two measurements.
  */
@@ -136,7 +138,7 @@ export class DiskReserve {
     this.#isLow = isLow
     if (isLow) {
       this.#options.logger.error(
-        'The disk of a log directory is almost full, so its partitions reject producers with KAFKA_STORAGE_ERROR. Consumers are not affected. Delete topics or records, lower retention, or add capacity; producers are accepted again automatically',
+        'The disk of a log directory is almost full, so its partitions reject producers with KAFKA_STORAGE_ERROR, unless an in-sync replica with space takes over. Consumers are not affected. Delete topics or records, lower retention, or add capacity; producers are accepted again automatically',
         { event: 'log-directory.below-reserve', ...this.#fields, resumesAtBytes: Math.ceil(this.#bytes * RESUME_AT) },
       )
       return
