@@ -151,3 +151,18 @@ tests:
               action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
       - eval_time: 5m
         alertname: OttlaCommittedRecordsTruncated
+  - name: a clock in doubt fires its own alert
+    interval: 15s
+    input_series:
+      - { series: 'ottla_background_task_failures{instance="a",task="clock"}', values: '1x60' }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: OttlaClockInDoubt
+        exp_alerts:
+          - exp_labels: { severity: page, instance: a, task: clock }
+            exp_annotations:
+              summary: a doubts its clock, which has jumped forward or is ahead of the other brokers
+              action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
+      - eval_time: 10m
+        alertname: OttlaBackgroundTaskFailing
+        exp_alerts: []

@@ -51,6 +51,8 @@ export interface ClusterOptions {
   readonly lie?: IgnoredSync
   /** The initial version of all brokers. Default: the current version. */
   readonly version?: Version
+  /** Whether brokers doubt a clock that jumps, as in production. Default: false, so that `time.jumpWall` lets time pass. */
+  readonly checksClocks?: boolean
   /** The baseline latencies. Default: no latency. */
   readonly pace?: Pace
   /** The trial that controls the brokers' probes and counts their hits. Probes are disabled if it is absent. */
@@ -129,6 +131,7 @@ export class SimulatedCluster implements AsyncDisposable {
           seed: options.seed,
           version: options.version ?? 'current',
           pace: options.pace ?? NO_PACE,
+          checksClock: options.checksClocks,
           logDirectories: options.twoDirectories?.includes(id) ? [DATA_DIRECTORY, SECOND_DIRECTORY] : [DATA_DIRECTORY],
         }),
       )

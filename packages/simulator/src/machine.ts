@@ -80,6 +80,8 @@ export interface MachineOptions {
   readonly version: Version
   readonly pace: Pace
   readonly logDirectories: readonly string[]
+  /** See `ClusterOptions`. */
+  readonly checksClock?: boolean | undefined
 }
 
 /** A backup of the log directories, and the broker incarnation at which it was taken. */
@@ -117,6 +119,7 @@ export class Machine {
   readonly #time: FakeTime
   readonly #seed: number | string
   readonly #pace: Pace
+  readonly #checksClock: boolean
   #disks = 0
 
   constructor(id: number, options: MachineOptions) {
@@ -126,6 +129,7 @@ export class Machine {
     this.#time = options.time
     this.#seed = options.seed
     this.#pace = options.pace
+    this.#checksClock = options.checksClock ?? false
     this.version = options.version
     this.disk = this.#newDisk()
   }
@@ -141,6 +145,7 @@ export class Machine {
       isReplaced: false,
       timers: new ProcessTimers(this.#time, {
         wallOffsetMs: () => this.wallOffsetMs,
+        mayBeWrong: this.#checksClock,
         turnMs: this.#pace.turnMs(this.host),
       }),
       disk: new ProcessDisk(this.disk, { ...disk, onBlockingSync: (path) => this.#blocked(incarnation, path) }),

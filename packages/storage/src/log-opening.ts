@@ -13,6 +13,7 @@ import { incarnationPath, incarnationsIn } from './files/incarnation-file.ts'
 import { LeaderEpochs } from './files/leader-epochs.ts'
 import { PARTITION_METADATA_NAME } from './files/partition-metadata.ts'
 import type { Journal } from './journal/journal.ts'
+import { removeExpiredProducers } from './producers/log-producers.ts'
 import { ProducerSnapshots } from './producers/producer-snapshots.ts'
 import { ProducerStates } from './producers/producer-state.ts'
 import type { ExpectedBatches } from './recovery/corrupt-headers.ts'
@@ -182,7 +183,7 @@ async function recover(
   if (rewriteOffset !== Infinity) await rewriteFrom(recovered.segments, { ...options, names, offset: rewriteOffset })
   // Remove the incarnation files, because recovery may have truncated the log. The first sync round makes the removal durable.
   for (const id of incarnationsIn(names)) disk.remove(incarnationPath(directory, id))
-  producers.removeExpired(nowMs)
+  removeExpiredProducers(producers, clock)
   const known = { producers: producers.count === 0 ? null : producers, areProducersStored: false }
   // A nonzero recovery point implies that `partition.metadata` is durable, because it is fsynced before the first record.
   const isOwnerDurable = options.recoveryPoint > 0 && names.includes(PARTITION_METADATA_NAME)

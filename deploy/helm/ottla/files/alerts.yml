@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has truncated {{ $labels.reason }} records that their leader lacks, and has saved a copy"
           action: The broker's log lists the saved files. Produce their records again, and remove the files. See "A replica has truncated committed records" in docs/operate/troubleshooting.md.
+      - alert: OttlaClockInDoubt
+        expr: ottla_background_task_failures{task="clock"} > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} doubts its clock, which has jumped forward or is ahead of the other brokers"
+          action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0
         for: 5m
@@ -139,7 +146,7 @@ groups:
           summary: "{{ $labels.instance }} is near its limit: its event loop delay is {{ $value | humanize }} ms"
           action: Move leaders to other brokers (ottla cluster balance), or add a broker.
       - alert: OttlaBackgroundTaskFailing
-        expr: ottla_background_task_failures{task!~"metadata-hold|expired-records"} > 0
+        expr: ottla_background_task_failures{task!~"metadata-hold|expired-records|clock"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

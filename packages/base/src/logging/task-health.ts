@@ -15,6 +15,7 @@ const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
  */
 const SHOWN_MS = {
   'certificate-reload': UNTIL_RECOVERY,
+  clock: UNTIL_RECOVERY,
   'coordinator-load': 15 * MINUTE_MS,
   'dead-letters': 15 * MINUTE_MS,
   'diskless-cache': UNTIL_RECOVERY,

@@ -7,6 +7,21 @@ export interface Clock {
   wallMs(): number
   /** Fractional milliseconds since an arbitrary origin. Never decreases. */
   monotonicMs(): number
+  /**
+   * Whether this is a machine's wall clock, which a broker checks before it deletes by age. The jumps of a test's clock stand for time that
+   * has passed. Default: false.
+   */
+  readonly mayBeWrong?: boolean
+  /** Only a clock that is checked has this method. Call the function `deletionMs` instead. */
+  deletionMs?(): number
+}
+
+/**
+ * Returns the time by which to decide whether something is old enough to delete. It is the wall-clock time, or an earlier time while that
+ * is in doubt. Never store it as a timestamp.
+ */
+export function deletionMs(clock: Clock): number {
+  return clock.deletionMs?.() ?? clock.wallMs()
 }
 
 /**
@@ -34,6 +49,7 @@ export const systemClock: Clock = {
   // If a test has faked Date, this returns the faked time, which is consistent with the application's own timestamps.
   wallMs: () => Date.now(),
   monotonicMs: () => realTime.performance.now(),
+  mayBeWrong: true,
 }
 
 /** Returns the CPU time that all threads of the process have used, in ms. */

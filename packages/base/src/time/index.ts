@@ -1,5 +1,5 @@
 /** The Clock and Timers interfaces, retries, and long jobs that are split across event loop turns. */
-export { type Clock, processCpuMs, systemClock } from './clock.ts'
+export { type Clock, deletionMs, processCpuMs, systemClock } from './clock.ts'
 export { dateOf, formatIsoTime, msOfDate, parseIsoTime } from './iso-time.ts'
 export { systemTimers } from './node-timers.ts'
 export { PerTurnQueue } from './per-turn-queue.ts'

@@ -9,7 +9,9 @@
 import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
+import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
+import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
 import { Controller } from '../cluster/controller/controller.ts'
@@ -63,6 +65,8 @@ interface CommonParts {
   /** Replaces the APIs of a broker that is on hold. */
   readonly restrict?: ((served: ServedApis) => ServedApis) | undefined
   readonly ports: BrokerPorts
+  /** The clock of `ports`, or null if the given clock needs no check. */
+  readonly deletionClock: DeletionClock | null
   readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
@@ -123,15 +127,21 @@ export interface Assembly extends CommonParts, Handling, Logs {
 /** Creates the broker's components. Rejects with StoreUnavailable, StoreBroken, DocumentError or UnsupportedFeatureError. */
 export async function assemble(
   storage: BrokerStorage,
-  { ports, lifetime, schemaIds, restrict }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds' | 'restrict'>,
+  { ports: given, lifetime, schemaIds, restrict }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds' | 'restrict'>,
 ): Promise<Assembly> {
   const { store } = storage
+  const { ports, deletionClock } = withCheckedClock(given, {
+    storage,
+    image: () => image(),
+    lines: () => handling.lines,
+  })
   const { clock, timers, logger } = ports
   const current = new CurrentImage({ ...ports, config: storage.config })
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const basis: CommonParts = {
     ports,
+    deletionClock,
     lifetime,
     schemaIds,
     restrict,
@@ -251,6 +261,30 @@ export async function assemble(
       ...[linksOfServing, unresponsiveLeaders, controllerWatch, handling.deletedTopics, ...aclReceivers],
     ],
   }
+}
+
+function withCheckedClock(
+  ports: BrokerPorts,
+  { storage, image, lines }: Pick<CommonParts, 'storage' | 'image'> & { lines: () => BrokerConnections },
+): Pick<CommonParts, 'ports' | 'deletionClock'> {
+  if (ports.clock.mayBeWrong !== true) return { ports, deletionClock: null }
+  const { directories, syncs, config } = storage
+  const deletionClock = new DeletionClock({
+    ...ports,
+    syncs,
+    directories: directories.map(({ path }) => path),
+    peers: () => {
+      const { brokers, sessions } = image()
+      return [...brokers.keys()].filter((id) => id !== config.nodeId).map((id) => ({ id, isLive: sessions.has(id) }))
+    },
+    timeOf: async (id) => {
+      const response = await lines()
+        .send(id, DescribeClock, {})
+        .catch(() => null)
+      return response?.errorCode === 0 ? response.timeMs : null
+    },
+  })
+  return { ports: { ...ports, clock: deletionClock }, deletionClock }
 }
 
 function makeLogs(
@@ -410,7 +444,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, lifetime, schemaIds, restrict, brokerId, config, image }: CommonParts,
+  { ports, deletionClock, lifetime, schemaIds, restrict, brokerId, config, image }: CommonParts,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -459,6 +493,7 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
+    deletionClock,
     inspector: lifetime.parts.use(new BatchInspector({ ...ports, schemaIds, threads: ports.openThreads(ports) })),
     replyBytes,
     fetchSessions,

@@ -79,6 +79,7 @@ export async function startServing(
   parts.links.publish(parts.current.image)
   lifetime.parts.use(parts.links)
   lifetime.parts.use(parts.transactions.hanging).start()
+  if (parts.deletionClock !== null) lifetime.parts.use(parts.deletionClock).start()
   return serving
 }
 

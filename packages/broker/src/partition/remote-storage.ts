@@ -17,7 +17,7 @@ import {
   ObjectStoreError,
   type PutOptions,
 } from '@ottla/base/objects'
-import type { Timer } from '@ottla/base/time'
+import { deletionMs, type Timer } from '@ottla/base/time'
 import { type MetadataImage, STORE_RETRY_BACKOFF_MS, type Uuid } from '@ottla/metadata'
 import { type OpenSegments, objectPrefix, RemoteLogError } from '@ottla/storage'
 import { type HedgedRequestsOptions, probeAtStartup, TimedStore } from '@ottla/storage/remote'
@@ -369,7 +369,7 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
   }
 
   async #removeOldUploads(): Promise<void> {
-    const beganBeforeMs = this.#options.clock.wallMs() - UPLOAD_MS_MAX
+    const beganBeforeMs = deletionMs(this.#options.clock) - UPLOAD_MS_MAX
     const clusterId = this.#parts.clusterId()
     for (const prefix of [`${clusterId}/`, objectPrefix(clusterId)]) {
       await this.#store.removeUploads({ beganBeforeMs, prefix })

@@ -14,7 +14,7 @@ import {
   OWNER_PREFIX,
   type StoredManifest,
 } from '@ottla/storage/remote'
-import { SimulatedCluster } from '../cluster.ts'
+import { type ClusterOptions, SimulatedCluster } from '../cluster.ts'
 import { Bucket } from '../tiered/bucket.ts'
 
 export const TOPIC = 't'
@@ -29,12 +29,17 @@ export async function tieredFixture({
   replicas,
   configs = {},
   settings = {},
-}: {
+  ...options
+}: Pick<ClusterOptions, 'brokers' | 'checksClocks'> & {
   replicas: number[]
   settings?: { readonly [name: string]: string }
   configs?: { readonly [name: string]: string }
 }) {
-  const cluster = await SimulatedCluster.start({ seed: 'tiered', settings: { ...TIERED_BROKER, ...settings } })
+  const cluster = await SimulatedCluster.start({
+    ...options,
+    seed: 'tiered',
+    settings: { ...TIERED_BROKER, ...settings },
+  })
   const client = await cluster.client()
   const topic = { name: TOPIC, assignments: [replicas], configs: { ...TIERED, ...configs } }
   await cluster.time.until(createTopics(client, [topic]))

@@ -3,7 +3,7 @@
  * logs have no producers and need no memory for producer state.
  */
 import type { DiskFile } from '@ottla/base/disk'
-import type { Clock } from '@ottla/base/time'
+import { type Clock, deletionMs } from '@ottla/base/time'
 import { CorruptLogError } from '../log-errors.ts'
 import type { LogFiles } from '../segment/log-files.ts'
 import type { LogSettings } from '../settings.ts'
@@ -68,7 +68,7 @@ export class LogProducers {
 
   /** Removes expired producers from the state in memory. Expired producers in a snapshot are dropped when the snapshot is read. */
   forgetExpired(): void {
-    this.#states?.removeExpired(this.#clock.wallMs())
+    if (this.#states !== null) removeExpiredProducers(this.#states, this.#clock)
   }
 
   /** Called when all records below `highWatermark` have been replicated. */
@@ -122,11 +122,17 @@ export class LogProducers {
     const found = this.#logFiles.openSegments.retryOnFdExhaustion(() => this.snapshots.load(states, storedAt))
     if (found !== storedAt)
       throw new CorruptLogError(`The producer snapshot at offset ${storedAt} is missing or corrupt`)
-    states.removeExpired(this.#clock.wallMs())
+    removeExpiredProducers(states, this.#clock)
     return states
   }
 
   #none(): ProducerStates {
     return new ProducerStates(this.#expirationMs)
   }
+}
+
+/** Removes nothing while the wall clock is in doubt. An earlier time would not do, because `removeExpired` dates newer producers back to it. */
+export function removeExpiredProducers(states: ProducerStates, clock: Clock): void {
+  const nowMs = clock.wallMs()
+  if (deletionMs(clock) >= nowMs) states.removeExpired(nowMs)
 }

@@ -7,6 +7,7 @@ import { type Clock, sleepWith, type Timer, type Timers } from '@ottla/base/time
 type State = 'running' | 'stopped' | 'over'
 
 export class ProcessTimers implements Timers, Clock {
+  readonly mayBeWrong: boolean
   readonly #time: Timers & Clock
   readonly #wallOffsetMs: () => number
   #state: State = 'running'
@@ -16,7 +17,11 @@ export class ProcessTimers implements Timers, Clock {
   #turn: (() => void)[] = []
 
   /** `turnMs` is the simulated duration of an event loop iteration. Default: 0. */
-  constructor(time: Timers & Clock, options: { wallOffsetMs?: () => number; turnMs?: number } = {}) {
+  constructor(
+    time: Timers & Clock,
+    options: { wallOffsetMs?: () => number; turnMs?: number; mayBeWrong?: boolean } = {},
+  ) {
+    this.mayBeWrong = options.mayBeWrong ?? false
     this.#time = time
     this.#turnMs = options.turnMs ?? 0
     this.#wallOffsetMs = options.wallOffsetMs ?? (() => 0)

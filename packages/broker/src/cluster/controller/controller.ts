@@ -10,7 +10,7 @@
 import { aborted, assert, deferred, type Random } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
-import type { Clock, Timers } from '@ottla/base/time'
+import { type Clock, deletionMs, type Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import {
   type ChangeSet,
@@ -386,7 +386,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #removeTokens(ended: AbortSignal): Promise<void> {
     const { config, clock } = this.#options
     const intervalMs = config().int('delegation.token.expiry.check.interval.ms')
-    await this.#atIntervals(intervalMs, ended, (image) => planRemoveExpiredTokens(image, clock.wallMs()))
+    await this.#atIntervals(intervalMs, ended, (image) => planRemoveExpiredTokens(image, deletionMs(clock)))
   }
 
   async #atIntervals(

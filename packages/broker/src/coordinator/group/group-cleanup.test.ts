@@ -22,7 +22,9 @@ const RETENTION_MS = 60_000
 class Groups {
   readonly groups = new Map<string, AnyGroup>()
   readonly offsets = new GroupOffsets()
+  deletionMs = START_MS
   readonly cleanup = new Cleanup({
+    deletionMs: () => this.deletionMs,
     groups: this.groups,
     offsets: this.offsets,
     retentionMs: () => RETENTION_MS,
@@ -82,6 +84,16 @@ type GroupText = { kind?: string; isEmpty?: boolean; aging?: OffsetAging; subscr
 type OffsetText = { ageMs?: number; partition?: number; expiresInMs?: number; producerId?: number }
 const OLD = { ageMs: RETENTION_MS }
 const emptyFor = (ms: number) => ({ aging: { fromMs: START_MS - ms } })
+
+test('an offset ages by the deletion time', () => {
+  const one = new Groups()
+  one.add('g')
+  one.commit('g', OLD)
+  one.commit('g', { partition: 1, ageMs: RETENTION_MS + 1 })
+  one.deletionMs = START_MS - 1
+  one.run(one.pass())
+  assert.equal(one.offsets.countOf('g'), 1)
+})
 
 /** `removed` lists the partitions whose offsets expire, and then the group. */
 const EXPIRIES: [rule: string, group: GroupText, offsets: OffsetText[], removed: (number | 'group')[]][] = [

@@ -25,6 +25,8 @@ export interface CleanupOptions {
   readonly offsets: GroupOffsets
   readonly retentionMs: (groupId: string) => number
   readonly checkIntervalMs: () => number
+  /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
+  readonly deletionMs?: (() => number) | undefined
   /** Returns the step that removes an empty group and cancels its timers. */
   readonly removal: (group: AnyGroup) => Step
 }
@@ -66,10 +68,11 @@ export class Cleanup {
   #continuePass(nowMs: number): Step {
     const tombstones = new TombstoneBatch()
     const ends: Step[] = []
+    const deletionMs = this.#options.deletionMs?.() ?? nowMs
     for (let seen = 0; seen < GROUPS_PER_SLICE && this.#unseen.length > 0 && !tombstones.isFull; seen++) {
       const group = this.#options.groups.get(this.#unseen.pop()!)
       if (group === undefined) continue
-      const isBare = this.#expire(group, tombstones, nowMs)
+      const isBare = this.#expire(group, tombstones, deletionMs)
       // The group's remaining offsets are handled in the next slice.
       if (tombstones.isFull) this.#unseen.push(group.groupId)
       // An empty share group is not removed: its progress is not stored as committed offsets, and must outlive its members.

@@ -2,7 +2,9 @@
  * The group coordinator. Handlers reach a group through `submit` and `read` of `runtime/coordinator.ts`. This class adds group settings, and
  * queries across all groups on this broker.
  */
+
 import { type Random, randomUuid } from '@ottla/base'
+import { deletionMs } from '@ottla/base/time'
 import { codecOf } from '@ottla/protocol/records'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
 import type { ListedGroup } from './group.ts'
@@ -34,7 +36,14 @@ export class GroupCoordinator extends Coordinator<GroupMachine> {
     super({
       ...parts,
       topicName: OFFSETS_TOPIC,
-      makeMachine: () => new GroupMachine({ environment, expiryCheckIntervalMs, initializeShares, staleRequests }),
+      makeMachine: () =>
+        new GroupMachine({
+          environment,
+          expiryCheckIntervalMs,
+          initializeShares,
+          staleRequests,
+          deletionMs: () => deletionMs(parts.clock),
+        }),
       settings: () => ({
         commitTimeoutMs: config().int('offsets.commit.timeout.ms'),
         codec: codecOf(config().int('offsets.topic.compression.codec')) ?? 'none',

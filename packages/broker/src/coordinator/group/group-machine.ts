@@ -93,6 +93,8 @@ export interface GroupProgress {
 export interface GroupMachineOptions {
   readonly environment: MachineEnvironment
   readonly expiryCheckIntervalMs: () => number
+  /** See `CleanupOptions`. */
+  readonly deletionMs?: () => number
   /** Asks the share coordinator to initialize share-partition states for a share group. */
   readonly initializeShares: (initialization: Initialization) => void
   /**
@@ -127,6 +129,7 @@ export class GroupMachine implements Machine {
       removal,
       retentionMs: (groupId) => environment.settings(groupId).offsetsRetentionMs,
       checkIntervalMs: options.expiryCheckIntervalMs,
+      deletionMs: options.deletionMs,
     })
   }
 

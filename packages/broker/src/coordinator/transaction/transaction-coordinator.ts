@@ -4,6 +4,7 @@
  *
  * Methods resolve when the state that the response reflects is replicated. They reject with ProtocolError.
  */
+import { deletionMs } from '@ottla/base/time'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import { Coordinator, type CoordinatorParts } from '../runtime/coordinator.ts'
@@ -72,7 +73,7 @@ export class TransactionCoordinator extends Coordinator<TransactionMachine> {
     super({
       ...options,
       topicName: TRANSACTION_TOPIC,
-      makeMachine: () => new TransactionMachine({ settings, onPrepared, probes }),
+      makeMachine: () => new TransactionMachine({ settings, onPrepared, probes, deletionMs: () => deletionMs(clock) }),
       settings: () => ({ commitTimeoutMs: COMMIT_TIMEOUT_MS, codec: 'none', appendsUnderMinIsr: false }),
     })
     this.#options = options

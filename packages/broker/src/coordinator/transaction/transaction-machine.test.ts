@@ -22,12 +22,14 @@ class Fixture {
   readonly prepared: Transaction[] = []
   readonly log: Step['records'][number][] = []
   readonly timers = new Map<string, Step['timers'][number]>()
+  deletionMs: (() => number) | undefined
   machine = this.#newMachine()
   nowMs = 0
 
   #newMachine(): TransactionMachine {
     return new TransactionMachine({
       settings: () => SETTINGS,
+      ...(this.deletionMs && { deletionMs: this.deletionMs }),
       onPrepared: (transaction) => this.prepared.push(transaction),
     })
   }
@@ -423,6 +425,18 @@ for (const [state, idleMs, isRemoved] of EXPIRIES) {
     assert.deepEqual([...fixture.machine.transactions.keys()], isRemoved ? ['recent'] : ['app', 'recent'])
   })
 }
+
+test('a transactional id ages by the deletion time', () => {
+  const updatedMs = NOW_MS - SETTINGS.expirationMs
+  const fixture = loadedWith(
+    { state: 'Empty', updatedMs },
+    { transactionalId: 'older', state: 'Empty', updatedMs: updatedMs - 1 },
+  )
+  fixture.deletionMs = () => NOW_MS - 1
+  fixture.failOver()
+  fixture.fire('expired')
+  assert.deepEqual([...fixture.machine.transactions.keys()], ['app'])
+})
 
 const TIMEOUTS: [rule: string, present: Partial<Transaction>, state: string, writes: number][] = [
   ['a transaction that has just begun continues', {}, 'Ongoing 5', 0],

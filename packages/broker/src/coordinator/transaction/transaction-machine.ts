@@ -65,6 +65,8 @@ export interface TransactionSettings {
 
 export interface TransactionMachineOptions extends WithProbes {
   readonly settings: () => TransactionSettings
+  /** See `deletionMs` of `@ottla/base/time`. Default: the time of the step. */
+  readonly deletionMs?: () => number
   /**
    * Called when the decision to end the transaction is replicated, to start the delivery of its markers. May be called again while the
    * markers are being sent.
@@ -301,7 +303,7 @@ export class TransactionMachine implements Machine {
   }
 
   #nextExpiry(afterMs = this.#options.settings().expiryCheckMs): TimerStart {
-    return { key: 'expired', afterMs, fire: (nowMs) => this.#removeExpired(nowMs) }
+    return { key: 'expired', afterMs, fire: (nowMs) => this.#removeExpired(this.#options.deletionMs?.() ?? nowMs) }
   }
 
   #removeExpired(nowMs: number): Step {

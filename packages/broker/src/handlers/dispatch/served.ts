@@ -87,6 +87,7 @@ import { writeTxnMarkers } from '../27-write-txn-markers.ts'
 import { txnOffsetCommit } from '../28-txn-offset-commit.ts'
 import { saslAuthenticate } from '../36-sasl-authenticate.ts'
 import { consumerGroupHeartbeat } from '../68-consumer-group-heartbeat.ts'
+import { describeClock } from '../10021-describe-clock.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
 import { type LazyApi, lazy, type ServedApi } from '../request/handler.ts'
 import type { LazyParts } from './lazy-parts.ts'
@@ -232,6 +233,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
     lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
   ]
+  if (parts.deletionClock) all.push(describeClock(parts.deletionClock))
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)
   return served
 }

@@ -89,6 +89,12 @@ const nothing = (): void => {}
 const ROUNDS: [rule: string, before: (w: World) => unknown, during: (w: World) => unknown, left: string][] = [
   ['deletes all unreferenced objects', nothing, nothing, ''],
   ['keeps other objects until they are three days old', (w) => w.time.jumpWall(-1), nothing, 'previous removed'],
+  [
+    'ages them by the deletion time',
+    (w) => Object.assign(w.time, { deletionMs: () => w.time.wallMs() - 1 }),
+    nothing,
+    'previous removed',
+  ],
   ['leaves removed brokers to the controller', (w) => (w.now.isController = false), nothing, 'removed'],
   ['keeps the objects of a broker that registers again', nothing, (w) => w.brokers.set(REMOVED, {}), 'removed'],
   [

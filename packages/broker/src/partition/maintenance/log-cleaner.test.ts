@@ -491,6 +491,32 @@ test('retains a tombstone for an offline replica for at most three days, and wri
   await fixture.stop()
 })
 
+test('min.compaction.lag.ms and tombstones age by the deletion time, but the wall clock dates a tombstone', async () => {
+  const fixture = new Fixture()
+  await fixture.open([
+    topic('t', KEEPING),
+    topic('young', { 'min.compaction.lag.ms': '60000', 'max.compaction.lag.ms': '70000000' }),
+  ])
+  await fixture.write('t', ['a='])
+  await fixture.write('young', ['a=1', 'a=2'])
+  const kept = async (key: string, deletionMs: number) => {
+    Object.assign(fixture.time, { deletionMs: () => NOW_MS + deletionMs })
+    await fixture.write('t', [`${key}=1`])
+    await fixture.until(fixture.cleaner.clean())
+    fixture.time.jumpWall(100_000)
+    return [(await fixture.keys('t')).includes('a'), (await fixture.keys('young')).length]
+  }
+  fixture.time.jumpWall(100_000)
+  assert.deepEqual(
+    [await kept('b', 0), await kept('c', 50_000), await kept('d', 300_000)],
+    [
+      [true, 2],
+      [true, 2],
+      [false, 1],
+    ],
+  )
+})
+
 test('an uncleanable log is reported and skipped, and other logs are still compacted', async () => {
   const fixture = new Fixture()
   await fixture.open([topic('broken', {}), topic('whole', {})])

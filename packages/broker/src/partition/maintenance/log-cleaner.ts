@@ -14,7 +14,7 @@ import { DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import type { WithProbes } from '@ottla/base/probes'
 import { JobError, type Threads } from '@ottla/base/threads'
-import { type Clock, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, deletionMs, nextTurn, type Timer, type Timers } from '@ottla/base/time'
 import { BROKER_KEYS, type BrokerConfig } from '@ottla/config'
 import { DECOMPRESSED_BYTES_MAX } from '@ottla/protocol/records'
 import {
@@ -167,7 +167,7 @@ export class LogCleaner implements AsyncDisposable {
 
   async #examine(partition: Partition): Promise<CleanableLog | null> {
     const { log, rules } = partition
-    const nowMs = this.#options.clock.wallMs()
+    const nowMs = deletionMs(this.#options.clock)
     try {
       if (!isUsable(partition)) return null
       if (await mustRoll(log, rules.compaction, nowMs)) log.roll()
@@ -191,13 +191,12 @@ export class LogCleaner implements AsyncDisposable {
     const stop = new AbortController()
     this.#cleaning = { partition, stop }
     probes?.reach('cleaner.compacting')
-    const nowMs = clock.wallMs()
     try {
       const outcome = await compactLog(log, {
         threads,
         limits: limitsOf(partition, config(), mapBytesMax()),
-        nowMs,
-        tombstonesDueMs: tombstonesDueMs(partition, nowMs, this.#options),
+        nowMs: clock.wallMs(),
+        tombstonesDueMs: tombstonesDueMs(partition, deletionMs(clock), this.#options),
         signal: stop.signal,
         isWanted: () => partition.rules.compacted,
         ...cleanable,

@@ -359,6 +359,21 @@ test('a segment whose time is still unknown after a read is left to the next che
   assert.deepEqual([reads, log.logStartOffset], [1, 0])
 })
 
+test('while the clock is in doubt, segments age by the deletion time, and no producer expires', async () => {
+  const w = await filled({ hours: [2, 0] })
+  const { time } = w.one
+  await w.one.append(w.partition, { producerId: 7, baseSequence: 0 })
+  time.jumpWall(25 * 3_600_000)
+  for (const [deletionMs, expected] of [
+    [NOW_MS, [1, 1]],
+    [time.wallMs(), [3, 0]],
+  ] as const) {
+    Object.assign(time, { deletionMs: () => deletionMs })
+    await w.check()
+    assert.deepEqual([w.partition.logStartOffset, w.partition.log.producers.count], expected)
+  }
+})
+
 test('a slow directory does not delay the others', async () => {
   const [slow, w] = [await filled(), await filled()]
   slow.partition.mayDelete = () => deferred<boolean>().promise

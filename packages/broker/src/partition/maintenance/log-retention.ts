@@ -21,7 +21,7 @@
 import { Counter, type Deferred, deferred, util } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
-import { type Clock, nextTurn, type Timer, type Timers } from '@ottla/base/time'
+import { type Clock, deletionMs, nextTurn, type Timer, type Timers } from '@ottla/base/time'
 import { ProtocolError } from '@ottla/protocol'
 import {
   blockingFutureTimestamp,
@@ -363,7 +363,7 @@ export class LogRetention implements AsyncDisposable {
       const canRoll = log.canRoll && !directory.isOffline && !partition.rules.isDiskless
       const now = { segments, logStartOffset, logEndOffset, highWatermark, canRoll }
       const rules = appliesLimits ? localRetentionRules(partition) : ONLY_BELOW_START
-      const result = decideRetention(now, rules, nowMs)
+      const result = decideRetention(now, rules, deletionMs(this.#options.clock))
       if (result.kind === 'decided') {
         return result.deletions.length === 0
           ? null

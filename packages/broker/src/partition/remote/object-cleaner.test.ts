@@ -208,16 +208,18 @@ test('an unlisted object is deleted at an age of three days, even if the leader 
   for (const name of unlisted) await objects.put(PREFIX + name, bytesSource(Buffer.from('x')))
   const { modifiedMs } = (await objects.list(PREFIX + interrupted))[0]!
   const left: string[][] = []
-  for (const [leaderEpoch, hours] of [
-    [6, 71],
-    [7, 73],
+  for (const [leaderEpoch, hours, doubtedHours] of [
+    [6, 71, 0],
+    [7, 73, 2],
+    [8, 73, 0],
   ] as const) {
+    Object.assign(fixture.time, { deletionMs: () => fixture.time.wallMs() - doubtedHours * 3_600_000 })
     fixture.time.jumpWall(modifiedMs + hours * 3_600_000 - fixture.time.wallMs())
     Object.assign(remote.partition, { leaderEpoch })
     await run()
     left.push((await namesIn(objects)).filter((name) => unlisted.includes(name)))
   }
-  assert.deepEqual(left, [unlisted, [rejected, quarantine, beyondEnd]])
+  assert.deepEqual(left, [unlisted, unlisted, [rejected, quarantine, beyondEnd]])
   assert.deepEqual([remote.stats.quarantinedObjects, remote.stats.quarantinedBytes], [3, 3])
 })
 

@@ -8,8 +8,10 @@
  * upload. It is deleted once it is three days old and the manifest has passed its first offset. An object's name contains the leader epoch
  * in which it was created, so a leader never touches the objects of a later leader.
  */
+
 import { assert } from '@ottla/base'
 import { hasFailed, type ObjectEntry } from '@ottla/base/objects'
+import { deletionMs } from '@ottla/base/time'
 import { parseObjectName, type RemoteSegment, segmentsFrom } from '@ottla/storage/remote'
 import { type OrphanFate, orphanFate, rejectedSegments } from './orphan-fate.ts'
 import { partitionFields } from './remote-errors.ts'
@@ -189,7 +191,7 @@ export class ObjectCleaner {
       inheritedStartOffset,
       recordedEndOffset,
       rejected,
-      nowMs: parts.clock.wallMs(),
+      nowMs: deletionMs(parts.clock),
       unlistedMsMax: parts.probes?.knob('remote.orphan-scan-interval-ms') ?? UNLISTED_MS_MAX,
     })
   }

@@ -1,4 +1,5 @@
 /** Applies a tiered partition's total retention on its leader. object-cleaner.ts then deletes the objects below the new start offset. */
+import { deletionMs } from '@ottla/base/time'
 import { decideRetention, type RetainedSegment, type RetentionRules } from '@ottla/storage'
 import type { RemoteSegment } from '@ottla/storage/remote'
 import type { RemoteLog } from './remote-log.ts'
@@ -13,7 +14,7 @@ export async function applyRetention(remote: RemoteLog, leaderEpoch: number): Pr
     const { segments, localFrom, copied } = allSegments(remote)
     const { logStartOffset, highWatermark } = partition
     const now = { segments, logStartOffset, highWatermark, logEndOffset: log.logEndOffset, canRoll: log.canRoll }
-    const verdict = decideRetention(now, rulesOf(remote), parts.clock.wallMs())
+    const verdict = decideRetention(now, rulesOf(remote), deletionMs(parts.clock))
     if (verdict.kind === 'unknown time') {
       // Records were appended to the segment in the meantime.
       if (verdict.segment === lookedUp) return

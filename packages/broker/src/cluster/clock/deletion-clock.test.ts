@@ -1,0 +1,189 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { seededRandom } from '@ottla/base'
+import { MemoryDisk, SyncQueue } from '@ottla/base/disk'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
+import { DeletionClock } from './deletion-clock.ts'
+
+const MINUTE = 60_000
+const HOUR = 60 * MINUTE
+const DAY = 24 * HOUR
+const ROUND_MS = 10_000
+const START_MS = 1_700_000_000_000
+const DIRECTORIES = ['/one', '/two']
+
+/** `peers` has the distance of each other broker's time from the true time, or null if the broker gives no time. */
+function fixture(peers: { id: number; isLive: boolean; aheadMs: number | null }[] = []) {
+  const [time, logger] = [new FakeTime({ wallMs: START_MS - 500, isAlone: true }), new MemoryLogger()]
+  time.advance(500)
+  const disk = new MemoryDisk({ random: seededRandom('clock'), clock: time })
+  for (const path of DIRECTORIES) disk.makeDirectory(path)
+  const trueMs = () => START_MS - 500 + time.monotonicMs()
+  const timeOf = async (id: number) => {
+    await time.sleep(1)
+    const { aheadMs } = peers.find((peer) => peer.id === id)!
+    return aheadMs === null ? null : trueMs() + aheadMs
+  }
+  const syncs = new SyncQueue(disk, { directories: DIRECTORIES })
+  const options = {
+    clock: time,
+    timers: time,
+    logger,
+    disk,
+    syncs,
+    directories: DIRECTORIES,
+    peers: () => peers,
+    timeOf,
+  }
+  return {
+    ...{ time, disk, syncs, logger, trueMs },
+    open: () => new DeletionClock(options),
+    async started(): Promise<DeletionClock> {
+      const clock = new DeletionClock(options)
+      clock.start()
+      await time.run(1)
+      return clock
+    },
+    store: (path: string, text: string) => disk.replaceFile(`${path}/.ottla_clock`, Buffer.from(text)),
+    stored: (path: string): number => JSON.parse(`${disk.readFile(`${path}/.ottla_clock`)}`).timeMs - START_MS,
+    lines: () => logger.lines.map(({ level, message }) => `${level} ${/jumped|ahead|again/.exec(message)}`),
+  }
+}
+
+const peer = (id: number, aheadMs: number | null = 0) => ({ id, isLive: true, aheadMs })
+const stored = (ageMs: number) => `{"timeMs":${START_MS - ageMs}}`
+
+// biome-ignore format: a table
+const STARTS: [name: string, files: string[], timeMs: number][] = [
+  ['the first start trusts the clock', [], START_MS],
+  ['so does a start within an hour', [stored(HOUR)], START_MS],
+  ['a later start continues from the stored time', [stored(HOUR + 1)], START_MS - HOUR - 1],
+  ['the latest stored time counts', [stored(3 * DAY), stored(2 * DAY)], START_MS - 2 * DAY],
+  ['a corrupt file is not a first start', [stored(0).slice(0, -3)], 0],
+  ['a corrupt file does not hide an intact one', ['', stored(0)], START_MS],
+]
+
+for (const [name, files, timeMs] of STARTS) {
+  test(name, () => {
+    const { open, store, lines } = fixture()
+    for (const [index, text] of files.entries()) store(DIRECTORIES[index]!, text)
+    const clock = open()
+    assert.deepEqual([clock.deletionMs(), clock.ownMs(), clock.wallMs(), lines()], [timeMs, timeMs, START_MS, []])
+  })
+}
+
+test('a file that cannot be read is not a first start, and a bug is not hidden', () => {
+  const { open, store, disk } = fixture()
+  store('/one', stored(0))
+  disk.failNext({ operation: 'read', path: '/one/.ottla_clock', code: 'EIO' })
+  assert.equal(open().deletionMs(), 0)
+  disk.exists = () => assert.fail('a bug')
+  assert.throws(open, /a bug/)
+})
+
+test('a sole broker waits an hour after a jump, also after a restart, and logs each change once', async () => {
+  const { time, started, trueMs, lines } = fixture()
+  const first = await started()
+  time.jumpWall(8 * DAY)
+  await time.run(30 * MINUTE)
+  assert.deepEqual([first.deletionMs(), lines()], [trueMs(), ['warn jumped']])
+  await time.until(first[Symbol.asyncDispose]())
+  const second = await started()
+  await time.run(HOUR - 2)
+  assert.ok(second.deletionMs() <= trueMs())
+  await time.run(1)
+  assert.deepEqual([second.deletionMs(), lines()], [time.wallMs(), ['warn jumped', 'warn jumped', 'info again']])
+})
+
+test('the warning states both times', async () => {
+  const { time, started, logger } = fixture()
+  const clock = await started()
+  time.jumpWall(DAY)
+  clock.deletionMs()
+  const reason = 'the clock says 2023-11-15T22:13:20.001Z, and deletion uses 2023-11-14T22:13:20.001Z'
+  assert.deepEqual(logger.lines[0]!.fields, { event: 'clock.doubted', task: 'clock', reason })
+})
+
+test('a broker does not vouch for a jump that no deletion has noticed yet, and vouches for a step at once', async () => {
+  const { time, started, trueMs } = fixture()
+  const clock = await started()
+  time.jumpWall(MINUTE)
+  assert.equal(clock.ownMs(), trueMs() + MINUTE)
+  time.jumpWall(DAY)
+  assert.equal(clock.ownMs(), trueMs() + MINUTE)
+})
+
+test('in a cluster, a first start deletes nothing until the others were asked', async () => {
+  // biome-ignore format: a table
+  const rows: [name: string, aheadMs: number | null, isLive: boolean, laterMs: number, lines: string[]][] = [
+    ['they agree', 0, true, 0, []],
+    ['they contradict', -DAY, true, -DAY, ['warn ahead']],
+    ['they run an earlier release', null, true, 0, []],
+    ['they are down', -DAY, false, 0, []],
+  ]
+  for (const [name, aheadMs, isLive, laterMs, expected] of rows) {
+    const { time, open, trueMs, lines } = fixture([{ id: 2, isLive, aheadMs }])
+    const clock = open()
+    assert.equal(clock.deletionMs(), 0, name)
+    clock.start()
+    await time.run(1)
+    assert.deepEqual([clock.deletionMs() - trueMs(), lines()], [laterMs, expected], name)
+  }
+})
+
+test('the others confirm a long downtime without a warning', async () => {
+  const { time, open, store, lines } = fixture([peer(2)])
+  store('/one', stored(7 * DAY))
+  const clock = open()
+  assert.equal(clock.deletionMs(), START_MS - 7 * DAY)
+  clock.start()
+  await time.run(1)
+  assert.deepEqual([clock.deletionMs(), lines()], [time.wallMs(), []])
+})
+
+test('a contradiction lasts while the other broker is down or silent, and ends when it is unregistered', async () => {
+  const peers = [peer(2, -DAY), peer(3, null)]
+  const { time, started, trueMs } = fixture(peers)
+  const clock = await started()
+  const steps = [() => (peers[0]!.aheadMs = null), () => (peers[0]!.isLive = false), () => peers.shift()]
+  for (const [index, change] of steps.entries()) {
+    change()
+    await time.run(ROUND_MS + 1)
+    assert.equal(clock.deletionMs() - trueMs(), index === 2 ? 0 : -DAY)
+  }
+})
+
+test('the time is stored at the start and every five minutes, regardless of a failed or hung directory', async () => {
+  const { time, disk, syncs, started, stored } = fixture()
+  disk.failNext({ operation: 'create', path: '/two/.ottla_clock.tmp', code: 'ENOSPC' })
+  const clock = await started()
+  await time.run(5 * MINUTE - 2)
+  assert.deepEqual([stored('/one'), disk.exists('/two/.ottla_clock')], [0, false])
+  await time.run(1)
+  assert.deepEqual(DIRECTORIES.map(stored), [5 * MINUTE, 5 * MINUTE])
+  disk.holdSyncs('/one/.ottla_clock.tmp')
+  const paths: string[] = []
+  const { replaceFile } = syncs
+  syncs.replaceFile = (path, bytes) => {
+    paths.push(path.slice(0, 4))
+    return replaceFile.call(syncs, path, bytes)
+  }
+  await time.run(10 * MINUTE)
+  assert.deepEqual([paths, stored('/two')], [['/one', '/two', '/two'], 15 * MINUTE])
+  let isStopped = false
+  void clock[Symbol.asyncDispose]().then(() => (isStopped = true))
+  await time.settle()
+  assert.deepEqual([isStopped, time.pendingTimers], [false, 0])
+  disk.releaseSyncs()
+  await time.untilTrue(() => isStopped, 10)
+})
+
+test('a broker that stops while it asks the others stores nothing, and leaves no timer', async () => {
+  const { time, disk, open } = fixture([peer(2)])
+  const clock = open()
+  clock.start()
+  await time.until(clock[Symbol.asyncDispose]())
+  await time.run(1)
+  assert.deepEqual([disk.list('/one'), time.pendingTimers], [[], 0])
+})

@@ -1,0 +1,163 @@
+/**
+ * The clock of a broker's components: the machine's clock, and the checked time for deletion by age (README.md). This file collects the
+ * inputs of deletion-time.ts, stores its result, and logs a doubt.
+ *
+ * `.ottla_clock` in each log directory is JSON, {"timeMs":N}: a recent deletion time. It is replaced atomically. If a write fails or is
+ * lost, the next start finds an earlier time, which can only delay deletion.
+ */
+import { assert } from '@ottla/base'
+import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
+import { type Logger, taskFields } from '@ottla/base/logging'
+import { type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
+import { type DeletionTime, decideDeletionTime, type OwnTime } from './deletion-time.ts'
+
+const FILE_NAME = '.ottla_clock'
+const ROUND_INTERVAL_MS = 10_000
+const SAVE_INTERVAL_MS = 300_000
+
+const WARNINGS = {
+  jumped:
+    "Deletion by age ignores this machine's clock, because the clock has jumped forward by more than an hour, or the broker was stopped or suspended for that long. If the clock is wrong, correct it within an hour. If it is right, there is nothing to do",
+  contradicted:
+    "Deletion by age ignores this machine's clock, because it is more than an hour ahead of the other brokers. Correct the clocks that are wrong, and synchronize all machines with NTP",
+}
+
+export interface DeletionClockOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly logger: Logger
+  readonly disk: Pick<Disk, 'exists' | 'readFile'>
+  readonly syncs: Pick<SyncQueue, 'replaceFile'>
+  /** The paths of the log directories. */
+  readonly directories: readonly string[]
+  /** Returns the other registered brokers. */
+  readonly peers: () => readonly { readonly id: number; readonly isLive: boolean }[]
+  /** Resolves to the `ownMs` of another broker, or to null if it gives none. Never rejects. */
+  readonly timeOf: (brokerId: number) => Promise<number | null>
+}
+
+export class DeletionClock implements Clock, AsyncDisposable {
+  readonly #options: DeletionClockOptions
+  readonly #hasStoredTime: boolean
+  #own: OwnTime
+  /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
+  readonly #peerOffsetsMs = new Map<number, number>()
+  #hasAsked = false
+  #logged: DeletionTime['doubt'] = null
+  #savedAtMs = Number.NEGATIVE_INFINITY
+  /** The writes in flight, by directory. */
+  readonly #saving = new Map<string, Promise<void>>()
+  #timer: Timer | null = null
+  #isOver = false
+
+  constructor(options: DeletionClockOptions) {
+    this.#options = options
+    const stored = options.directories.flatMap((path) => storedTimeIn(options.disk, path) ?? [])
+    this.#hasStoredTime = stored.length > 0
+    const timeMs = this.#hasStoredTime ? Math.max(...stored) : this.wallMs()
+    this.#own = { offsetMs: timeMs - this.monotonicMs(), jump: null }
+  }
+
+  wallMs(): number {
+    return this.#options.clock.wallMs()
+  }
+
+  monotonicMs(): number {
+    return this.#options.clock.monotonicMs()
+  }
+
+  deletionMs(): number {
+    // Until the other brokers have been asked, nothing could reveal a wrong clock at a first start.
+    const isUnchecked = !this.#hasAsked && !this.#hasStoredTime && this.#options.peers().length > 0
+    return isUnchecked ? 0 : this.#decide()
+  }
+
+  /** The time that this broker vouches for. It is not the deletion time, or brokers that restart together would wait for each other. */
+  ownMs(): number {
+    this.#decide()
+    return Math.round(this.monotonicMs() + this.#own.offsetMs)
+  }
+
+  /** Asks the other brokers and stores the time periodically, until disposal. */
+  start(): void {
+    void this.#round()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isOver = true
+    this.#timer?.cancel()
+    await Promise.all(this.#saving.values())
+  }
+
+  async #round(): Promise<void> {
+    const { peers, timers, directories } = this.#options
+    const asking = peers().map(({ id, isLive }) => (isLive ? this.#ask(id) : null))
+    await Promise.all(asking)
+    if (this.#isOver) return
+    const registered = new Set(peers().map(({ id }) => id))
+    for (const id of this.#peerOffsetsMs.keys()) if (!registered.has(id)) this.#peerOffsetsMs.delete(id)
+    this.#hasAsked = true
+    const timeMs = this.#decide()
+    if (this.monotonicMs() - this.#savedAtMs >= SAVE_INTERVAL_MS) {
+      this.#savedAtMs = this.monotonicMs()
+      for (const path of directories) if (!this.#saving.has(path)) this.#saving.set(path, this.#save(path, timeMs))
+    }
+    this.#timer = timers.after(ROUND_INTERVAL_MS, () => this.start())
+  }
+
+  async #ask(brokerId: number): Promise<void> {
+    const timeMs = await this.#options.timeOf(brokerId)
+    if (timeMs !== null) this.#peerOffsetsMs.set(brokerId, timeMs - this.monotonicMs())
+  }
+
+  async #save(directory: string, timeMs: number): Promise<void> {
+    const bytes = Buffer.from(JSON.stringify({ timeMs }))
+    // The checkpoints report a directory that cannot be written.
+    await this.#options.syncs.replaceFile(`${directory}/${FILE_NAME}`, bytes).catch(rethrowUnlessDiskError)
+    this.#saving.delete(directory)
+  }
+
+  #decide(): number {
+    const [wallMs, monotonicMs] = [this.wallMs(), this.monotonicMs()]
+    const peerOffsetsMs = [...this.#peerOffsetsMs.values()]
+    const { timeMs, doubt, own } = decideDeletionTime(this.#own, { wallMs, monotonicMs, peerOffsetsMs })
+    assert(doubt === null ? timeMs === wallMs : timeMs < wallMs, 'A doubt must only delay deletion')
+    this.#own = own
+    // The other brokers usually dispel the doubt of a broker that has just started.
+    if (this.#hasAsked && doubt !== this.#logged) this.#log(doubt, { wallMs, timeMs })
+    return timeMs
+  }
+
+  #log(doubt: DeletionTime['doubt'], { wallMs, timeMs }: { wallMs: number; timeMs: number }): void {
+    const { logger } = this.#options
+    this.#logged = doubt
+    if (doubt === null) {
+      logger.info("Deletion by age follows this machine's clock again", {
+        event: 'clock.trusted',
+        ...taskFields('clock'),
+      })
+      return
+    }
+    logger.warn(WARNINGS[doubt], {
+      event: 'clock.doubted',
+      ...taskFields('clock'),
+      reason: `the clock says ${formatIsoTime(wallMs)}, and deletion uses ${formatIsoTime(timeMs)}`,
+    })
+  }
+}
+
+/** Returns null if the directory has no stored time. A file that cannot be read yields 0, which confirms no clock. */
+function storedTimeIn(disk: DeletionClockOptions['disk'], directory: string): number | null {
+  const path = `${directory}/${FILE_NAME}`
+  try {
+    if (!disk.exists(path)) return null
+    return Number(/"timeMs":(\d{1,15})\}/.exec(disk.readFile(path).toString())?.[1] ?? 0)
+  } catch (error) {
+    rethrowUnlessDiskError(error)
+    return 0
+  }
+}
+
+function rethrowUnlessDiskError(error: unknown): void {
+  if (!(error instanceof DiskError)) throw error
+}

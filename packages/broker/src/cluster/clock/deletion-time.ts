@@ -1,0 +1,45 @@
+/** Decides which time deletion by age uses, from this broker's two clocks and the times of the other brokers. Pure. */
+
+/** A clock that is ahead by at most this much is followed. Brokers also accept records that are this far ahead, by default. */
+export const AHEAD_MS_MAX = 3_600_000
+/** A broker vouches for a forward jump once the jump has lasted this long. */
+export const JUMP_WAIT_MS = 3_600_000
+
+/** What a broker concludes from its own clocks. An offset is a wall-clock time minus the monotonic time, so it is constant until a jump. */
+export interface OwnTime {
+  /** The offset that the broker vouches for. */
+  readonly offsetMs: number
+  /** A later offset that the wall clock has had since the monotonic time `sinceMs`. */
+  readonly jump: { readonly offsetMs: number; readonly sinceMs: number } | null
+}
+
+export interface Readings {
+  readonly wallMs: number
+  readonly monotonicMs: number
+  /** The offsets that the other brokers vouch for, relative to this broker's monotonic clock. */
+  readonly peerOffsetsMs: readonly number[]
+}
+
+export interface DeletionTime {
+  readonly timeMs: number
+  /** Why `timeMs` is earlier than the wall clock. Null if they are equal. */
+  readonly doubt: 'jumped' | 'contradicted' | null
+  /** The input of the next decision. */
+  readonly own: OwnTime
+}
+
+export function decideDeletionTime(before: OwnTime, { wallMs, monotonicMs, peerOffsetsMs }: Readings): DeletionTime {
+  const offsetMs = wallMs - monotonicMs
+  const own = ownTime(before, { offsetMs, monotonicMs })
+  // At least half of the other brokers have reached this time. With this broker, they are a majority.
+  const trustedMs = peerOffsetsMs.toSorted((a, b) => b - a)[Math.ceil(peerOffsetsMs.length / 2) - 1] ?? own.offsetMs
+  if (offsetMs - trustedMs <= AHEAD_MS_MAX) return { timeMs: wallMs, doubt: null, own: { offsetMs, jump: null } }
+  return { timeMs: Math.floor(monotonicMs + trustedMs), doubt: own.jump === null ? 'contradicted' : 'jumped', own }
+}
+
+function ownTime(before: OwnTime, { offsetMs, monotonicMs }: { offsetMs: number; monotonicMs: number }): OwnTime {
+  const isSameJump = before.jump !== null && Math.abs(offsetMs - before.jump.offsetMs) <= AHEAD_MS_MAX
+  const jump = isSameJump ? before.jump : { offsetMs, sinceMs: monotonicMs }
+  const isSteady = offsetMs - before.offsetMs <= AHEAD_MS_MAX || monotonicMs - jump.sinceMs >= JUMP_WAIT_MS
+  return isSteady ? { offsetMs, jump: null } : { offsetMs: before.offsetMs, jump }
+}

@@ -1,0 +1,12 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { describeClock } from './10021-describe-clock.ts'
+import type { RequestContext } from './request/handler.ts'
+
+test('DescribeClock needs ClusterAction on the cluster', () => {
+  const { handle } = describeClock({ ownMs: () => 1_700_000_000_000 })
+  const allowing = (allowed: string) =>
+    ({ authorize: (operation: string) => operation === allowed }) as unknown as RequestContext
+  assert.deepEqual(handle(allowing('clusterAction'), {}), { errorCode: 0, timeMs: 1_700_000_000_000 })
+  assert.throws(() => handle(allowing('describe'), {}), { error: 'CLUSTER_AUTHORIZATION_FAILED' })
+})

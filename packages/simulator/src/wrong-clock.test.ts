@@ -1,0 +1,134 @@
+/** Tests that a clock that is ahead deletes nothing, and that deletion by age resumes without an operator. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  alterGroupOffsets,
+  createTopics,
+  listGroupOffsets,
+  listTaskFailures,
+  listTransactions,
+} from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { readRecords } from '@ottla/protocol/records'
+import { readBatches } from '@ottla/storage/testing/log-fixture.ts'
+import { DATA_DIRECTORY } from './machine.ts'
+import { numbers, TOPIC_PARTITION, tieredFixture } from './testing/tiered-fixture.ts'
+
+const HOUR_MS = 3_600_000
+const DAY_MS = 24 * HOUR_MS
+const RECORDS = 4
+const UNTIERED = { 'remote.storage.enable': 'false' }
+
+async function filled(options: Parameters<typeof tieredFixture>[0]) {
+  const w = await tieredFixture({ checksClocks: true, ...options })
+  const { cluster } = w
+  await w.put(RECORDS)
+  // The brokers exchange their times every ten seconds.
+  await cluster.time.run(11_000)
+  return Object.assign(w, {
+    starts: () => cluster.ids.map((id) => w.held(id).logStartOffset),
+    clockLines: (id: number) =>
+      cluster.logger(id).lines.flatMap(({ fields }) => (fields['task'] === 'clock' ? [fields['event']] : [])),
+  })
+}
+
+test('a follower that is eight days ahead for ten seconds deletes nothing, and reports its clock meanwhile', async () => {
+  await using w = await filled({ replicas: [1, 3, 2], configs: UNTIERED })
+  const { cluster } = w
+  const tasks = async () => (await cluster.time.until(listTaskFailures(w.client))).map(({ task }) => task)
+  cluster.jumpClock(3, 8 * DAY_MS)
+  await cluster.time.run(10_000)
+  assert.deepEqual([w.starts(), await tasks()], [[0, 0, 0], ['clock']])
+  cluster.jumpClock(3, -8 * DAY_MS)
+  await cluster.time.run(2_000)
+  assert.deepEqual([await tasks(), w.clockLines(1), w.clockLines(3)], [[], [], ['clock.doubted', 'clock.trusted']])
+  await cluster.stopBroker(1)
+  assert.deepEqual([w.state().leader, await w.read()], [3, numbers(RECORDS)])
+})
+
+test('a broker that restarts with a wrong clock deletes nothing for as long as the others contradict it', async () => {
+  for (const hasStoredTime of [true, false]) {
+    await using w = await filled({ replicas: [1, 2, 3], configs: UNTIERED })
+    const { cluster } = w
+    await cluster.stopBroker(3)
+    if (!hasStoredTime) cluster.loseFiles(3, [`${DATA_DIRECTORY}/.ottla_clock`])
+    cluster.jumpClock(3, 8 * DAY_MS)
+    await cluster.startBroker(3)
+    await cluster.time.run(3_000)
+    cluster.time.stall(2 * HOUR_MS)
+    await cluster.time.run(15_000)
+    assert.deepEqual([w.starts(), w.clockLines(1), w.clockLines(3).at(-1)], [[0, 0, 0], [], 'clock.doubted'])
+  }
+})
+
+test('a broker that was off for eight days deletes at once, because the others confirm its clock', async () => {
+  await using w = await filled({ replicas: [3], configs: UNTIERED })
+  const { cluster } = w
+  await cluster.stopBroker(3)
+  cluster.time.stall(8 * DAY_MS)
+  await cluster.time.run(15_000)
+  await cluster.startBroker(3)
+  await cluster.time.run(3_000)
+  assert.deepEqual([w.held(3).logStartOffset, w.clockLines(3)], [RECORDS, []])
+})
+
+test('clocks that jump together do not confirm each other, and deletion by size goes on', async () => {
+  await using w = await filled({ replicas: [1, 2, 3], configs: { ...UNTIERED, 'retention.bytes': '2600' } })
+  w.cluster.time.jumpWall(8 * DAY_MS)
+  await w.put(1)
+  await w.cluster.time.run(21_000)
+  assert.deepEqual(w.starts(), [1, 1, 1])
+})
+
+test('a sole broker keeps everything for an hour after a jump, also across a restart, and then lets it expire', async () => {
+  const settings = {
+    'log.cleaner.backoff.ms': '500',
+    'offsets.retention.check.interval.ms': '1000',
+    'transaction.remove.expired.transaction.cleanup.interval.ms': '1000',
+    'offsets.topic.replication.factor': '1',
+    'transaction.state.log.replication.factor': '1',
+    'transaction.state.log.min.isr': '1',
+  }
+  await using w = await filled({ brokers: 1, replicas: [1], settings })
+  const { cluster, client } = w
+  const { time } = cluster
+  const configs = { 'cleanup.policy': 'compact', 'internal.segment.bytes': '200', 'min.cleanable.dirty.ratio': '0' }
+  await time.until(createTopics(client, [{ name: 'keys', assignments: [[1]], configs }]))
+  await time.until(alterGroupOffsets(client, 'group', { offsets: [{ ...TOPIC_PARTITION, offset: 1 }] }))
+  const [plain, transactional] = [new Producer(client), new Producer(client, { transactionalId: 'id' })]
+  await time.until(transactional.transaction((transaction) => transaction.send('keys', { key: 'k', value: 'v' })))
+  await time.until(plain.send('keys', { key: 'k', value: null }))
+  const keys = () => [...cluster.broker(1).partitions()].find(({ topicName }) => topicName === 'keys')!
+  const kept = async () => {
+    for (const value of ['1', '2']) await time.until(plain.send('keys', { key: 'other', value: value.repeat(100) }))
+    await time.run(5_000)
+    return {
+      records: w.held(1).logStartOffset === 0,
+      objects: (await w.objects()).length > 0,
+      producers: w.held(1).log.producers.count > 0,
+      tombstone: (await time.until(readBatches(keys().log))).some((batch) =>
+        readRecords(batch).some(({ value }) => value === null),
+      ),
+      offsets: (await time.until(listGroupOffsets(client, 'group'))).length > 0,
+      transactionalId: (await time.until(listTransactions(client))).length > 0,
+    }
+  }
+  const all = (isKept: boolean) => ({
+    records: isKept,
+    objects: isKept,
+    producers: isKept,
+    tombstone: isKept,
+    offsets: isKept,
+    transactionalId: isKept,
+  })
+  assert.deepEqual(await kept(), all(true))
+  cluster.jumpClock(1, 8 * DAY_MS)
+  assert.deepEqual(await kept(), all(true))
+  await cluster.stopBroker(1)
+  await cluster.startBroker(1)
+  assert.deepEqual(await kept(), all(true))
+  time.stall(HOUR_MS)
+  await time.run(5_000)
+  assert.deepEqual(await kept(), all(false))
+  for (const producer of [plain, transactional]) await time.until(producer.close())
+})
