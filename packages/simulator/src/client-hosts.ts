@@ -39,9 +39,10 @@ export class ClientHosts {
 
   /**
    * Starts another client, which retries until it connects or the signal aborts. The first client runs on the host `client-1`. With
-   * `isSteady`, no faults are injected into the client. With `brokerId`, it bootstraps from that broker only.
+   * `isSteady`, no faults are injected into the client. With `brokerId`, it bootstraps from that broker only, and with `address`, from
+   * that address.
    */
-  open(options: { signal?: AbortSignal; isSteady?: boolean; brokerId?: number } = {}): {
+  open(options: { signal?: AbortSignal; isSteady?: boolean; brokerId?: number; address?: string } = {}): {
     readonly host: string
     readonly client: Promise<Client>
   } {
@@ -58,7 +59,7 @@ export class ClientHosts {
       for (;;) {
         try {
           return await openClient(
-            { bootstrap: bootstrap(options.brokerId), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS },
+            { bootstrap: options.address ?? bootstrap(options.brokerId), ports, connectTimeoutMs: CONNECT_TIMEOUT_MS },
             options,
           )
         } catch {

@@ -6,6 +6,7 @@
 import { assert, seededRandom } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
 import { MemoryNetwork } from '@ottla/base/network'
+import type { ObjectStore } from '@ottla/base/objects'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import type { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
@@ -13,8 +14,9 @@ import { EventLoopThreads } from '@ottla/base/threads'
 import { Broker } from '@ottla/broker'
 import { loadedApis } from '@ottla/broker/testing/loaded-apis.ts'
 import type { Client } from '@ottla/client'
-import { imageOf, type MetadataImage } from '@ottla/metadata'
+import { imageOf, type MetadataImage, type MetadataStore } from '@ottla/metadata'
 import { type MemoryContent, MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import type { JournalLimits } from '@ottla/storage/journal'
 import type { IgnoredSync } from '@ottla/storage/testing/process-disk.ts'
 import { ClientHosts } from './client-hosts.ts'
@@ -66,11 +68,21 @@ export interface Death {
   readonly power: boolean
 }
 
+/** Settings that differ on one broker, and the stores to which they lead instead of the cluster's. */
+export interface Overrides {
+  readonly settings?: { readonly [name: string]: string }
+  readonly store?: MetadataStore
+  readonly objects?: ObjectStore
+}
+
 type MapEntry<Of> = Of extends Map<infer Key, infer Value> ? [Key, Value] : never
 
 const PORT = 9092
 /** An isolated host, to which the old broker process is moved when its machine is replaced. */
 const REPLACED_HOST = 'replaced'
+const CLONE_HOST = 'clone'
+/** An empty file that stands for the store of a standalone broker. Without it, that store is found in any directory. */
+const STORE_FILE = `${DATA_DIRECTORY}/${STORE_FILE_NAME}`
 const BROKERS = 3
 /** The memory of each broker. It is fixed so that a seed is reproducible on any machine. */
 const MEMORY_BYTES = 2 ** 31
@@ -93,6 +105,7 @@ export class SimulatedCluster implements AsyncDisposable {
   readonly #content = memoryContent()
   readonly #options: ClusterOptions
   readonly #machines = new Map<number, Machine>()
+  readonly #overrides = new Map<number, Overrides>()
   readonly #deaths: Death[] = []
   readonly #storeFaults: StoreFaultState
   #image: { readonly revision: number; readonly image: MetadataImage } | null = null
@@ -198,7 +211,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const machine = this.#machineOf(id)
     assert(machine.incarnation === null, `Broker ${id} must not be running`)
     const { lie, brokers = BROKERS } = this.#options
-    const { store, objects } = this
+    const { store = this.store, objects = this.objects } = this.#overrides.get(id) ?? {}
     const [storeFaults, isShared] = [this.#storeFaults, brokers > 1]
     const incarnation = machine.begin({ store, objects, storeFaults, isShared, ...(lie === undefined ? {} : { lie }) })
     try {
@@ -244,7 +257,8 @@ export class SimulatedCluster implements AsyncDisposable {
         bootId: () => `boot ${boots} of ${host}`,
         features: featuresOf(version),
         probes: this.probes?.of(id, () => machine.incarnation === incarnation),
-        openStore: async () => store.open(),
+        openStore: async (directory) =>
+          directory !== DATA_DIRECTORY && machine.disk.exists(STORE_FILE) ? new MemoryStore() : store.open(),
         openEmbeddedStore: async () => null,
         openObjects: async () => objects,
       },
@@ -256,7 +270,7 @@ export class SimulatedCluster implements AsyncDisposable {
     const journal = { 'log.journal': String(hasJournal?.(id, incarnations) ?? false) }
     // Without a reserve, a full disk makes writes fail, which is the fault that `fillDisk` injects.
     const defaults = { 'auto.create.topics.enable': 'false', 'log.disk.reserve.bytes': '0' }
-    return { ...defaults, ...journal, ...settings, ...brokerSettings?.[id - 1] }
+    return { ...defaults, ...journal, ...settings, ...brokerSettings?.[id - 1], ...this.#overrides.get(id)?.settings }
   }
 
   /** Returns the paths of the fsyncs that blocked the broker's event loop since the last call. */
@@ -414,6 +428,18 @@ export class SimulatedCluster implements AsyncDisposable {
     this.#machineOf(id).version = version
   }
 
+  /** Replaces the broker's overrides, which apply from its next start. */
+  override(id: number, overrides: Overrides): void {
+    this.#overrides.set(id, overrides)
+  }
+
+  /** Reverses `log.dirs` of a stopped broker. The store of a standalone broker stays in the directory in which it was created. */
+  reverseDirectories(id: number): void {
+    const machine = this.#still(id)
+    if (this.ids.length === 1) machine.disk.replaceFile(STORE_FILE, Buffer.alloc(0))
+    machine.logDirectories = machine.logDirectories.toReversed()
+  }
+
   /** Replaces the machine's disk with an empty disk, or with a disk restored from the backup that `copyData` took. */
   replaceDisk(id: number, { isRestored = false } = {}): void {
     const machine = this.#still(id)
@@ -483,16 +509,36 @@ export class SimulatedCluster implements AsyncDisposable {
   copy(name: string): SimulatedCluster {
     const seed = `${name} of ${this.#options.seed}`
     const copy = new SimulatedCluster({ ...this.#options, seed }, this)
-    for (const [id, { disk, version, logDirectories }] of this.#machines) {
-      const machine = new Machine(id, { time: this.time, seed, version, pace: NO_PACE, logDirectories })
-      for (const path of logDirectories) if (disk.exists(path)) restore(machine.disk, copyOf(disk, path))
-      machine.disk.syncAll()
-      copy.#machines.set(id, machine)
-    }
+    for (const id of this.ids) copy.#machines.set(id, this.#copyMachine(id, { seed }))
     for (const [key, entry] of this.#content.entries)
       if (entry.leaseEpoch === null) copy.#content.entries.set(key, entry)
     copy.#content.revision = this.#content.revision + 1
     return copy
+  }
+
+  /**
+   * Starts a snapshot of one broker's disk on another host of this network, with the cluster's object store and an empty metadata store.
+   */
+  launchClone(id: number): { readonly address: string; readonly logger: MemoryLogger; readonly kill: () => void } {
+    const machine = this.#copyMachine(id, { seed: `clone of ${this.#options.seed}`, host: CLONE_HOST })
+    const stores = { store: new MemoryStore(), objects: this.objects, storeFaults: new StoreFaultState() }
+    const { logger } = machine
+    this.#start(machine, machine.begin({ ...stores, isShared: true })).catch((error) =>
+      logger.error('The clone has failed to start', { error }),
+    )
+    const kill = (): void => {
+      machine.endIncarnation()
+      this.network.crash(CLONE_HOST)
+    }
+    return { address: `${CLONE_HOST}:${PORT}`, logger, kill }
+  }
+
+  #copyMachine(id: number, options: { seed: string; host?: string }): Machine {
+    const { disk, version, logDirectories } = this.#machineOf(id)
+    const machine = new Machine(id, { ...options, time: this.time, version, pace: NO_PACE, logDirectories })
+    for (const path of logDirectories) if (disk.exists(path)) restore(machine.disk, copyOf(disk, path))
+    machine.disk.syncAll()
+    return machine
   }
 
   /** Removes files of a stopped broker. */

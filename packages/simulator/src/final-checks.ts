@@ -94,7 +94,12 @@ function differences(
   })
 }
 
-function wholeLog(cluster: SimulatedCluster, topicPartition: TopicPartition, { sent, readings }: Known): string[] {
+/** Checks a partition from which no record is deleted. */
+export function wholeLog(
+  cluster: SimulatedCluster,
+  topicPartition: TopicPartition,
+  { sent, readings }: Known,
+): string[] {
   const { log, wrong } = logOn(cluster, holders(cluster, topicPartition)[0]!, topicPartition)
   const check = topicPartition.topic === MIXED_PARTITION.topic ? checkSeen : checkConsumed
   const read = readings.filter(isAt(topicPartition)).flatMap((reading) => check(log, reading, sent))

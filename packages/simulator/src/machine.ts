@@ -75,6 +75,8 @@ export interface IncarnationOptions {
 }
 
 export interface MachineOptions {
+  /** Default: `broker-ID`. */
+  readonly host?: string
   readonly time: FakeTime
   readonly seed: number | string
   readonly version: Version
@@ -125,7 +127,7 @@ export class Machine {
   constructor(id: number, options: MachineOptions) {
     this.id = id
     this.logDirectories = options.logDirectories
-    this.host = `broker-${id}`
+    this.host = options.host ?? `broker-${id}`
     this.#time = options.time
     this.#seed = options.seed
     this.#pace = options.pace

@@ -9,6 +9,7 @@ import { DISKLESS_BUGS } from './diskless-bugs.ts'
 import { HISTORY_BUGS } from './history-bugs.ts'
 import { JOURNAL_BUGS } from './journal-bugs.ts'
 import { LINK_BUGS } from './link-bugs.ts'
+import { MISTAKE_BUGS } from './mistake-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
 import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
@@ -975,18 +976,6 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     what: 'A replaced leader, or a delayed duplicate of its request, overwrites its successor’s manifest',
     edits: [{ file: REMOTE_LOG, from: '{ ifMatch: version }', to: '{ onlyIfAbsent: false }' }],
   },
-  {
-    name: 'earlier-copies-are-leftovers',
-    focus: 'tiered',
-    what: 'A new leader deletes the objects of earlier leaders, although the manifest lists them',
-    edits: [
-      {
-        file: 'broker/src/partition/remote/object-cleaner.ts',
-        from: 'for (const { name } of known) left.delete(name)',
-        to: 'for (const { name } of known) if (parseObjectName(name)?.leaderEpoch === leaderEpoch) left.delete(name)',
-      },
-    ],
-  },
   ...BUCKET_BUGS,
   ...CONSUMER_BUGS,
   ...STREAMS_BUGS,
@@ -994,6 +983,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...HISTORY_BUGS,
   ...JOURNAL_BUGS,
   ...LINK_BUGS,
+  ...MISTAKE_BUGS,
   ...QUEUE_BUGS,
   ...SAFEGUARD_BUGS,
   ...TIERED_BUGS,

@@ -156,4 +156,16 @@ export const TIERED_BUGS: readonly PlantedBug[] = [
     what: 'After DeleteRecords, an upload is listed after a gap, and the deleted segments before it stay listed',
     edits: [COPY_AFTER_GAP, DELETION_NOT_RECORDED],
   },
+  {
+    name: 'earlier-copies-are-leftovers',
+    focus: 'tiered',
+    what: 'A new leader deletes the objects of earlier leaders, although the manifest lists them',
+    edits: [
+      {
+        file: 'broker/src/partition/remote/object-cleaner.ts',
+        from: 'for (const { name } of known) left.delete(name)',
+        to: 'for (const { name } of known) if (parseObjectName(name)?.leaderEpoch === leaderEpoch) left.delete(name)',
+      },
+    ],
+  },
 ]

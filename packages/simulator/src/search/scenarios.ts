@@ -3,6 +3,7 @@ import { CLUSTER_SCENARIOS } from '../cluster-scenarios.ts'
 import { CONSUMER_SCENARIO } from '../consumers/consumer-scenario.ts'
 import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
+import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
@@ -20,6 +21,7 @@ export const SCENARIOS: readonly Scenario[] = [
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
   RESTORE_SCENARIO,
+  MISTAKES_SCENARIO,
   CONSUMER_SCENARIO,
   STREAMS_SCENARIO,
 ]

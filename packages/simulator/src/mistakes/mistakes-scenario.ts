@@ -1,0 +1,120 @@
+/**
+ * An operator makes one mistake while the cluster is under load, and corrects it a few seconds later. Nothing may be lost or changed, the
+ * cluster must converge (mistake-run.ts), and a broker that cannot work must name the cause.
+ */
+import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
+import type { Client } from '@ottla/client'
+import { deleteTopics, describeCluster } from '@ottla/client/admin'
+import { Producer } from '@ottla/client/producer'
+import { CLUSTER_KEY, encodeCluster, newUuid } from '@ottla/metadata'
+import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { mistakeIn } from '../checkers/log-lines.ts'
+import type { Scenario } from '../search/scenario.ts'
+import { LOCAL, MistakeRun, TIERED } from './mistake-run.ts'
+
+interface Mistake {
+  /** Makes the mistake and corrects it. Resolves with the anomalies that are particular to this mistake. */
+  readonly make: (run: MistakeRun) => Promise<string[]>
+  readonly canBeStandalone: boolean
+}
+
+const MISTAKES: readonly Mistake[] = [
+  { make: mistypeMetadataStore, canBeStandalone: false },
+  { make: startClone, canBeStandalone: false },
+  { make: reorderDirectories, canBeStandalone: true },
+]
+
+/** The load before the mistake lasts long enough for the first segments to be uploaded, in most runs. */
+const BEFORE_MS = [2_000, 2_500, 300] as const
+const CLONE_ATTEMPTS = 3
+const CLONE_TIMEOUT_MS = 1_000
+
+export const MISTAKES_SCENARIO: Scenario = {
+  name: 'operator-mistakes',
+  summary: 'an operator makes one mistake under load, and corrects it later',
+  faultsMs: 4_000,
+  expected: [],
+  knownFaults: [],
+  run: async (trial) => {
+    const { make, canBeStandalone } = MISTAKES[trial.seed % MISTAKES.length]!
+    const run = await MistakeRun.start(trial, { isStandalone: canBeStandalone && trial.has('standalone', 3) })
+    await run.pass(trial.pick('load-before-mistake', BEFORE_MS))
+    trial.log(`${make.name} on broker ${run.id} of ${run.cluster.ids.length}`)
+    trial.count(make.name)
+    const particular = await make(run)
+    return [...(await run.finish()), ...particular]
+  },
+}
+
+/** The prefix in `metadata.store` is empty, or belongs to another cluster, whose metadata must not change. */
+async function mistypeMetadataStore(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  const content = memoryContent()
+  const store = new MemoryStore({ content })
+  const isTaken = trial.has('prefix-of-another-cluster', 3)
+  const puts = [{ key: CLUSTER_KEY, value: encodeCluster(newUuid(trial.random('other cluster'))) }]
+  if (isTaken) await store.commit({ ifRevision: [], puts, deletes: [] })
+  const { revision } = content
+  await run.stop()
+  cluster.override(id, { settings: { 'metadata.store': 'etcd://etcd/otla' }, store })
+  cluster.launchBroker(id).then(
+    () => run.anomalies.push(`split: broker ${id} serves its data as another cluster`),
+    (error: Error) => cluster.logger(id).error(error.message, { error }),
+  )
+  await run.pass(trial.faultsMs)
+  await run.stop()
+  cluster.override(id, {})
+  await run.restart()
+  return [
+    ...(isTaken && content.revision !== revision ? ['foreign write: the metadata of another cluster has changed'] : []),
+    ...unexplained(run.lines, /^(?=.*"\/otla").*check metadata\.store for a typo/i),
+  ]
+}
+
+/** A snapshot of a broker's disk starts against an empty metadata store. Its users believe that they cannot harm the original. */
+async function startClone(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  const clone = cluster.launchClone(id)
+  const { host, client } = cluster.clients.open({ address: clone.address })
+  const connected = await cluster.time.until(client)
+  const { brokers } = await cluster.time.until(describeCluster(connected, { includeFenced: true }))
+  const others = brokers.map(({ host, port }) => `${host}:${port}`).filter((address) => address !== clone.address)
+  void useClone(run, connected)
+  await run.pass(trial.faultsMs)
+  cluster.clients.crash(host)
+  clone.kill()
+  const { lines } = clone.logger
+  return [
+    ...lines.flatMap((line) => mistakeIn(line) ?? []).map((mistake) => `mistake: the clone: ${mistake}`),
+    ...others.map((address) => `foreign address: the clone names ${address}`),
+    ...unexplained(lines, /The cluster is on hold/),
+  ]
+}
+
+/** The checkers of the original cluster notice a request that has reached it. */
+async function useClone({ cluster, trial }: MistakeRun, client: Client): Promise<void> {
+  const producer = new Producer(client)
+  const deletes = trial.has('topic-deletion')
+  for (let attempt = 0; attempt < CLONE_ATTEMPTS; attempt++) {
+    producer.send(LOCAL, { value: 'a test record' }).catch(() => {})
+    if (deletes) deleteTopics(client, [TIERED], { timeoutMs: CLONE_TIMEOUT_MS }).catch(() => {})
+    await cluster.time.sleep(CLONE_TIMEOUT_MS)
+  }
+}
+
+/** The order of `log.dirs` has no meaning, so the broker must serve in both orders. */
+async function reorderDirectories(run: MistakeRun): Promise<string[]> {
+  const reverse = async (): Promise<void> => {
+    await run.stop()
+    run.cluster.reverseDirectories(run.id)
+    await run.restart()
+  }
+  await reverse()
+  await run.pass(run.trial.faultsMs)
+  await reverse()
+  return []
+}
+
+function unexplained(lines: readonly LogLine[], cause: RegExp): string[] {
+  return lines.some(({ message }) => cause.test(message)) ? [] : [`silent: no log message matches ${cause}`]
+}

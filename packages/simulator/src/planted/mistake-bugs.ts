@@ -1,0 +1,48 @@
+/** Bugs that each remove one guard against an operator's mistake. Pure data; see bugs.ts. */
+import type { Edit, PlantedBug } from './plant.ts'
+
+const CHECK_HISTORY = 'broker/src/lifecycle/check-history.ts'
+const ON_HOLD = 'broker/src/lifecycle/on-hold.ts'
+
+function bug(name: string, what: string, ...edits: Edit[]): PlantedBug {
+  return { name, focus: 'operator-mistakes', what, edits }
+}
+
+export const MISTAKE_BUGS: readonly PlantedBug[] = [
+  bug('empty-prefix-is-a-loss', 'A broker on an empty prefix recommends a recovery without suspecting a typo', {
+    file: CHECK_HISTORY,
+    from: 'isStoreEmpty: history.terms.length === 0',
+    to: 'isStoreEmpty: false',
+  }),
+  bug('holds-another-cluster', 'A broker on the prefix of another cluster puts that cluster on hold', {
+    file: CHECK_HISTORY,
+    from: "brokerId !== null && (stored !== '' || own !== null)",
+    to: 'false',
+  }),
+  bug(
+    'clone-names-the-original',
+    'A broker on hold advertises its own address from its copy of the metadata',
+    {
+      file: ON_HOLD,
+      from: 'listeners: [], fenced: true',
+      to: 'listeners: broker.id === held.brokerId ? broker.listeners : [], fenced: true',
+    },
+    {
+      file: ON_HOLD,
+      from: 'function leaderlessStore({ own }: Held): MetadataStore {',
+      to: 'function leaderlessStore(held: Held): MetadataStore { const { own } = held',
+    },
+    { file: ON_HOLD, from: 'listeners: advertisedListeners(parts), ', to: '' },
+  ),
+  bug(
+    'clone-names-its-peers',
+    'A broker on hold keeps the addresses of the other brokers in its copy of the metadata',
+    { file: ON_HOLD, from: '{ ...broker, listeners: [], fenced: true }', to: 'broker' },
+    { file: ON_HOLD, from: 'id === brokerId || listeners.length === 0', to: 'true' },
+  ),
+  bug('store-in-first-directory', 'A standalone broker looks for its metadata only in the first of log.dirs', {
+    file: 'broker/src/lifecycle/metadata-directory.ts',
+    from: 'return candidates[0] ?? paths[0]!',
+    to: 'return paths[0]!',
+  }),
+]
