@@ -3,6 +3,7 @@
  * cluster must converge (mistake-run.ts), and a broker that cannot work must name the cause.
  */
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
+import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { Client } from '@ottla/client'
 import { deleteTopics, describeCluster } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
@@ -20,6 +21,7 @@ interface Mistake {
 
 const MISTAKES: readonly Mistake[] = [
   { make: mistypeMetadataStore, canBeStandalone: false },
+  { make: mistypeObjectStore, canBeStandalone: true },
   { make: startClone, canBeStandalone: false },
   { make: reorderDirectories, canBeStandalone: true },
 ]
@@ -44,6 +46,24 @@ export const MISTAKES_SCENARIO: Scenario = {
     const particular = await make(run)
     return [...(await run.finish()), ...particular]
   },
+}
+
+/** `object.store` names an empty location, which must stay empty. */
+async function mistypeObjectStore(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  const objects = new MemoryObjectStore({ clock: cluster.time })
+  await run.stop()
+  cluster.override(id, { settings: { 'object.store': 'file:///ojbects' }, objects })
+  await run.restart()
+  await run.pass(trial.faultsMs)
+  await run.stop()
+  cluster.override(id, {})
+  await run.restart()
+  const [stray] = await objects.list('')
+  return [
+    ...(stray === undefined ? [] : [`foreign write: the mistyped location has the object ${stray.key}`]),
+    ...unexplained(run.lines, /^object\.store is "file:\/\/\/ojbects"/),
+  ]
 }
 
 /** The prefix in `metadata.store` is empty, or belongs to another cluster, whose metadata must not change. */

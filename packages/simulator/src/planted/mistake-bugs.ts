@@ -9,6 +9,16 @@ function bug(name: string, what: string, ...edits: Edit[]): PlantedBug {
 }
 
 export const MISTAKE_BUGS: readonly PlantedBug[] = [
+  bug('empty-store-is-a-first-use', 'A broker initializes any object store that has no object of its cluster', {
+    file: 'broker/src/partition/remote/store-location.ts',
+    from: 'mayInitialize(objectStore, location) ||',
+    to: 'true ||',
+  }),
+  bug('uploads-to-any-store', 'A broker uploads diskless records to a store that it knows to be wrong', {
+    file: 'broker/src/partition/remote-storage.ts',
+    from: 'if (!this.location.isRight) await this.location.assertRight()',
+    to: '',
+  }),
   bug('empty-prefix-is-a-loss', 'A broker on an empty prefix recommends a recovery without suspecting a typo', {
     file: CHECK_HISTORY,
     from: 'isStoreEmpty: history.terms.length === 0',
