@@ -12,7 +12,8 @@ const FILE_NAME = /['/]([\w-]+\.ts)['`]/g
 
 /** Returns the entry points: files that check `import.meta.main`, and files that no other file imports or starts. */
 function entryPoints(): string[] {
-  const paths = globSync('**/*.ts', { cwd: TESTS, exclude: ['**/node_modules'] })
+  // The folder mutation/ has its own command.
+  const paths = globSync('**/*.ts', { cwd: TESTS, exclude: ['**/node_modules', 'mutation'] })
   const [imported, started, mains] = [new Set<string>(), new Set<string>(), new Set<string>()]
   for (const path of paths) {
     const code = readFileSync(join(TESTS, path), 'utf8').replaceAll(/^\s*(?:\/\*|\*|\/\/).*$/gm, '')
@@ -21,8 +22,7 @@ function entryPoints(): string[] {
     if (code.includes('import.meta.main')) mains.add(path)
   }
   // The folder clients/ is excluded: it contains only child processes, some of whose paths are computed at run time.
-  // The folder mutation/ has its own command.
-  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !/^(support\/clients|mutation)\//.test(path))
+  const candidates = paths.filter((path) => !path.endsWith('.test.ts') && !path.startsWith('support/clients/'))
   return candidates.filter((path) => mains.has(path) || !(imported.has(path) || started.has(basename(path))))
 }
 
