@@ -90,6 +90,7 @@ export class MistakeRun {
       trial,
       brokers: ids.length,
       twoDirectories: ids,
+      checksClocks: true,
       hasJournal: () => hasJournal,
       pace: paceOf(trial.seed, null),
       settings: {

@@ -21,6 +21,7 @@ interface Mistake {
 
 const MISTAKES: readonly Mistake[] = [
   { make: mistypeMetadataStore, canBeStandalone: false },
+  { make: setClockAhead, canBeStandalone: true },
   { make: mistypeObjectStore, canBeStandalone: true },
   { make: startClone, canBeStandalone: false },
   { make: reorderDirectories, canBeStandalone: true },
@@ -28,6 +29,11 @@ const MISTAKES: readonly Mistake[] = [
 
 /** The load before the mistake lasts long enough for the first segments to be uploaded, in most runs. */
 const BEFORE_MS = [2_000, 2_500, 300] as const
+const HOUR_MS = 3_600_000
+/** Both exceed the retention of records and offsets. */
+const AHEAD_DAYS = [8, 3650] as const
+/** The interval at which brokers ask each other for the time. */
+const CLOCK_ROUND_MS = 10_000
 const CLONE_ATTEMPTS = 3
 const CLONE_TIMEOUT_MS = 1_000
 
@@ -89,6 +95,32 @@ async function mistypeMetadataStore(run: MistakeRun): Promise<string[]> {
     ...(isTaken && content.revision !== revision ? ['foreign write: the metadata of another cluster has changed'] : []),
     ...unexplained(run.lines, /^(?=.*"\/otla").*check metadata\.store for a typo/i),
   ]
+}
+
+/**
+ * The wall clock is set days ahead, and later back, each time while the broker runs or while it is stopped. A standalone broker follows its
+ * clock after an hour by design, so the mistake lasts that long only in a cluster.
+ */
+async function setClockAhead(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  const aheadMs = trial.pick('years-ahead', AHEAD_DAYS) * 24 * HOUR_MS
+  const lastsHours = cluster.ids.length > 1 && trial.has('wrong-for-hours')
+  const jump = async (byMs: number, restartFeature: string): Promise<void> => {
+    const restarts = trial.has(restartFeature)
+    if (restarts) await run.stop()
+    trial.log(`the clock of broker ${id} jumps by ${byMs} ms`)
+    cluster.jumpClock(id, byMs)
+    if (restarts) await run.restart()
+  }
+  // Hours are too long to simulate, so they are skipped. The brokers first get the round that they would have had meanwhile.
+  if (lastsHours) cluster.time.stall(CLOCK_ROUND_MS)
+  await run.pass(100)
+  await jump(aheadMs, 'wrong-clock-at-start')
+  await run.pass(trial.faultsMs / 2)
+  if (lastsHours) cluster.time.stall(2 * HOUR_MS)
+  await run.pass(trial.faultsMs / 2)
+  await jump(-aheadMs, 'right-clock-at-start')
+  return unexplained(run.lines, /ignores this machine's clock/)
 }
 
 /** A snapshot of a broker's disk starts against an empty metadata store. Its users believe that they cannot harm the original. */

@@ -2,6 +2,7 @@
 import type { Edit, PlantedBug } from './plant.ts'
 
 const CHECK_HISTORY = 'broker/src/lifecycle/check-history.ts'
+const DELETION_TIME = 'broker/src/cluster/clock/deletion-time.ts'
 const ON_HOLD = 'broker/src/lifecycle/on-hold.ts'
 
 function bug(name: string, what: string, ...edits: Edit[]): PlantedBug {
@@ -28,6 +29,36 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
     file: CHECK_HISTORY,
     from: "brokerId !== null && (stored !== '' || own !== null)",
     to: 'false',
+  }),
+  bug('jump-is-trusted', 'A broker vouches for a jump of its clock at once', {
+    file: DELETION_TIME,
+    from: 'monotonicMs - jump.sinceMs >= JUMP_WAIT_MS',
+    to: 'true',
+  }),
+  bug('start-trusts-clock', 'A starting broker does not compare its clock with the stored time', {
+    file: 'broker/src/cluster/clock/deletion-clock.ts',
+    from: 'stored.length > 0',
+    to: 'false',
+  }),
+  bug('clock-ignores-peers', 'A broker follows a clock that the other brokers contradict', {
+    file: DELETION_TIME,
+    from: 'peerOffsetsMs.toSorted(',
+    to: '[].toSorted(',
+  }),
+  bug('segments-age-by-wall-clock', 'Retention of local segments uses the unchecked clock', {
+    file: 'broker/src/partition/maintenance/log-retention.ts',
+    from: 'deletionMs(this.#options.clock)',
+    to: 'this.#options.clock.wallMs()',
+  }),
+  bug('objects-age-by-wall-clock', 'Retention of tiered segments uses the unchecked clock', {
+    file: 'broker/src/partition/remote/remote-retention.ts',
+    from: 'deletionMs(parts.clock)',
+    to: 'parts.clock.wallMs()',
+  }),
+  bug('offsets-age-by-wall-clock', 'The expiry of group offsets uses the unchecked clock', {
+    file: 'broker/src/coordinator/group/group-coordinator.ts',
+    from: 'deletionMs(parts.clock)',
+    to: 'parts.clock.wallMs()',
   }),
   bug(
     'clone-names-the-original',
