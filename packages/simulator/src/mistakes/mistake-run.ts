@@ -56,6 +56,7 @@ export class MistakeRun {
   readonly #register: OffsetRegister
   readonly #watch: ClusterWatch
   readonly #created: MetadataImage
+  #linesSeen = 0
   #calmSinceMs: number | null = null
 
   private constructor(trial: Trial, parts: { cluster: SimulatedCluster; id: number; client: Client; steady: Client }) {
@@ -121,11 +122,14 @@ export class MistakeRun {
     return this.cluster.logger(this.id).lines
   }
 
-  /** Lets the load run. */
+  /** Lets the load run, and adds the affected broker's errors to the transcript. */
   async pass(forMs: number): Promise<void> {
     const { time } = this.cluster
     const endMs = time.monotonicMs() + forMs
     await this.#stepWhile(() => time.monotonicMs() < endMs)
+    for (const { level, message } of this.lines.slice(this.#linesSeen))
+      if (level === 'error') this.trial.log(`broker ${this.id} logs: ${message}`)
+    this.#linesSeen = this.lines.length
     const acknowledged = this.#traffic.sent.filter(({ offset }) => offset !== null).length
     this.trial.log(`${acknowledged} of ${this.#traffic.sent.length} records are acknowledged`)
   }

@@ -5,10 +5,11 @@
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { Client } from '@ottla/client'
-import { deleteTopics, describeCluster } from '@ottla/client/admin'
+import { describeCluster } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { CLUSTER_KEY, encodeCluster, newUuid } from '@ottla/metadata'
 import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
+import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { mistakeIn } from '../checkers/log-lines.ts'
 import type { Scenario } from '../search/scenario.ts'
 import { LOCAL, MistakeRun, TIERED } from './mistake-run.ts'
@@ -34,6 +35,9 @@ const HOUR_MS = 3_600_000
 const AHEAD_DAYS = [8, 3650] as const
 /** The interval at which brokers ask each other for the time. */
 const CLOCK_ROUND_MS = 10_000
+const AT_FIRST_USE = 'before-store-is-recorded'
+/** The last version of DeleteTopics with a list of names. */
+const BY_NAME_VERSION_MAX = 5
 const CLONE_ATTEMPTS = 3
 const CLONE_TIMEOUT_MS = 1_000
 
@@ -42,7 +46,14 @@ export const MISTAKES_SCENARIO: Scenario = {
   summary: 'an operator makes one mistake under load, and corrects it later',
   faultsMs: 4_000,
   expected: [],
-  knownFaults: [],
+  knownFaults: [
+    {
+      name: 'typo-at-first-use',
+      summary: 'A restart with a typo just after the first diskless records initializes a second object store',
+      features: [AT_FIRST_USE],
+      anomaly: /^foreign write: the mistyped location/,
+    },
+  ],
   run: async (trial) => {
     const { make, canBeStandalone } = MISTAKES[trial.seed % MISTAKES.length]!
     const run = await MistakeRun.start(trial, { isStandalone: canBeStandalone && trial.has('standalone', 3) })
@@ -58,6 +69,10 @@ export const MISTAKES_SCENARIO: Scenario = {
 async function mistypeObjectStore(run: MistakeRun): Promise<string[]> {
   const { cluster, trial, id } = run
   const objects = new MemoryObjectStore({ clock: cluster.time })
+  if (!trial.has(AT_FIRST_USE, 1))
+    await cluster.time.untilTrue(() => cluster.image.objectStore?.proposedBy === undefined)
+  const { length } = await cluster.time.until(cluster.objects.list(''))
+  trial.log(`the store has ${length} objects, and the metadata says ${JSON.stringify(cluster.image.objectStore)}`)
   await run.stop()
   cluster.override(id, { settings: { 'object.store': 'file:///ojbects' }, objects })
   await run.restart()
@@ -149,9 +164,17 @@ async function useClone({ cluster, trial }: MistakeRun, client: Client): Promise
   const deletes = trial.has('topic-deletion')
   for (let attempt = 0; attempt < CLONE_ATTEMPTS; attempt++) {
     producer.send(LOCAL, { value: 'a test record' }).catch(() => {})
-    if (deletes) deleteTopics(client, [TIERED], { timeoutMs: CLONE_TIMEOUT_MS }).catch(() => {})
+    if (deletes) deleteAtController(client).catch(() => {})
     await cluster.time.sleep(CLONE_TIMEOUT_MS)
   }
+}
+
+/** Kafka's admin client connects to the advertised controller. Ottla's would reuse its connection to the clone. */
+async function deleteAtController(client: Client): Promise<void> {
+  await client.metadata.refresh()
+  const connection = await client.connections.to(client.metadata.controllerId, 'change')
+  const request = { topicNames: [TIERED], timeoutMs: CLONE_TIMEOUT_MS }
+  await connection.request(DeleteTopics, request, { timeoutMs: CLONE_TIMEOUT_MS, versionMax: BY_NAME_VERSION_MAX })
 }
 
 /** The order of `log.dirs` has no meaning, so the broker must serve in both orders. */
