@@ -212,6 +212,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     decides: ['fenced'],
     functions: ['planUpdateFeatures'],
   },
+  { path: `${FOLDER}/setting-levels.ts`, decides: ['deleted'], functions: ['checkSettingLevels'] },
   {
     path: `${FOLDER}/acl-plans.ts`,
     decides: ['authorized', 'deleted'],

@@ -161,6 +161,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ],
     ],
   },
+  {
+    path: `${BROKER}/share-partition/stored-state.ts`,
+    decides: ['truncated', 'acknowledged'],
+    functions: ['readStoredState', 'commonEnd', 'initialOffset'],
+  },
   { path: `${BROKER}/share-partition/fencing.ts`, decides: ['fenced'], functions: ['mayKeepDelivering', 'wasReset'] },
   {
     path: `${BROKER}/share-partition/coordinator-errors.ts`,

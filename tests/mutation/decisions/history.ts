@@ -70,6 +70,10 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     equivalent: [
       ['silentReports.size === 0 → false', 'Without reports, the next line finds none either'],
       [`\`broker-\${brokerId}-controller\` → \`\``, 'The client id of a probe appears only in logs and metrics'],
+      [
+        'await connection?.[Symbol.asyncDispose]() → connection?.[Symbol.asyncDispose]()',
+        'A connection closes synchronously',
+      ],
     ],
   },
   {

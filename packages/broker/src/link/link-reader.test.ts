@@ -81,6 +81,18 @@ test('a mirror that is stopped during a retry backoff does not resume', async ()
   assert.deepEqual([mirror!.state, steps], ['ended', ['end']])
 })
 
+test('the end of mirroring is not appended to a partition that already accepts producers', async () => {
+  const { open, time } = await fakeCluster()
+  const client = await open()
+  const deleteRecords = async () => undefined
+  await using reader = new LinkReader({ client, link: 'old', logger: new MemoryLogger(), deleteRecords })
+  const { partition, steps } = ledMirror({ topicName: 'orders', rules: { isMirror: false } })
+  reader.publish([{ partition, sourceId: ZERO_UUID, promotion: 'now' }])
+  await time.run(3000)
+  const [mirror] = reader.mirrors
+  assert.deepEqual([mirror!.error, steps], ['Cannot stop mirroring this partition: NOT_LEADER_OR_FOLLOWER', []])
+})
+
 test('a mirror that is stopped while it looks up the source’s start offset does not resume', async () => {
   const { broker, open, time } = await fakeCluster()
   const outOfRange = {

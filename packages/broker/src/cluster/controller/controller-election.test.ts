@@ -100,6 +100,11 @@ const leaseExpires: Event = ({ store }) => store.loseLease(store.leases.at(-1)!.
 const stops: Event = ({ stop }) => stop.abort()
 const resigns: Event = ({ election }) => election.resign()
 const watchLags: Event = ({ store, timers }) => timers.after(1500, store.pauseWatch())
+const releaseIsSlow: Event = ({ store, timers }) => {
+  const lease = store.leases.at(-1)!
+  const release = lease.release.bind(lease)
+  lease.release = () => timers.sleep(300).then(release)
+}
 const answerIsLost: Event = ({ store }) => (store.faults.nextCommit = 'unknown, applied')
 const failsFor =
   (error: Error, forMs: number): Event =>
@@ -198,6 +203,11 @@ const CANDIDACIES: readonly [rule: string, timeline: { [atMs: number]: Event[] }
     'a controller that stops ends its term',
     { 0: [serving(2)], 1000: [stops] },
     ['0: elected', '1000: ended', '1000: left', '0 of 1 leases live'],
+  ],
+  [
+    'a controller that stops leaves only after it has released its lease',
+    { 1000: [releaseIsSlow, stops] },
+    ['0: elected', '1000: ended', '1300: left', '0 of 1 leases live'],
   ],
   [
     'a broker can stop while it waits for a vacancy',

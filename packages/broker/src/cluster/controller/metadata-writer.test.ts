@@ -174,6 +174,15 @@ test('the store is compacted every 1000 revisions, and retains the last 1000', a
   assert.deepEqual(store.compactions, [0, 1000])
 })
 
+test('a commit that compacts the store returns only after the compaction', async () => {
+  const { store, epoch, writer, timers, within } = await elected()
+  for (let revision = epoch; revision < 999; revision++) await store.commit(CHANGE)
+  store.compact = () => timers.sleep(300)
+  const committing = writer.commit(CHANGE, epoch)
+  assert.equal(await within(committing, 299), 'pending')
+  assert.deepEqual(await within(committing, 1), { type: 'committed', revision: 1000 })
+})
+
 test('a committed change of an ISR is counted', async () => {
   const { store, epoch, writer, within } = await elected()
   const withIsr = (isr: number[]) => encodePartitions([partitionIn(clusterImage([{ isr }]))])

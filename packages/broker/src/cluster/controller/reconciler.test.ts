@@ -68,6 +68,7 @@ async function newTerm() {
     },
   })
   const shared = { store, watcher, timers, stopping: stop.signal }
+  const election = { takesMs: 0 }
   const reconciler = new Reconciler({
     ...shared,
     epoch,
@@ -77,10 +78,10 @@ async function newTerm() {
     writer: new MetadataWriter({ ...shared, random: seededRandom('terms') }),
     config: () => (++reads <= READS_MAX ? CONFIG : assert.fail('The reconciler does not rest')),
     serialized: (operation) => (++rounds <= READS_MAX ? operation() : assert.fail('The reconciler does not rest')),
-    electUncleanly: (_, recovery) => Promise.reject(`${recovery} recovery`),
+    electUncleanly: (_, recovery) => timers.sleep(election.takesMs).then(() => Promise.reject(`${recovery} recovery`)),
     onFailure: (error) => note(String(error)),
   })
-  return { ...shared, term, stop, epoch, reconciler, seen, note, rounds: () => rounds }
+  return { ...shared, term, stop, epoch, election, reconciler, seen, note, rounds: () => rounds }
 }
 
 type Event = (world: Awaited<ReturnType<typeof newTerm>>) => unknown
@@ -102,6 +103,12 @@ const storeFails: Event = (world) => {
   world.store.error = new StoreUnavailable()
   world.timers.after(400, () => (world.store.error = null))
 }
+const commitIsSlow: Event = ({ store, timers }) => {
+  const commit = store.commit.bind(store)
+  store.commit = (request) => timers.sleep(300).then(() => commit(request))
+}
+const storeBreaks: Event = ({ store }) => (store.commit = () => Promise.reject('broken store'))
+const termEnds: Event = ({ term }) => term.abort()
 const IN_DOUBT = partition({ leader: -1, isr: [], lastKnownElr: [1, 2], partitionEpoch: 8 })
 
 const TERMS: readonly [rule: string, timeline: { [atMs: number]: Event }, seen: string[]][] = [
@@ -125,7 +132,18 @@ const TERMS: readonly [rule: string, timeline: { [atMs: number]: Event }, seen: 
     { 1000: returns, 2000: ({ watcher }) => watcher[Symbol.asyncDispose]() },
     [],
   ],
-  ['nothing is fenced after the end of the term', { 2000: ({ term }) => term.abort() }, ['2000: over']],
+  ['nothing is fenced after the end of the term', { 2000: termEnds }, ['2000: over']],
+  [
+    'a term is over only after its commit in flight',
+    { 1000: returns, 2000: sessionEndsAnd(commitIsSlow), 2100: termEnds },
+    ['2300: over'],
+  ],
+  [
+    'a term is over only after its election in flight',
+    { 500: ({ election }) => (election.takesMs = 300), 1000: returns, 2000: writes(IN_DOUBT), 2100: termEnds },
+    ['2000: leader -1', '2300: complete recovery', '2300: over'],
+  ],
+  ['a failure at the end of the grace period is reported', { 2500: storeBreaks }, ['3000: broken store']],
 ]
 for (const [rule, timeline, expected] of TERMS) {
   test(rule, async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '@ottla/base'
-import { encodeController, encodeHold, HOLD_KEY, type Hold, type Snapshot } from '@ottla/metadata'
+import { encodeController, encodeHold, HOLD_KEY, type Hold, type Snapshot, StoreBroken } from '@ottla/metadata'
 import { copyAfter, documentsAfter, HOLD } from '../../testing/metadata-copies.ts'
 import { type Documents, ScriptedStore } from '../../testing/scripted-store.ts'
 import { placeHold, readHistory, reportsIn, writeReport } from './hold.ts'
@@ -27,6 +27,12 @@ for (const [rule, meanwhile, hold, hasController] of HOLDS) {
     )
   })
 }
+
+test('a hold fails with its commit', async () => {
+  const store = new ScriptedStore()
+  store.beforeCommit = () => Promise.reject(new StoreBroken())
+  await assert.rejects(placeHold(store, { ...HOLD, history: await readHistory(store) }), StoreBroken)
+})
 
 async function report(store: ScriptedStore, fields: { brokerId: number; snapshot: Snapshot | null; holdId?: string }) {
   const lease = await store.lease(9_000)

@@ -278,6 +278,19 @@ test('force puts a running cluster on hold, and recovers it without the brokers 
   assert.deepEqual([source, reason, timeline], [null, 'an operator has requested a new timeline', 1])
 })
 
+test('force waits for the commit of its hold before it reads the history again', async () => {
+  const one = await cluster({ ...RUNNING, 'alive/3': null }, {})
+  one.store.beforeCommit = async (index) => void (index === 0 && (await one.time.sleep(50)))
+  one.time.after(100, () => void one.report({ 1: copyAfter('a a'), 2: copyAfter('a a') }))
+  await one.recover({ force: true, without: [3] })
+  assert.equal(
+    one.store.commits.filter(({ ifRevision }) =>
+      ifRevision.some(({ key, revision }) => key === HOLD_KEY && revision === 0),
+    ).length,
+    1,
+  )
+})
+
 test('force places no second hold, and starts no second timeline if another run has ended the hold', async () => {
   const held = await cluster()
   assert.deepEqual([await held.recover({ force: true }), held.store.commits.length], [SUMMARY, 3])

@@ -12,7 +12,7 @@ const { config } = loadConfig({ overrides: { 'broker.session.timeout.ms': '3000'
 const START_MS = 50_000
 
 interface State {
-  controller: 'responds' | 'refuses' | 'is silent'
+  controller: 'responds' | 'refuses' | 'is silent' | 'outlasts an abort'
   image: MetadataImage
 }
 
@@ -28,6 +28,7 @@ async function watching(controller: State['controller'], fields: Partial<Metadat
     assert.ok(probesMs.push(time.monotonicMs() - START_MS) < 100)
     if (state.controller === 'responds') return await own.connect(options)
     if (state.controller === 'is silent') await time.sleep(options.timeoutMs, options)
+    if (state.controller === 'outlasts an abort') await time.sleep(300)
     throw new NetworkError('no connection', 'ECONNREFUSED')
   }
   const record = (name: string) => (id: number, role?: string) =>
@@ -114,4 +115,12 @@ test('a shutdown aborts a probe', async () => {
   await time.run(100)
   await time.until(watch[Symbol.asyncDispose](), { withinMs: 1 })
   assert.deepEqual([time.monotonicMs() - START_MS, time.pendingTimers], [100, 0])
+})
+
+test('a shutdown waits until the aborted probe has ended', async () => {
+  const { time, watch } = await watching('outlasts an abort')
+  watch.check()
+  await time.run(100)
+  await time.until(watch[Symbol.asyncDispose](), { withinMs: 1_000 })
+  assert.equal(time.monotonicMs() - START_MS, 300)
 })

@@ -330,6 +330,12 @@ test('a read after an unknown outcome ends with its signal', async (t) => {
   await assert.rejects(one.bounded(waiting), { name: 'AbortError' })
 })
 
+test('a registration fails if the revocation of its predecessor’s session fails', async () => {
+  const { store, register } = await scripted(live(processOf()))
+  store.beforeCommit = () => Promise.reject(new StoreBroken())
+  await assert.rejects(register(), StoreBroken)
+})
+
 test('a broker whose predecessor has no session revokes nothing', async () => {
   const { store, register } = await scripted({ ...live(processOf()), 'alive/2': null })
   await register()
@@ -422,6 +428,17 @@ for (const isControlled of [true, false]) {
     assert.deepEqual([events, logger.lines], [['session'], []])
   })
 }
+
+test('a shutdown releases the lease only after the broker is fenced, and ends only after the release', async () => {
+  const { store, timers, watcher, session, registration, bounded, dispose } = await serving()
+  const lease = session.lease!
+  const release = lease.release.bind(lease)
+  lease.release = () => timers.sleep(30).then(release)
+  store.beforeCommit = async () => void (await timers.sleep(100))
+  await bounded(registration.leave(5_000))
+  await dispose()
+  assert.deepEqual([timers.monotonicMs(), watcher.image.brokers.get(2)!.fenced, lease.isLive()], [130, true, false])
+})
 
 test('a broker survives a metadata store outage, and gets a new session afterwards', async () => {
   const store = new UnreachableStore()

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { NO_LEADER } from '@ottla/metadata'
@@ -216,6 +217,17 @@ test('an abort that fails is not reported, and the next check retries it', async
   using leader = new Leader()
   leader.appended = { kind: 'rejected', error: 'NOT_ENOUGH_REPLICAS' }
   assert.deepEqual([await leader.check(OVERDUE_CHECK + 1), leader.logger.lines], [[70, 70], []])
+})
+
+test('no check starts while an abort waits for the replicas', async () => {
+  using leader = new Leader()
+  const replicated = deferred<void>()
+  leader.appended = { kind: 'rejected', error: 'INVALID_PRODUCER_EPOCH' }
+  Object.assign(leader.partition.transactions, { whenAcknowledged: () => replicated.promise })
+  assert.deepEqual(await leader.check(OVERDUE_CHECK + 2), [70])
+  replicated.resolve()
+  await leader.time.settle()
+  assert.deepEqual(await leader.check(1), [70])
 })
 
 test('disposal cancels the next check, and is safe before the start', () => {
