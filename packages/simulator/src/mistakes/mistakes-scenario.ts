@@ -46,14 +46,7 @@ export const MISTAKES_SCENARIO: Scenario = {
   summary: 'an operator makes one mistake under load, and corrects it later',
   faultsMs: 4_000,
   expected: [],
-  knownFaults: [
-    {
-      name: 'typo-at-first-use',
-      summary: 'A restart with a typo just after the first diskless records initializes a second object store',
-      features: [AT_FIRST_USE],
-      anomaly: /^foreign write: the mistyped location/,
-    },
-  ],
+  knownFaults: [],
   run: async (trial) => {
     const { make, canBeStandalone } = MISTAKES[trial.seed % MISTAKES.length]!
     const run = await MistakeRun.start(trial, { isStandalone: canBeStandalone && trial.has('standalone', 3) })

@@ -39,14 +39,15 @@ export function mayInitialize(recorded: Recorded, location: string): boolean {
 
 /**
  * Whether a starting broker records its location as the one to initialize. The first broker does, so that brokers with different settings
- * never initialize two stores. Until the store is initialized, that broker may correct its proposal.
+ * never initialize two stores. That broker may correct its proposal until a tiered topic exists, whose records may be in
+ * the proposed store before it is recorded as initialized.
  */
 export function shouldPropose(
   recorded: Recorded,
   broker: { readonly brokerId: number; readonly location: string; readonly hasTieredTopics: boolean },
 ): boolean {
-  if (recorded === null) return !broker.hasTieredTopics
-  return recorded.proposedBy === broker.brokerId && recorded.location !== broker.location
+  if (broker.hasTieredTopics) return false
+  return recorded === null || (recorded.proposedBy === broker.brokerId && recorded.location !== broker.location)
 }
 
 export class StoreLocation {
