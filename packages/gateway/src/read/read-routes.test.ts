@@ -3,6 +3,7 @@ import { test } from 'node:test'
 import { createPartitions, deleteRecords, deleteTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { gatewayFixture } from '../testing/gateway-fixture.ts'
+import { CACHE_LENGTH_MAX } from './record-cache.ts'
 
 const URL = '/topics/t/records'
 const numbered = (count: number, partitions = 1) =>
@@ -138,6 +139,25 @@ test('event streams share fetch requests, and a stalled stream does not delay th
   assert.equal(gateway.metric('followers'), 100)
   for (const follower of [stalled!, ...followers]) follower.close()
   assert.deepEqual([gateway.metric('followers'), gateway.metric('cache_bytes')], [0, 0])
+})
+
+test('a stalled stream holds only its current part, and fetches again what the cache has evicted', async () => {
+  await using fixture = await gatewayFixture()
+  const { gateway, admin } = fixture
+  for (const name of ['t', 'other']) await fixture.create({ name })
+  // All six records are fetched together, and two of them fill a part.
+  for (const letter of 'abcdef') await gateway.request(URL, { body: letter.repeat(40_000) })
+  const stalled = await gateway.follow(`${URL}?from=beginning`)
+  await stalled.take(2)
+  await using producer = new Producer(admin)
+  const value = Buffer.alloc(900_000, 'x')
+  for (let length = 0; length < CACHE_LENGTH_MAX; length += value.length) await producer.send('other', { value })
+  await gateway.parts('/topics/other/records?from=beginning', { count: Number.POSITIVE_INFINITY })
+  await deleteRecords(admin, [{ topic: 't', partition: 0, beforeOffset: 4 }])
+  assert.deepEqual(
+    (await stalled.take(4)).map(({ data }) => data.value?.[0] ?? data),
+    ['b', { reason: 'deleted', partition: 0, from: 2, to: 4 }, 'e', 'f'],
+  )
 })
 
 test('the console’s field masking applies to all gateway routes', async () => {
