@@ -1,6 +1,7 @@
 /** Tests `ottla bucket` with a directory as the object store: its output, its exit codes, and the inputs that it rejects. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { test } from 'node:test'
@@ -148,6 +149,34 @@ test('bucket attach does not report success if it leaves records behind, and nam
   // The loss of one partition does not hide the growth of another.
   renameSync(dirname(segment), `${dirname(path)}/1`)
   assert.match(await ottla(attach, { code: 1 }), /without offsets 0 to 3 of partition 1/)
+})
+
+test('bucket attach creates no topic until its last partition is copied, and does not change the source', async () => {
+  using directory = new TempDirectory('bucket')
+  await fill(directory)
+  await using broker = await startOn(directory.of('new'), directory.of('new-data'))
+  const ottla = ottlaAt(broker.bootstrap)
+  const attach = ['bucket', 'attach', `file://${directory.of('new')}`, '--from', `file://${directory.of('old')}`]
+  const [first] = globSync(directory.of('old/*/*/0')) as [string]
+  cpSync(first, `${dirname(first)}/1`, { recursive: true })
+  const source = () =>
+    globSync(directory.of('old/**/*.*'))
+      .sort()
+      .map((path) => [path, hash('sha256', readFileSync(path))])
+  const before = source()
+  const last = globSync(directory.of('old/*/*/1/*.segment')).sort().at(-1)!
+  const content = readFileSync(last)
+  writeFileSync(last, Buffer.from(content).fill('x', 1000, 1001))
+  assert.match(await ottla(attach, { code: 1 }), /the batch at byte 0 is corrupt/)
+  assert.equal(globSync(directory.of('new/*/*/0/*.segment')).length, 4)
+  await ottla(['topic', 'describe', 'orders'], { code: 4 })
+
+  writeFileSync(last, content)
+  assert.match(await ottla(attach), /^orders: attached, 2 partitions/)
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  const values = (await readValues(client, 'orders')).map((value) => value.trimEnd())
+  assert.equal(values.sort().join(''), '00112233')
+  assert.deepEqual(source(), before)
 })
 
 test('retrying bucket attach restores the start offset of an empty partition, and does not reuse the id of a deleted topic', async () => {
