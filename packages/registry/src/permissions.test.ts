@@ -160,6 +160,8 @@ for (const [rule, ...steps] of PROBES) {
     const probe = new AuthorizerProbe(client)
     for (const [afterMs, response, isEnforced] of steps) {
       await time.run(afterMs)
+      // A step of the wall clock must not keep a result alive.
+      time.jumpWall(-3_600_000)
       error = response
       assert.equal(await time.until(probe.isEnforced(), { withinMs: 10_000 }), isEnforced)
     }

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { basename } from 'node:path'
 import { mock, test } from 'node:test'
 import { DiskError, SyncQueue } from '@ottla/base/disk'
 import { batchRecordCount } from '@ottla/protocol/records'
 import { fileName, fileNamesIn, offsetInName, segmentOffsetsIn } from './files/file-names.ts'
+import { incarnationsIn } from './files/incarnation-file.ts'
 import { Log } from './log.ts'
 import { LogOfflineError } from './log-errors.ts'
 import type { LogOptions } from './log-opening.ts'
@@ -11,12 +13,12 @@ import { RECOVERY_CHECKPOINT_NAME } from './recovery/recovery-checkpoint.ts'
 import { DEFAULT_LOG_SETTINGS } from './settings.ts'
 import { compacted } from './testing/compaction-fixture.ts'
 import { JournalFixture } from './testing/journal-fixture.ts'
-import { DIRECTORY, LogFixture, readBatches } from './testing/log-fixture.ts'
+import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from './testing/log-fixture.ts'
 import { ProcessDisk } from './testing/process-disk.ts'
 
 /** Segments 0, 4 and 8 with two batches of two records each. The batch at offset n has leader epoch n + 1, and its own producer. */
-async function threeSegments(options: Partial<LogOptions> = {}) {
-  const fixture = new LogFixture({ syncMs: () => 1 })
+async function threeSegments(options: Partial<LogOptions> = {}, syncMs = (_path: string) => 1) {
+  const fixture = new LogFixture({ syncMs })
   const log = await fixture.finished(fixture.open(options))
   for (let offset = 0; offset < 12; offset += 2) {
     if (offset === 4 || offset === 8) log.roll()
@@ -138,8 +140,81 @@ test('no segment may be deleted during a truncation', async () => {
   const restart = changes.truncateFullyAndStartAt(30, { epochs: [{ epoch: 20, startOffset: 25 }], producers: null })
   assert.deepEqual(state(), [true, false, 30])
   await fixture.finished(changes.ended())
+  assert.equal(changes.isTruncating, false)
   await fixture.finished(restart)
   assert.deepEqual([...state(), log.leaderEpochs.epochAt(29)], [false, true, null, 20])
+})
+
+test('a deletion has ended only when it is durable', async () => {
+  const { fixture, log } = await threeSegments()
+  void log.changes.removeOldest(4)
+  await fixture.finished(log.changes.ended())
+  assert.equal(stateOf(log), WITHOUT_OLDEST)
+})
+
+test('each step of a truncation begins when the step before it is durable', async () => {
+  const history = { epochs: [{ epoch: 20, startOffset: 25 }], producers: new ProducerStates(1000).toSnapshot() }
+  // A step is an fsync (`.` is the directory), with the segments that exist while it runs.
+  // biome-ignore format: a table
+  const rows: [change: (changes: Log['changes']) => Promise<void>, steps: string[]][] = [
+    [(one) => one.truncateTo(10), ['. [0,4,8]', '8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]']],
+    [(one) => one.truncateFullyAndStartAt(30, history), ['. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']],
+  ]
+  for (const [change, expected] of rows) {
+    let onSync = (_name: string): unknown => null
+    const { fixture, log } = await threeSegments({}, (path) => {
+      onSync(
+        path === DIRECTORY
+          ? '.'
+          : basename(path)
+              .replace(/^0+/, '')
+              .replace(/.*epoch.*/, 'epochs'),
+      )
+      return 1
+    })
+    const { disk, time } = fixture
+    const [steps, startMs] = [[] as string[], time.monotonicMs()]
+    onSync = (name) => time.after(0.5, () => steps.push(`${name} [${segmentOffsetsIn(fileNamesIn(disk, DIRECTORY))}]`))
+    await fixture.finished(change(log.changes))
+    assert.deepEqual([steps, time.monotonicMs() - startMs], [expected, expected.length])
+  }
+})
+
+test('a truncation within a batch fails if the checkpoints cannot be lowered to the start of that batch', async () => {
+  const { fixture, log } = await threeSegments()
+  fixture.observer.lowerCheckpoints = async (offset) => {
+    if (offset === 10) throw new DiskError('Cannot write', 'EIO')
+  }
+  await assert.rejects(fixture.finished(log.changes.truncateTo(11)), LogOfflineError)
+})
+
+test('a truncation dates the producers that it rebuilds by the wall clock, and so does a restart its segment', async () => {
+  const { fixture, log } = await threeSegments({ settings: { ...DEFAULT_LOG_SETTINGS, agesByAppend: true } })
+  fixture.time.jumpWall(2 * log.producers.expirationMs)
+  await fixture.finished(log.changes.truncateTo(10))
+  log.producers.removeExpired(fixture.time.wallMs())
+  assert.deepEqual([...log.producers.lastOfEach().keys()], [8])
+  await fixture.finished(log.changes.truncateFullyAndStartAt(30))
+  for (let count = 0; count < 2; count++) log.append(testBatch(), 0, { leaderEpoch: 11, appendTimeMs: NOW_MS })
+  assert.equal(log.segmentCount, 1)
+})
+
+test('a truncation or a replacement changes no segment until the journal can no longer restore its batches', async () => {
+  const cleaned = { baseOffset: 0, sources: [], bytes: 0, removedTombstonesEnd: 0 }
+  for (const change of [
+    (log: Log) => log.changes.truncateTo(1),
+    (log: Log) => log.changes.replaceCompacted(cleaned, log.compactableBelow(1)),
+  ]) {
+    const fixture = new JournalFixture()
+    await fixture.start()
+    const [log] = (await fixture.openLogs(1)) as [Log]
+    await fixture.append([log])
+    fixture.syncMs = () => 1
+    const incarnations = () => incarnationsIn(fileNamesIn(fixture.disk, log.directory))
+    const [old] = incarnations()
+    await fixture.until<unknown>(change(log))
+    assert.deepEqual([incarnations().includes(old!), fixture.disk.waitingSyncs], [false, 0])
+  }
 })
 
 const snapshotsOf = ({ disk }: LogFixture) =>

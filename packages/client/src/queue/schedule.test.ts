@@ -148,6 +148,22 @@ const CASES: readonly (readonly [string, (processes: Processes) => Promise<unkno
     [1, 2],
   ],
   [
+    'a stop waits for the claim in flight',
+    async ({ start, pass, time }) => {
+      const schedule = await start({ prepare: () => time.sleep(1_500) })
+      await pass(1)
+      await schedule.stop()
+      assert.equal(schedule.nextMs, FIRST_MS + 2 * EVERY_MS)
+    },
+    [1],
+  ],
+  [
+    'a start fails if the topic of the claims cannot be set up',
+    ({ start }) =>
+      assert.rejects(start({ queue: 'no topic' }), { error: 'INVALID_TOPIC_EXCEPTION', message: /configuration/ }),
+    [],
+  ],
+  [
     'a wall clock that is set forward is noticed within 10 s',
     async ({ start, time }) => {
       const slotMs = FIRST_MS + 100 * EVERY_MS

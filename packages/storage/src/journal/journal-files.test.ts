@@ -165,3 +165,20 @@ test('only a disk error is ignored', () => {
   ignoreDiskError(new DiskError('Cannot write', 'EIO'))
   assert.throws(() => ignoreDiskError(new TypeError('A bug')), TypeError)
 })
+
+test('a file is used only when the directory is reserved, and each step of its removal waits for the one before it', async () => {
+  const { fixture, disk, options } = setUp()
+  const steps: string[] = []
+  const step = async (name: string): Promise<void> => {
+    await fixture.time.sleep(5)
+    steps.push(`${name} at ${fixture.time.monotonicMs()}`)
+  }
+  const removeTree = disk.removeTree.bind(disk)
+  disk.removeTree = (path) => step('unlinked').then(() => removeTree(path))
+  const files = new JournalFiles({ ...options, reserve: (is) => step(is ? 'reserved' : 'released') })
+  const file = await fixture.finished(files.create())
+  steps.push('created')
+  await fixture.finished(files.removeUnneeded([file]))
+  // Each fsync of the directory takes 1 ms.
+  assert.deepEqual(steps, ['reserved at 6', 'created', 'unlinked at 11', 'released at 17'])
+})

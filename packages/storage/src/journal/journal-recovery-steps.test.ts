@@ -62,6 +62,7 @@ async function setUp(contents = [[group(5, 'a-0')], [group(6, 'b-0')]]) {
 
 test('after a crash all logs are replayed, and the group numbers continue', async () => {
   const { fixture, recovery, until, batchCounts } = await setUp()
+  fixture.syncMs = () => 1
   await until(recovery.replay())
   assert.deepEqual([batchCounts(), fixture.files, recovery.nextGroup], [[2, 2], [], 7])
   const empty = await setUp([[ZEROS]])
@@ -125,6 +126,16 @@ test('a replay in flight delays only the logs that need one, and does not cover 
   assert.deepEqual([await restore('b-0'), fixture.time.monotonicMs()], [null, startMs])
   fail('b-0')
   assert.deepEqual([await restore('b-0'), batchCounts()], [0, [2, 2]])
+})
+
+test('an urgent replay follows the one in flight, and ends only when its logs are durable', async () => {
+  const { fixture, files, recovery, until, fail, batchCounts } = await setUp()
+  fixture.syncMs = () => 10
+  fail('a-0')
+  void recovery.replay()
+  fail('b-0')
+  await until(recovery.replayOffline({ isUrgent: true }))
+  assert.deepEqual([batchCounts(), [...files.offlineKeys]], [[2, 2], []])
 })
 
 test('a log stays offline if its replay has missed a file', async () => {

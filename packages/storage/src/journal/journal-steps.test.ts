@@ -266,6 +266,16 @@ test('closing waits for the write and the checkpoint in flight, and then flushes
   }
 })
 
+test('a checkpoint flushes a log whose group is still being written to the sealed file', async () => {
+  const { bench, journal, a, b } = await started()
+  await bench.commit(a)
+  await bench.time.run(60_000)
+  journal.enqueue(b)
+  await bench.checkAfter(1)
+  await bench.time.run(SYNC_MS)
+  assert.deepEqual([b.rounds, b.isFlushed, bench.numbers], [['durable'], true, '2'])
+})
+
 test('a file that cannot be removed is reported, and a closed journal does not retry', async () => {
   const { bench, journal, a } = await started()
   await bench.commit(a)
@@ -302,6 +312,7 @@ test('two failures within a second pause the journal for a second, and failures 
       bench.disk.failNext({ operation: 'create', code: 'EMFILE' })
       journal.enqueue(a)
       await bench.time.run(ms)
+      bench.time.jumpWall(3_600_000)
     }
     await bench.commit(a)
     assert.deepEqual([a.rounds.at(-1), bench.events.length], expected, `${apartMs} ${laterMs}`)

@@ -96,8 +96,17 @@ async function outcomeOf(changes: Changes, options: Partial<RecoveryOptions>): P
   let scannedBytes = 0
   const onChecked = (bytes: number) => (scannedBytes += bytes)
   const { fixture, disk, files, derived, recover } = setUp(changes, { ...options, onChecked })
+  // A removal takes time, and counts as awaited if the disk is not changed meanwhile.
+  let unawaitedRemovals = 0
+  disk.removeTree = async (path) => {
+    const { operations } = fixture.disk
+    unawaitedRemovals++
+    await fixture.time.sleep(1)
+    if (fixture.disk.operations === operations) unawaitedRemovals--
+    await fixture.disk.removeTree(path)
+  }
   const { segments, logStartOffset, logEndOffset } = await recover()
-  assert.equal(fixture.disk.waitingSyncs, 0)
+  assert.deepEqual([fixture.disk.waitingSyncs, unawaitedRemovals], [0, 0])
   for (const segment of segments) segment.close()
   assert.equal(disk.openFiles, 0)
   return {
@@ -163,6 +172,7 @@ const ROWS: Row[] = [
   ['the deletion of a segment below the start offset is fsynced', {}, { logStartOffset: 13 }, { range: '13-16', epochs: '3@13 4@15', fsyncs: '14.log .', removed: '10.log' }],
   ['a tiered log retains the epochs below its start offset', {}, { logStartOffset: 11, isTiered: true }, { range: '11-16' }],
   ['a segment at the offset of a lost one is retained', {}, { lostSegment: 14 }, {}],
+  ['the segments after a lost one are removed', {}, { lostSegment: 13, recoveryPoint: 14 }, { range: '10-14', epochs: '1@10 2@12 3@13', producers: '5 10 11 12 13', fsyncs: '. 12.log .', removed: '14.log', events: 'corruption-truncated' }],
   ['a log that ends below its start offset loses its producers and epochs', {}, { logStartOffset: 17 }, { ...EMPTY, range: '17-17', scanned: 2, fsyncs: '14.log .', removed: '10.log 12.log 12.snapshot 14.log 14.snapshot', events: 'only-deleted-records' }],
   ['a log without files is reported if it had records', NO_LOG, { recoveryPoint: 11 }, { ...EMPTY, fsyncs: '.', events: 'files-missing' }],
   ['a log without files is recreated durably', NO_LOG, { ...CLEAN, recoveryPoint: 10 }, { ...EMPTY, fsyncs: '.' }],
