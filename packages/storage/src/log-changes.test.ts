@@ -155,9 +155,13 @@ test('a deletion has ended only when it is durable', async () => {
 test('each step of a truncation begins when the step before it is durable', async () => {
   const history = { epochs: [{ epoch: 20, startOffset: 25 }], producers: new ProducerStates(1000).toSnapshot() }
   // A step is an fsync (`.` is the directory), with the segments that exist while it runs.
+  const truncation = ['. [0,4,8]', '8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]']
   // biome-ignore format: a table
-  const rows: [change: (changes: Log['changes']) => Promise<void>, steps: string[]][] = [
-    [(one) => one.truncateTo(10), ['. [0,4,8]', '8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]']],
+  const rows: [change: (changes: Log['changes'], log: Log, fixture: LogFixture) => Promise<void>, steps: string[]][] = [
+    [(one) => one.truncateTo(10), truncation],
+    [(one, log, fixture) => { fixture.append(log, { leaderEpoch: 11 }); return one.truncateTo(10) }, ['8.log [0,4,8]', ...truncation]],
+    // A leader change starts another round while the truncation waits for the first.
+    [(one, log, fixture) => { fixture.append(log, { leaderEpoch: 11 }); fixture.time.after(0.2, () => { log.leaderEpochs.assign(13, 13); log.startSync() }); return one.truncateTo(10) }, ['8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]', ...truncation]],
     [(one) => one.truncateFullyAndStartAt(30, history), ['. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']],
   ]
   for (const [change, expected] of rows) {
@@ -175,7 +179,7 @@ test('each step of a truncation begins when the step before it is durable', asyn
     const { disk, time } = fixture
     const [steps, startMs] = [[] as string[], time.monotonicMs()]
     onSync = (name) => time.after(0.5, () => steps.push(`${name} [${segmentOffsetsIn(fileNamesIn(disk, DIRECTORY))}]`))
-    await fixture.finished(change(log.changes))
+    await fixture.finished(change(log.changes, log, fixture))
     assert.deepEqual([steps, time.monotonicMs() - startMs], [expected, expected.length])
   }
 })
@@ -443,4 +447,12 @@ test('a truncation reads no segment before its snapshot, and a restart closes th
   await fixture.finished(log.changes.truncateFullyAndStartAt(30, { epochs: [], producers }))
   await fixture.finished(log[Symbol.asyncDispose]())
   assert.equal(disk.openFiles, 0)
+})
+
+test('a truncation fails if it cannot read the batches from which it rebuilds the producers', async () => {
+  const { fixture, log: first } = await threeSegments()
+  const disk = new ProcessDisk(fixture.disk, { isUnreadable: (path) => path.endsWith(fileName(0, '.log')) })
+  const log = await reopened(fixture, first, { disk, syncs: new SyncQueue(disk) })
+  fixture.disk.replaceFile(`${DIRECTORY}/${fileName(4, '.snapshot')}`, Buffer.alloc(0))
+  await assert.rejects(fixture.finished(log.changes.truncateTo(6)), LogOfflineError)
 })

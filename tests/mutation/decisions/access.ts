@@ -230,6 +230,13 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${CLIENT}/queue/claim-log.ts`,
     decides: ['fenced'],
     functions: ['commit', '#awaitEarlierClaims'],
+    equivalent: [
+      ['await producer.discard() → producer.discard()', 'A fenced producer sends no abort, so it ends synchronously.'],
+      [
+        'await this.#view[Symbol.asyncDispose]() → this.#view[Symbol.asyncDispose]()',
+        'The view only aborts a signal, synchronously.',
+      ],
+    ],
   },
   {
     path: `${CLIENT}/queue/slots.ts`,

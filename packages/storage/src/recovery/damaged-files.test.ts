@@ -81,6 +81,15 @@ test('a copy overwrites no earlier copy, and has only the bytes of the segment',
   assert.deepEqual(found, { ...files, [`${COPY}.2.damaged`]: TORN })
 })
 
+test('a copy whose fsync fails does not get its final name', async () => {
+  const fixture = new SegmentFiles({ '10.log': HOLE })
+  const damaged = new DamagedFiles({ ...fixture.options, recoveryPoint: 12 })
+  fixture.disk.failNext({ operation: 'sync', code: 'EIO' })
+  const copying = damaged.keepEnd(Segment.existing(fixture.logFiles, 10), { from: 0, to: HOLE.length }, 11)
+  await assert.rejects(fixture.finished(copying), { code: 'EIO' })
+  assert.equal('10-at-0.damaged' in fixture.files, false)
+})
+
 test('a copy ends with the given range', async () => {
   const files = { '10.log': Buffer.concat([VALID, TORN, HOLE]) }
   const span = { from: VALID.length, to: VALID.length + TORN.length }

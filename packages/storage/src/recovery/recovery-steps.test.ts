@@ -92,21 +92,34 @@ function setUp(changes: Changes, options: Partial<RecoveryOptions>, isUnreadable
   return { fixture, disk, files, derived, recover: () => fixture.finished(recoverLog(all, derived)) }
 }
 
+/** Makes each read, fsync and removal take a millisecond, and counts those that begin before the one before them has ended. */
+function slowSteps(disk: ProcessDisk, { time }: SegmentFiles) {
+  const steps = { running: 0, overlaps: 0 }
+  const slow =
+    <Args extends unknown[], Result>(step: (...args: Args) => Promise<Result>) =>
+    async (...args: Args): Promise<Result> => {
+      if (steps.running++ > 0) steps.overlaps++
+      const [result] = await Promise.all([step(...args), time.sleep(1)])
+      steps.running--
+      return result
+    }
+  const open = disk.open.bind(disk)
+  disk.open = (path, options) => {
+    const file = open(path, options)
+    return Object.assign(file, { read: slow(file.read.bind(file)), sync: slow(file.sync.bind(file)) })
+  }
+  disk.syncNames = slow(disk.syncNames.bind(disk))
+  disk.removeTree = slow(disk.removeTree.bind(disk))
+  return steps
+}
+
 async function outcomeOf(changes: Changes, options: Partial<RecoveryOptions>): Promise<typeof INTACT> {
   let scannedBytes = 0
   const onChecked = (bytes: number) => (scannedBytes += bytes)
   const { fixture, disk, files, derived, recover } = setUp(changes, { ...options, onChecked })
-  // A removal takes time, and counts as awaited if the disk is not changed meanwhile.
-  let unawaitedRemovals = 0
-  disk.removeTree = async (path) => {
-    const { operations } = fixture.disk
-    unawaitedRemovals++
-    await fixture.time.sleep(1)
-    if (fixture.disk.operations === operations) unawaitedRemovals--
-    await fixture.disk.removeTree(path)
-  }
+  const steps = slowSteps(disk, fixture)
   const { segments, logStartOffset, logEndOffset } = await recover()
-  assert.deepEqual([fixture.disk.waitingSyncs, unawaitedRemovals], [0, 0])
+  assert.deepEqual([fixture.disk.waitingSyncs, steps], [0, { running: 0, overlaps: 0 }])
   for (const segment of segments) segment.close()
   assert.equal(disk.openFiles, 0)
   return {
@@ -197,6 +210,7 @@ const ROWS: Row[] = [
   ['a clean log reports missing snapshots', { '12.snapshot': null, '14.snapshot': null }, CLEAN, { scanned: 0, producers: WITHOUT_5, events: 'producer-snapshot-missing' }],
   ['a small clean log needs no snapshot', { ...NO_LOG, '10.log': sized(UNSTORED_BYTES_MAX), [EPOCHS]: epochs('1@10') }, { ...CLEAN, recoveryPoint: 11 }, ONE_BATCH],
   ['a larger clean log reports a missing snapshot', { ...NO_LOG, '10.log': sized(UNSTORED_BYTES_MAX + 1), [EPOCHS]: epochs('1@10') }, { ...CLEAN, recoveryPoint: 11 }, { ...ONE_BATCH, events: 'producer-snapshot-missing' }],
+  ['a clean log with a torn end is scanned even without a recovery point', TORN, { ...CLEAN, recoveryPoint: 0 }, { fsyncs: '14.snapshot 14.log .', events: 'last-segment-corrupt torn-write-truncated' }],
   ['a clean log with a torn end scans its last segment, without the checkpoint', { ...TORN, ...MARKED }, { ...CLEAN, recoveryPoint: 13 }, { fsyncs: '. 14.snapshot 14.log .', removed: MARK, events: 'last-segment-corrupt torn-write-truncated' }],
 
   ['the scan begins at the checkpoint', MARKED, {}, FROM_MARK],
