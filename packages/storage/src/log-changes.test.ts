@@ -12,7 +12,7 @@ import { ProducerStates } from './producers/producer-state.ts'
 import { RECOVERY_CHECKPOINT_NAME } from './recovery/recovery-checkpoint.ts'
 import { DEFAULT_LOG_SETTINGS } from './settings.ts'
 import { compacted } from './testing/compaction-fixture.ts'
-import { JournalFixture } from './testing/journal-fixture.ts'
+import { JournalFixture, segmentOf } from './testing/journal-fixture.ts'
 import { DIRECTORY, LogFixture, NOW_MS, readBatches, testBatch } from './testing/log-fixture.ts'
 import { ProcessDisk } from './testing/process-disk.ts'
 
@@ -155,6 +155,7 @@ test('a deletion has ended only when it is durable', async () => {
 test('each step of a truncation begins when the step before it is durable', async () => {
   const history = { epochs: [{ epoch: 20, startOffset: 25 }], producers: new ProducerStates(1000).toSnapshot() }
   // A step is an fsync (`.` is the directory), with the segments that exist while it runs.
+  const restart = ['. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']
   const truncation = ['. [0,4,8]', '8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]']
   // biome-ignore format: a table
   const rows: [change: (changes: Log['changes'], log: Log, fixture: LogFixture) => Promise<void>, steps: string[]][] = [
@@ -162,7 +163,8 @@ test('each step of a truncation begins when the step before it is durable', asyn
     [(one, log, fixture) => { fixture.append(log, { leaderEpoch: 11 }); return one.truncateTo(10) }, ['8.log [0,4,8]', ...truncation]],
     // A leader change starts another round while the truncation waits for the first.
     [(one, log, fixture) => { fixture.append(log, { leaderEpoch: 11 }); fixture.time.after(0.2, () => { log.leaderEpochs.assign(13, 13); log.startSync() }); return one.truncateTo(10) }, ['8.log [0,4,8]', 'epochs [0,4,8]', '. [0,4,8]', ...truncation]],
-    [(one) => one.truncateFullyAndStartAt(30, history), ['. [0]', '. []', '30.snapshot []', 'epochs []', '. []', '. [30]']],
+    [(one) => one.truncateFullyAndStartAt(30, history), restart],
+    [(one, _, { disk }) => { disk.open(`${DIRECTORY}/${RECOVERY_CHECKPOINT_NAME}`, { create: true }).close(); return one.truncateFullyAndStartAt(30, history) }, ['. [0,4,8]', ...restart]],
   ]
   for (const [change, expected] of rows) {
     let onSync = (_name: string): unknown => null
@@ -213,10 +215,14 @@ test('a truncation or a replacement changes no segment until the journal can no 
     await fixture.start()
     const [log] = (await fixture.openLogs(1)) as [Log]
     await fixture.append([log])
-    fixture.syncMs = () => 1
+    fixture.syncMs = (path) => (path === log.directory ? 1 : 10)
     const incarnations = () => incarnationsIn(fileNamesIn(fixture.disk, log.directory))
     const [old] = incarnations()
-    await fixture.until<unknown>(change(log))
+    const content = fixture.disk.readFile(segmentOf(log))
+    const changing = change(log)
+    await fixture.time.run(9)
+    assert.deepEqual([incarnations().includes(old!), fixture.disk.readFile(segmentOf(log))], [true, content])
+    await fixture.until<unknown>(changing)
     assert.deepEqual([incarnations().includes(old!), fixture.disk.waitingSyncs], [false, 0])
   }
 })

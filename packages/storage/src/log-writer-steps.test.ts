@@ -195,6 +195,7 @@ table({}, [
   ['a log that fails during an fsync writes no recovery checkpoint', async (b, w) => { w.marking = marking(b); b.send(); await b.wait(1); b.fail() }, '10.log +1 failed:use:EIO', '10 10 11'],
   ['a recovery checkpoint that cannot begin fails the log', (b, w) => { w.marking = { begin: () => { b.fixture.disk.readFile('/missing'); return null } }; b.send() }, 'failed:write:ENOENT', '10 10 11'],
   ['the writer is idle only after its round', async (b, w) => { b.send(); await b.wait(1); b.watch('idle', w.idle()); await b.wait(8) }, '10.log +1 +8 synced:11 idle', '11 11 11'],
+  ['the writer is closed only after its round', async (b, w) => { b.send(); await b.wait(1); b.watch('closed', w.close()); await b.wait(8) }, '10.log +1 +8 closed', '10 10 11'],
   ['after a truncation all offsets are at the new end', (b, w) => { b.state.enter('truncating'); b.state.truncated({ logStartOffset: 4, logEndOffset: 4 }); w.truncated() }, '', '4 4 4'],
   ['settings without write caching start no round', (b, w) => { b.append(); w.configure(caching(false)) }, '', '10 10 11'],
 ])

@@ -162,6 +162,17 @@ test('a stale journal is not replayed, and its files are preserved unless they a
   }
 })
 
+test('a journal opens only when the files of the previous process are durably replayed or set aside', async () => {
+  for (const isStale of [false, true]) {
+    const { bench, a } = await started()
+    await bench.commit(a)
+    bench.syncMs = () => SYNC_MS
+    const options = { ...bench.newProcess(), random: bench.random, directory: '/data', isOn: true, isStale }
+    const opening = Journal.open(options).then(({ isRead, isEmpty }) => [isRead, isEmpty, bench.events])
+    assert.deepEqual(await bench.until(opening), [true, true, isStale ? ['journal.stale'] : []])
+  }
+})
+
 test('a file is checkpointed when its first group is a minute old', async () => {
   const { bench, journal, b } = await started()
   const a = bench.log('a-0', { flushMs: 300 })
