@@ -173,6 +173,14 @@ test('a journal opens only when the files of the previous process are durably re
   }
 })
 
+test('a stale journal that cannot be set aside does not open', async () => {
+  const { bench, a } = await started()
+  await bench.commit(a)
+  bench.disk.failNext({ operation: 'rename', code: 'EIO' })
+  await assert.rejects(bench.restart({ isStale: true }), { code: 'EIO' })
+  assert.equal(bench.numbers, '1')
+})
+
 test('a file is checkpointed when its first group is a minute old', async () => {
   const { bench, journal, b } = await started()
   const a = bench.log('a-0', { flushMs: 300 })
