@@ -67,7 +67,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   // An environment variable states the form of old Avro decimals for all readers of a process, including unchanged applications.
   'packages/schemas/src/legacy/prefixed-decimal.ts': ['process'],
   // No two keys with nearly equal SHA-256 hashes are known, so this test replaces the hash function.
-  'packages/storage/src/compaction/offset-map.test.ts': ['node:crypto'],
+  'packages/storage/src/compaction/offset-map.test.ts': ['node:crypto as a value'],
   // DuckDB opens these files by their paths.
   'packages/sql/src/files.ts': ['node:fs', 'node:os', 'process'],
   // The stream processing runtime does its own I/O in two places: the state file, and the progress display on the terminal.
