@@ -240,6 +240,18 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ],
     ],
   },
+  {
+    path: `${PARTITION}/opening-rules.ts`,
+    decides: ['truncated', 'elected', 'fenced'],
+    functions: [
+      'mayReplaceLost',
+      'recoveryOffsetsOf',
+      'requiredOffsetOf',
+      'missingRecordsOf',
+      'gapOutcome',
+      'stoppedEpochOf',
+    ],
+  },
   { path: `${PARTITION}/partition-reads.ts`, decides: ['authorized'], functions: ['readableEnd', 'read', 'batchAt'] },
   {
     path: `${PARTITION}/log-start.ts`,

@@ -1,6 +1,6 @@
 /**
  * Opens the logs of this broker's partitions. Tracks the logs that are queued, being opened, or failed and awaiting a retry. The open
- * partitions are in the registry in partitions.ts.
+ * partitions are in the registry in partitions.ts. opening-rules.ts decides whether a log that has lost records may go online.
  *
  * Logs are opened while other partitions are serving requests, so the image may change in the meantime. The logs of a deleted topic and of
  * a new topic with the same name are never open or opening at the same time: the new log waits until the old log's directory has been
@@ -13,7 +13,6 @@ import { nextTurn } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
 import { Scratch } from '@ottla/protocol/records'
 import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn } from '@ottla/storage'
-import { possibleLeaders } from '../cluster/controller/partition-change.ts'
 import {
   durableEndOf,
   type Held,
@@ -25,10 +24,21 @@ import {
 } from './held-partitions.ts'
 import type { DirectoryHealth } from './maintenance/directory-health.ts'
 import { mayStartEmpty } from './maintenance/lost-files.ts'
+import {
+  gapOutcome,
+  hasOtherCandidates,
+  type LocalReplica,
+  mayReplaceLost,
+  missingRecordsOf,
+  type RecoveryOffsets,
+  recoveryOffsetsOf,
+  requiredOffsetOf,
+  stoppedEpochOf,
+} from './opening-rules.ts'
 import { type ClosedReplica, Partition, type PartitionCluster } from './partition.ts'
 import type { RemoteStorage } from './remote/remote-records.ts'
 import type { DiskReserves } from './storage/disk-reserve.ts'
-import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
+import { failedEpochOf } from './storage/leading-epochs.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import type { MissingDirectories } from './storage/missing-directories.ts'
 import { OfflineLogs } from './storage/offline-logs.ts'
@@ -298,21 +308,15 @@ export class LogOpener implements AsyncDisposable {
     this.openNext()
   }
 
-  /**
-   * Whether the log may be opened now. If a sole replica has lost its files, a running broker waits for an operator to restore them. After
-   * a restart, the broker no longer waits.
-   */
   #mayOpen(replica: Replica): boolean {
     const { topic, image } = replica
     if (this.#isMissing(replica)) return false
     if (!this.#host.isLost(topic.id, image.index)) return true
-    const isAwaited = image.replicas.length === 1 && this.#host.heldAt(topic.id, image.index) !== undefined
-    return !isAwaited && this.#mayStartEmpty(replica)
+    return mayReplaceLost(this.#local(replica), { wasOpen: this.#host.heldAt(topic.id, image.index) !== undefined })
   }
 
-  #mayStartEmpty({ topic, image }: Replica): boolean {
-    const { brokerId } = this.#options
-    return mayStartEmpty(image, { brokerId, isReported: this.#host.isLossReported(topic.id, image.index) })
+  #local({ topic, image }: Replica): LocalReplica {
+    return { image, brokerId: this.#options.brokerId, isReported: this.#host.isLossReported(topic.id, image.index) }
   }
 
   /** Whether the only copy of the partition's records may be in a log directory that was missing at startup. */
@@ -338,7 +342,7 @@ export class LogOpener implements AsyncDisposable {
       recalled?.directory ??
       (await partitionDirectories.place(partitionName, {
         topicId: topic.id,
-        mayStartEmpty: this.#mayStartEmpty(replica),
+        mayStartEmpty: mayStartEmpty(image, this.#local(replica)),
       }))
     const path = `${directory.path}/${directoryName(partitionName)}`
     const { recoveryPoints, logStarts, highWatermarks, cleanerOffsets, removedTombstones, cleanOffsets, remoteStarts } =
@@ -349,11 +353,10 @@ export class LogOpener implements AsyncDisposable {
     await failed?.closeFailedLog()
     const compactedOffset = cleanerOffsets.get(topic.name, image.index) ?? 0
     const highWatermark = highWatermarks.get(topic.name, image.index) ?? 0
-    const known = failed?.log.changes.isPartlyTruncated ? undefined : failed?.log
-    const offsets = {
-      recoveryPoint: known?.flushedOffset ?? recoveryPoints.get(topic.name, image.index) ?? 0,
-      logStartOffset: known?.logStartOffset ?? logStarts.get(topic.name, image.index) ?? 0,
-    }
+    const offsets = recoveryOffsetsOf(failed, {
+      recoveryPoint: recoveryPoints.get(topic.name, image.index),
+      logStartOffset: logStarts.get(topic.name, image.index),
+    })
     const lostSegment = recalled === null ? this.#lostSegmentOf(replica, { path, ...offsets }) : null
     const cleanShutdown = directory.wasCleanlyStopped && partitionDirectories.isUnchangedSinceStartup(partitionName)
     const opening = Partition.open({
@@ -366,7 +369,9 @@ export class LogOpener implements AsyncDisposable {
       timers: this.#options.timers,
       scratch: this.#scratch,
       onOffline: this.#host.onOffline,
-      failedEpoch: failed?.epochs.failed ?? this.#stoppedEpochOf(replica),
+      failedEpoch:
+        failed?.epochs.failed ??
+        stoppedEpochOf(image, { isStarted: this.#isStarted, stoppedIn: this.#stoppedIn.get(keyOfReplica(replica)) }),
       highWatermark: (failed ?? beforeMove)?.highWatermark ?? highWatermark,
       // A log that was created after the last checkpoint may have been replicated from a compacted log, so any of its tombstones may be
       // missing. Earlier versions did not record this offset, and may have removed tombstones anywhere in the compacted range.
@@ -397,7 +402,7 @@ export class LogOpener implements AsyncDisposable {
         cleanShutdown,
         ...offsets,
         lostSegment,
-        isReplicated: this.#hasOtherCandidates(replica),
+        isReplicated: hasOtherCandidates(this.#local(replica)),
         compactedOffset,
         rewriteFrom: failed?.log.flushedOffset ?? null,
         journal: directory.journal,
@@ -413,7 +418,7 @@ export class LogOpener implements AsyncDisposable {
         this.#assertNoLostRecords(
           replica,
           { partition, directory, segmentJitter },
-          failed ? requiredOffsetOf(failed) : (beforeMove?.logEndOffset ?? 0),
+          requiredOffsetOf(failed, beforeMove),
         )
         await prepareOpened(disk, { partition, directory, segmentJitter })
       }
@@ -427,51 +432,36 @@ export class LogOpener implements AsyncDisposable {
     await this.#host.hold({ partition, directory, segmentJitter })
   }
 
-  /**
-   * Throws DiskError if the log has lost durable records and the replica could be elected without them. The log goes online once the
-   * controller has recorded the loss, or immediately if the partition has no other replica. `requiredOffset` comes from the failed log that
-   * this log replaces. This offset is needed because the checkpoints may be stale, and an election compares logs only after an unclean
-   * shutdown.
-   */
+  /** Throws DiskError if the log must stay offline because it has lost durable records. */
   #assertNoLostRecords(replica: Replica, held: Held, requiredOffset: number): void {
     const { logStartOffset, logEndOffset } = held.partition.log
-    const durableEnd = Math.max(durableEndOf(held), requiredOffset)
     const key = keyOfReplica(replica)
     this.#withLostRecords.delete(key)
-    const isWhole = durableEnd <= logEndOffset && !hasJournalGap(this.#options.disk, held)
-    if (isWhole || this.#mayStartEmpty(replica)) return
-    this.#withLostRecords.set(key, { areSomeLeft: logEndOffset > logStartOffset })
+    const missing = missingRecordsOf(this.#local(replica), {
+      logStartOffset,
+      logEndOffset,
+      checkpointedEnd: durableEndOf(held),
+      requiredOffset,
+      hasJournalGap: () => hasJournalGap(this.#options.disk, held),
+    })
+    if (missing === null) return
+    this.#withLostRecords.set(key, missing)
+    const { durableEnd } = missing
     const known =
-      durableEnd > logEndOffset ? `up to offset ${durableEnd}` : 'past its current end offset according to the journal'
+      durableEnd === null ? 'past its current end offset according to the journal' : `up to offset ${durableEnd}`
     throw new DiskError(`Records are missing: the log was durable ${known}, but ends at ${logEndOffset}`, 'EIO')
   }
 
-  /**
-   * If the log has a gap, returns the missing segment from which the log must be fetched again. Returns null if the log has no gap, or if
-   * no other replica has the later records. Replicas are compared only by their log end offsets, so a log with a gap must not stay a
-   * candidate. Throws DiskError until the controller has recorded the loss.
-   */
-  #lostSegmentOf(
-    replica: Replica,
-    log: { path: string; recoveryPoint: number; logStartOffset: number },
-  ): number | null {
+  /** Returns the missing segment from which the log must be fetched again, or null. Throws DiskError if the log must wait. */
+  #lostSegmentOf(replica: Replica, log: RecoveryOffsets & { readonly path: string }): number | null {
     const { disk } = this.#options
     if (replica.image.replicas.length === 1 || !disk.exists(log.path)) return null
     const lost = lostSegmentIn(fileNamesIn(disk, log.path), log)
     if (lost === null) return null
-    if (this.#mayStartEmpty(replica)) return this.#hasOtherCandidates(replica) ? lost : null
+    const outcome = gapOutcome(this.#local(replica))
+    if (outcome !== 'wait') return outcome === 'truncate' ? lost : null
     this.#withLostRecords.set(keyOfReplica(replica), { areSomeLeft: true })
     throw new DiskError(`Records are missing: the segment with base offset ${lost} does not exist`, 'ENOENT')
-  }
-
-  #hasOtherCandidates({ image }: Replica): boolean {
-    return possibleLeaders(image).some((id) => id !== this.#options.brokerId)
-  }
-
-  /** Returns the partition's leader epoch at the last shutdown or `reopen`. Does not apply to a log that replaces a failed log. */
-  #stoppedEpochOf(replica: Replica): number {
-    if (!this.#isStarted) return failedEpochOf(replica.image)
-    return this.#stoppedIn.get(keyOfReplica(replica)) ?? NEVER_FAILED
   }
 
   /** Called at the start of shutdown: failed logs are no longer retried. */
@@ -488,15 +478,6 @@ export class LogOpener implements AsyncDisposable {
     this.#waiting.clear()
     await this.opened()
   }
-}
-
-/**
- * Returns the offset that a failed log must reach when it is reopened. A truncation removes whole batches, so a truncated log
- * may end below the target offset; in that case only committed records are required.
- */
-function requiredOffsetOf({ log, highWatermark }: Partition): number {
-  const target = log.changes.failedTruncation
-  return target === null ? log.syncedOffset : Math.min(log.syncedOffset, highWatermark, target)
 }
 
 function keyOfReplica({ topic, image }: Replica): string {

@@ -29,9 +29,9 @@ export const SAFEGUARD_BUGS: readonly PlantedBug[] = [
     what: 'A sole candidate that has lost fsynced records is elected at once',
     edits: [
       {
-        file: 'broker/src/partition/log-opener.ts',
-        from: 'if (isWhole || this.#mayStartEmpty(replica)) return',
-        to: 'if (isWhole || this.#mayStartEmpty(replica) || !this.#hasOtherCandidates(replica)) return',
+        file: 'broker/src/partition/opening-rules.ts',
+        from: 'if (isWhole || mayStartEmpty(replica.image, replica)) return null',
+        to: 'if (isWhole || mayStartEmpty(replica.image, replica) || !hasOtherCandidates(replica)) return null',
       },
     ],
   },

@@ -1,0 +1,125 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { PartitionImage } from '@ottla/metadata'
+import {
+  type FailedReplica,
+  gapOutcome,
+  type LocalReplica,
+  mayReplaceLost,
+  missingRecordsOf,
+  recoveryOffsetsOf,
+  requiredOffsetOf,
+  stoppedEpochOf,
+} from './opening-rules.ts'
+
+/** The replica on broker 1. By default it is out of sync, and the controller has recorded its loss. */
+function replicaOf(fields: Partial<PartitionImage> = {}, isReported = true): LocalReplica {
+  const image = { index: 0, replicas: [1, 2, 3], leader: 2, isr: [2, 3], leaderEpoch: 4, partitionEpoch: 9, ...fields }
+  return { image, brokerId: 1, isReported }
+}
+
+const REPORTED = replicaOf()
+const UNREPORTED = replicaOf({}, false)
+const IN_SYNC = replicaOf({ isr: [1, 2] })
+const SOLE = replicaOf({ replicas: [1], leader: 1, isr: [1] }, false)
+const SOLE_CANDIDATE = replicaOf({ leader: -1, isr: [], elr: [1] })
+
+function failedOf(failedTruncation: number | null, highWatermark = 60): FailedReplica {
+  const log = { logStartOffset: 20, flushedOffset: 50, syncedOffset: 80, changes: { failedTruncation } }
+  return { highWatermark, log }
+}
+
+for (const [name, replica, wasOpen, expected] of [
+  ['is replaced once the controller has recorded the loss', REPORTED, true, true],
+  ['waits until the controller has recorded the loss', UNREPORTED, true, false],
+  ['waits for the controller after a restart too', UNREPORTED, false, false],
+  ['waits while the replica is in the ISR', IN_SYNC, true, false],
+  ['of a sole replica waits for an operator while the broker runs', SOLE, true, false],
+  ['of a sole replica is replaced after a restart', SOLE, false, true],
+] as const) {
+  test(`a lost log ${name}`, () => assert.equal(mayReplaceLost(replica, { wasOpen }), expected))
+}
+
+const CHECKPOINTED = { recoveryPoint: 30, logStartOffset: 10 }
+const NO_CHECKPOINTS = { recoveryPoint: undefined, logStartOffset: undefined }
+
+for (const [name, failed, checkpointed, recoveryPoint, logStartOffset] of [
+  ['the checkpoints at startup', undefined, CHECKPOINTED, 30, 10],
+  ['offset 0 without checkpoints', undefined, NO_CHECKPOINTS, 0, 0],
+  [
+    'the flushed offset of a failed log, since later records may be only in the journal',
+    failedOf(null),
+    CHECKPOINTED,
+    50,
+    20,
+  ],
+  ['the checkpoints after a failed truncation', failedOf(40), CHECKPOINTED, 30, 10],
+  ['offset 0 after a failed truncation of the whole log', failedOf(0), NO_CHECKPOINTS, 0, 0],
+] as const) {
+  test(`recovery begins at ${name}`, () => {
+    assert.deepEqual(recoveryOffsetsOf(failed, checkpointed), { recoveryPoint, logStartOffset })
+  })
+}
+
+for (const [name, failed, beforeMove, expected] of [
+  ['nothing at startup', undefined, undefined, 0],
+  ['every record after a move', undefined, { logEndOffset: 95 }, 95],
+  ['every fsynced record after a failure, even if it is uncommitted', failedOf(null), undefined, 80],
+  ['no committed record that it had not fsynced', failedOf(null, 90), undefined, 80],
+  ['only committed records after a failed truncation', failedOf(70), undefined, 60],
+  ['no record above the target of a failed truncation', failedOf(40), undefined, 40],
+  ['nothing after a failed truncation of the whole log', failedOf(0), undefined, 0],
+  ['only fsynced records after a failed truncation', failedOf(85, 90), undefined, 80],
+] as const) {
+  test(`a reopened log must have ${name}`, () => assert.equal(requiredOffsetOf(failed, beforeMove), expected))
+}
+
+const WHOLE = {
+  logStartOffset: 20,
+  logEndOffset: 80,
+  checkpointedEnd: 80,
+  requiredOffset: 80,
+  hasJournalGap: () => false,
+}
+const SHORT = { checkpointedEnd: 81 }
+const JOURNAL_GAP = { hasJournalGap: () => true }
+const missing = (durableEnd: number | null, areSomeLeft = true) => ({ durableEnd, areSomeLeft })
+
+for (const [name, replica, log, expected] of [
+  ['goes online if it ends at its durable offset', IN_SYNC, {}, null],
+  ['goes online if it ends above its durable offset', IN_SYNC, { logEndOffset: 81 }, null],
+  ['stays offline if it ends below its checkpoints', IN_SYNC, SHORT, missing(81)],
+  ['stays offline if it ends below the log that it replaces', IN_SYNC, { requiredOffset: 82 }, missing(82)],
+  ['stays offline if only the journal shows a loss', IN_SYNC, JOURNAL_GAP, missing(null)],
+  ['stays offline with one record left', IN_SYNC, { logEndOffset: 21 }, missing(80)],
+  ['stays offline with no record left', IN_SYNC, { logEndOffset: 20 }, missing(80, false)],
+  ['stays offline after a loss if it is the only candidate', SOLE_CANDIDATE, SHORT, missing(81)],
+  ['stays offline until the controller has recorded its loss', UNREPORTED, SHORT, missing(81)],
+  ['goes online once the controller has recorded its loss', REPORTED, SHORT, null],
+  ['goes online once the controller has recorded a loss that the journal shows', REPORTED, JOURNAL_GAP, null],
+  ['goes online after a loss if it is the only replica', SOLE, SHORT, null],
+] as const) {
+  test(`a recovered log ${name}`, () => assert.deepEqual(missingRecordsOf(replica, { ...WHOLE, ...log }), expected))
+}
+
+for (const [name, replica, expected] of [
+  ['waits until the controller has recorded the loss', UNREPORTED, 'wait'],
+  ['waits while the replica is in the ISR', IN_SYNC, 'wait'],
+  ['waits while the replica is the only candidate', SOLE_CANDIDATE, 'wait'],
+  ['is truncated if the ISR has the later records', REPORTED, 'truncate'],
+  ['is truncated if the ELR has the later records', replicaOf({ leader: -1, isr: [], elr: [3] }), 'truncate'],
+  ['keeps its later records if no replica is a candidate', replicaOf({ leader: -1, isr: [] }), 'keep'],
+  ['keeps its later records if it is the only replica', SOLE, 'keep'],
+] as const) {
+  test(`a log with a gap ${name}`, () => assert.equal(gapOutcome(replica), expected))
+}
+
+for (const [name, { image }, isStarted, stoppedIn, expected] of [
+  ['a log that is opened at startup must not lead in the current epoch', IN_SYNC, false, undefined, 4],
+  ['a sole replica may lead in any epoch at startup', SOLE, false, undefined, -1],
+  ['a log that is created later may lead in any epoch', IN_SYNC, true, undefined, -1],
+  ['a log that is opened late must not lead in the epoch in which it was closed', IN_SYNC, true, 3, 3],
+  ['a log that was closed in the first epoch must not lead in it', IN_SYNC, true, 0, 0],
+] as const) {
+  test(name, () => assert.equal(stoppedEpochOf(image, { isStarted, stoppedIn }), expected))
+}

@@ -1,0 +1,116 @@
+/**
+ * Decides where the recovery of a log begins, and whether a log that has lost files or durable records may go online. log-opener.ts
+ * collects the facts and applies the decisions.
+ */
+import type { PartitionImage } from '@ottla/metadata'
+import type { Log } from '@ottla/storage'
+import { possibleLeaders } from '../cluster/controller/partition-change.ts'
+import { mayStartEmpty } from './maintenance/lost-files.ts'
+import { failedEpochOf, NEVER_FAILED } from './storage/leading-epochs.ts'
+
+export interface LocalReplica {
+  readonly image: PartitionImage
+  readonly brokerId: number
+  /** Whether the controller has recorded that this replica has lost records. */
+  readonly isReported: boolean
+}
+
+/** The partition whose log has failed, and is replaced by the log that is being opened. */
+export interface FailedReplica {
+  readonly highWatermark: number
+  readonly log: Pick<Log, 'flushedOffset' | 'syncedOffset' | 'logStartOffset'> & {
+    readonly changes: Pick<Log['changes'], 'failedTruncation'>
+  }
+}
+
+export interface RecoveryOffsets {
+  readonly recoveryPoint: number
+  readonly logStartOffset: number
+}
+
+export interface RecoveredLog extends Pick<Log, 'logStartOffset' | 'logEndOffset'> {
+  /** See `durableEndOf`. */
+  readonly checkpointedEnd: number
+  /** See `requiredOffsetOf`. */
+  readonly requiredOffset: number
+  /** Reads the disk, so it is called only if the offsets show no loss. */
+  readonly hasJournalGap: () => boolean
+}
+
+export interface MissingRecords {
+  /** The offset up to which the log was durable, or null if only the journal shows the loss. */
+  readonly durableEnd: number | null
+  readonly areSomeLeft: boolean
+}
+
+/**
+ * Whether a lost log may be opened again now. If a sole replica has lost its files, a running broker waits for an operator to restore them.
+ * After a restart, the broker no longer waits.
+ */
+export function mayReplaceLost(replica: LocalReplica, { wasOpen }: { readonly wasOpen: boolean }): boolean {
+  const isAwaited = replica.image.replicas.length === 1 && wasOpen
+  return !isAwaited && mayStartEmpty(replica.image, replica)
+}
+
+/** A failed log has newer offsets than the checkpoints, unless its truncation has failed. Without either, the whole log is checked. */
+export function recoveryOffsetsOf(
+  failed: FailedReplica | undefined,
+  checkpointed: { readonly recoveryPoint: number | undefined; readonly logStartOffset: number | undefined },
+): RecoveryOffsets {
+  if (failed?.log.changes.failedTruncation === null) {
+    return { recoveryPoint: failed.log.flushedOffset, logStartOffset: failed.log.logStartOffset }
+  }
+  return { recoveryPoint: checkpointed.recoveryPoint ?? 0, logStartOffset: checkpointed.logStartOffset ?? 0 }
+}
+
+/**
+ * Returns the offset that a log must reach when it is reopened after a failure or a move. This offset is needed because the checkpoints may
+ * be stale, and an election compares logs only after an unclean shutdown. A truncation removes whole batches, so a truncated log may end
+ * below the target offset; in that case only committed records are required.
+ */
+export function requiredOffsetOf(
+  failed: FailedReplica | undefined,
+  beforeMove: { readonly logEndOffset: number } | undefined,
+): number {
+  if (failed === undefined) return beforeMove?.logEndOffset ?? 0
+  const { log, highWatermark } = failed
+  const target = log.changes.failedTruncation
+  return target === null ? log.syncedOffset : Math.min(log.syncedOffset, highWatermark, target)
+}
+
+/**
+ * Returns the loss that keeps a recovered log offline, or null. A log stays offline if it has lost durable records and the replica could be
+ * elected without them. It goes online once the controller has recorded the loss, or immediately if the partition has no other replica.
+ */
+export function missingRecordsOf(replica: LocalReplica, log: RecoveredLog): MissingRecords | null {
+  const durableEnd = Math.max(log.checkpointedEnd, log.requiredOffset)
+  const isShort = durableEnd > log.logEndOffset
+  const isWhole = !isShort && !log.hasJournalGap()
+  if (isWhole || mayStartEmpty(replica.image, replica)) return null
+  return { durableEnd: isShort ? durableEnd : null, areSomeLeft: log.logEndOffset > log.logStartOffset }
+}
+
+/**
+ * Decides what happens to a log that lacks a segment before its last one. Replicas are compared only by their log end offsets, so a log with
+ * a gap must not stay a candidate: it waits until the controller has recorded the loss. It is then truncated at the gap and fetched again,
+ * unless no other replica has the later records.
+ */
+export function gapOutcome(replica: LocalReplica): 'wait' | 'truncate' | 'keep' {
+  if (!mayStartEmpty(replica.image, replica)) return 'wait'
+  return hasOtherCandidates(replica) ? 'truncate' : 'keep'
+}
+
+export function hasOtherCandidates({ image, brokerId }: LocalReplica): boolean {
+  return possibleLeaders(image).some((id) => id !== brokerId)
+}
+
+/**
+ * Returns the leader epoch in which a log must not lead because it was closed in it. `stoppedIn` is the epoch in which the log failed to open
+ * at startup, or was closed for a move. Does not apply to a log that replaces a failed log.
+ */
+export function stoppedEpochOf(
+  image: PartitionImage,
+  { isStarted, stoppedIn }: { readonly isStarted: boolean; readonly stoppedIn: number | undefined },
+): number {
+  return isStarted ? (stoppedIn ?? NEVER_FAILED) : failedEpochOf(image)
+}
