@@ -215,7 +215,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${PARTITION}/storage/deleted-directories.ts`,
     decides: ['deleted'],
-    functions: ['remove', 'vacate'],
+    functions: ['areStrays', 'remove', 'vacate'],
     equivalent: [
       ['{ areLogsOpen: false } → {}', 'A missing value is false too.'],
       ['[...stillLeft] → []', 'The retry takes its directories from its second argument, which has the same ones.'],
@@ -244,6 +244,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${PARTITION}/opening-rules.ts`,
     decides: ['truncated', 'elected', 'fenced'],
     functions: [
+      'isLogLost',
       'mayReplaceLost',
       'recoveryOffsetsOf',
       'requiredOffsetOf',

@@ -4,6 +4,7 @@ import type { PartitionImage } from '@ottla/metadata'
 import {
   type FailedReplica,
   gapOutcome,
+  isLogLost,
   type LocalReplica,
   mayReplaceLost,
   missingRecordsOf,
@@ -27,6 +28,27 @@ const SOLE_CANDIDATE = replicaOf({ leader: -1, isr: [], elr: [1] })
 function failedOf(failedTruncation: number | null, highWatermark = 60): FailedReplica {
   const log = { logStartOffset: 20, flushedOffset: 50, syncedOffset: 80, changes: { failedTruncation } }
   return { highWatermark, log }
+}
+
+const [ONLINE, FAILED] = [{ isOffline: false }, { isOffline: true }]
+
+for (const [name, partition, lacks, expected] of [
+  ['a log that could not be opened is lost if it lacks records', undefined, 'records', true],
+  ['a log that could not be opened is lost if it lacks its directory', undefined, 'directory', true],
+  ['a log that could not be opened for another reason is not lost', undefined, 'nothing', false],
+  ['a failed log is lost if its recovery lacks records', FAILED, 'records', true],
+  ['a failed log is lost if it lacks its newest segment', FAILED, 'segment', true],
+  ['a log that failed for another reason is not lost', FAILED, 'nothing', false],
+  ['a log is not lost before it has gone offline', ONLINE, 'segment', false],
+] as const) {
+  test(name, () => {
+    const signs = {
+      hasLostRecords: lacks === 'records',
+      lacksSegment: () => lacks === 'segment',
+      lacksDirectory: () => lacks === 'directory',
+    }
+    assert.equal(isLogLost(partition, signs), expected)
+  })
 }
 
 for (const [name, replica, wasOpen, expected] of [

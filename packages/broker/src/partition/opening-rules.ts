@@ -1,6 +1,6 @@
 /**
- * Decides where the recovery of a log begins, and whether a log that has lost files or durable records may go online. log-opener.ts
- * collects the facts and applies the decisions.
+ * Decides where the recovery of a log begins, and whether a log that has lost files or durable records may go online. log-opener.ts and
+ * partitions.ts collect the facts and apply the decisions.
  */
 import type { PartitionImage } from '@ottla/metadata'
 import type { Log } from '@ottla/storage'
@@ -41,6 +41,23 @@ export interface MissingRecords {
   /** The offset up to which the log was durable, or null if only the journal shows the loss. */
   readonly durableEnd: number | null
   readonly areSomeLeft: boolean
+}
+
+/** The functions read the disk, so they are called only if necessary. */
+interface SignsOfLoss<Opened> {
+  /** Whether the last attempt to open the log found that durable records are missing. */
+  readonly hasLostRecords: boolean
+  readonly lacksSegment: (partition: Opened) => boolean
+  readonly lacksDirectory: () => boolean
+}
+
+/** Whether a log is offline because its files, or some of its durable records, are lost. `partition` is undefined if it was never opened. */
+export function isLogLost<Opened extends { readonly isOffline: boolean }>(
+  partition: Opened | undefined,
+  signs: SignsOfLoss<Opened>,
+): boolean {
+  if (signs.hasLostRecords) return true
+  return partition === undefined ? signs.lacksDirectory() : partition.isOffline && signs.lacksSegment(partition)
 }
 
 /**

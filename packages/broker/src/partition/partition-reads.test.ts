@@ -151,10 +151,11 @@ test('timestamps are looked up in the tiers if there are any', async () => {
   assert.ok(local.reads.timestamps === local.log && tiered.reads.timestamps === tiers)
 })
 
-test('failed reads are logged once a minute', async () => {
+test('failed reads are logged once a minute, even if the wall clock jumps', async () => {
   const { parts, reads } = await readable()
   const counts = [5000, 59_999, 1].map((ms) => {
     parts.time.advance(ms)
+    parts.time.jumpWall(3_600_000)
     reads.failed(new Error('EIO'))
     return parts.logger.lines.filter(({ fields }) => fields.event === 'partition.read-failed').length
   })

@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { deferred } from '@ottla/base'
+import { DiskError } from '@ottla/base/disk'
 import type { PartitionImage } from '@ottla/metadata'
 import { assignOffset } from '@ottla/protocol/records'
 import { DIRECTORY, LogFixture, NOW_MS, testBatch } from '@ottla/storage/testing/log-fixture.ts'
@@ -321,6 +323,17 @@ for (const [what, open, options, isRecovering] of [
   })
 }
 
+test('the recovery counts as brief for six seconds after tiering is enabled', async () => {
+  const { parts, partition } = await reopened({ ...remoteOf([]), image: REPLICATED, rules: rulesOf({}) })
+  parts.time.advance(20_000)
+  partition.configure(TIERED, { ...partition.log.settings, isTiered: true })
+  const brief = [5999, 1].map((ms) => {
+    parts.time.advance(ms)
+    return partition.isRecoveringBriefly
+  })
+  assert.deepEqual(brief, [true, false])
+})
+
 test('a follower that has caught up is elected without a recovery, and one that has not must recover', async () => {
   for (const [highWatermark, expected] of [
     [10, []],
@@ -339,6 +352,12 @@ test('a follower that has caught up is elected without a recovery, and one that 
       [expected, highWatermark === 11, false],
     )
   }
+})
+
+test('committing the uploaded records fails if their start offset cannot be saved', async () => {
+  const cluster = { advanceLogStart: () => Promise.reject(new Error('No space')) }
+  const { partition } = await reopened({ ...remoteOf([]), remoteStartOffset: 2, cluster })
+  await assert.rejects(partition.commitUploaded({ startOffset: 3, endOffset: 8 }), /No space/)
 })
 
 test('a recovering leader commits only uploaded records, and the others when the recovery ends', async () => {
@@ -752,3 +771,21 @@ test('closing a removed partition does not wake its readers again', async () => 
   partition.waiters.add({ wake: () => assert.fail() })
   await parts.finished(partition[Symbol.asyncDispose]())
 })
+
+for (const method of ['closeFailedLog', Symbol.asyncDispose] as const) {
+  test(`${String(method)} resolves only after a pending truncation has lowered the checkpoints`, async () => {
+    const lowered = deferred<void>()
+    const cluster = { lowerCheckpoints: () => lowered.promise }
+    const { parts, partition } = await reopened({ image: FOLLOWING, cluster })
+    const truncation = Promise.allSettled([partition.followerRole.truncateToShared({ epoch: 3, endOffset: 8 })])
+    await parts.time.settle()
+    if (method === 'closeFailedLog') partition.log.takeOffline(new DiskError('Cannot write', 'EIO'))
+    const events: string[] = []
+    const closing = partition[method]().then(() => events.push('closed'))
+    await parts.time.run(1000)
+    events.push('lowered')
+    lowered.resolve()
+    await parts.finished(Promise.all([truncation, closing]))
+    assert.deepEqual(events, ['lowered', 'closed'])
+  })
+}

@@ -19,9 +19,11 @@ import { ExpiredAppends } from './maintenance/expired-appends.ts'
 import { LogRetention } from './maintenance/log-retention.ts'
 import { LostFiles, lostFileOf } from './maintenance/lost-files.ts'
 import { ReplicaMoves } from './maintenance/replica-moves.ts'
+import { isLogLost } from './opening-rules.ts'
 import type { Partition } from './partition.ts'
 import { failedLogs } from './replication/failed-log-reports.ts'
 import { type ClusterPorts, Replication } from './replication/replication.ts'
+import { areStrays } from './storage/deleted-directories.ts'
 import { DiskReserves } from './storage/disk-reserve.ts'
 import type { LogDirectory } from './storage/log-directories.ts'
 import { MissingDirectories } from './storage/missing-directories.ts'
@@ -169,12 +171,12 @@ export class Partitions implements AsyncDisposable {
    * records.
    */
   isLost(topicId: string, index: number): boolean {
-    if (this.#opener.hasLostRecords(topicId, index)) return true
-    const held = this.#held.get(topicId)?.[index]
-    if (held !== undefined)
-      return held.partition.isOffline && lostFileOf(held.partition.log, this.#options.disk) !== null
     const topic = this.#image?.topicsById.get(topicId)
-    return topic !== undefined && this.#directories.misses({ topicName: topic.name, index })
+    return isLogLost(this.find(topicId, index), {
+      hasLostRecords: this.#opener.hasLostRecords(topicId, index),
+      lacksSegment: ({ log }) => lostFileOf(log, this.#options.disk) !== null,
+      lacksDirectory: () => topic !== undefined && this.#directories.misses({ topicName: topic.name, index }),
+    })
   }
 
   /** Whether the log is lost, but still has some of its records. */
@@ -499,8 +501,8 @@ export class Partitions implements AsyncDisposable {
 
   #removeDirectories(gone: readonly DeletedPartition[]): Promise<void> {
     const delayMs = this.#config!.int('log.segment.delete.delay.ms')
-    // As at startup, a log is preserved unless this broker has watched its deletion.
-    const isStray = this.#image!.isReloaded || gone.some(({ partition }) => this.#opener.spansReload(partition))
+    const logs = gone.map(({ partition }) => ({ spansReload: this.#opener.spansReload(partition) }))
+    const isStray = areStrays(logs, this.#image!)
     return this.#directories.remove(gone, { delayMs, isStray })
   }
 

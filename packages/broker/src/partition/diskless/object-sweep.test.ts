@@ -213,19 +213,22 @@ test('defers an object to the next sweep if its upload completes while the leade
   assert.deepEqual(await w.left(), [])
 })
 
-test('frees space in a store that is too full for the ledger', async (t) => {
-  const w = await fixture()
-  for (const number of [0, 1, 2]) await w.put(number)
-  w.writer.completedNumber = 2
-  const put = w.store.put.bind(w.store)
-  const limited: ObjectStore['put'] = async (key, source, options) => {
-    if ((await w.left()).length === 3) throw new ObjectStoreError('There is no space', 'full')
-    return await put(key, source, options)
-  }
-  t.mock.method(w.store, 'put', limited)
-  assert.equal(await w.sweep.run(), true)
-  assert.deepEqual(await w.left(), [OBJECT(2)])
-})
+for (const isFull of [false, true]) {
+  test(`a round frees space with slow deletions in a store that ${isFull ? 'is too full' : 'has space'} for the ledger`, async (t) => {
+    const w = await fixture()
+    for (const number of [0, 1, 2]) await w.put(number)
+    w.writer.completedNumber = 2
+    const [put, remove] = [w.store.put.bind(w.store), w.store.delete.bind(w.store)]
+    const limited: ObjectStore['put'] = async (key, source, options) => {
+      if (isFull && (await w.left()).length === 3) throw new ObjectStoreError('There is no space', 'full')
+      return await put(key, source, options)
+    }
+    t.mock.method(w.store, 'put', limited)
+    t.mock.method(w.store, 'delete', (keys: readonly string[]) => w.time.sleep(100).then(() => remove(keys)))
+    assert.equal(await w.time.until(w.sweep.run()), true)
+    assert.deepEqual(await w.left(), [OBJECT(2)])
+  })
+}
 
 test('the next process records the deletions that a full store had no space to record', async (t) => {
   const w = await fixture()

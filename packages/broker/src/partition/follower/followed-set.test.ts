@@ -183,4 +183,5 @@ test('throttled partitions take turns, and only their bytes are charged', () => 
   assert.equal(quota.throttledBytes.value, 200)
   set.remove(partitions[1]!)
   assert.equal(next(), '2@40')
+  assert.equal(quota.availableBytes(75_000), 5800, 'the credit grows from the monotonic time of the charge')
 })

@@ -117,6 +117,13 @@ test('adopts the leader’s high watermark and log start offset, clamped to the 
   assert.deepEqual(reported, ['start 2'])
 })
 
+test('a response is rejected if the leader’s log start offset cannot be saved', async () => {
+  const { parts, host, role, fetched } = await fixture()
+  Object.assign(host, { advanceLogStart: () => Promise.reject(new Error('No space')) })
+  const appending = role.appendFetched([fetched(0, 4, 0)], { highWatermark: 4, logStartOffset: 2 })
+  await assert.rejects(parts.finished(appending), /No space/)
+})
+
 test('applies a new log start offset from the leader after the log operation in progress has completed', async () => {
   const { parts, role, reported, append } = await fixture()
   for (const from of [0, 4]) await append(from, 4, 1)
@@ -213,6 +220,14 @@ test('a log reset backs up diverging records, but not records below the leader�
   assert.deepEqual([ahead.log.logEndOffset, ahead.parts.disk.exists(SAVED)], [0, true])
 })
 
+test('a log is not reset if its diverging records cannot be backed up', async () => {
+  const { parts, log, role } = await filled(8)
+  log.changes.advanceLogStartOffset(4)
+  parts.disk.capacityBytes = 1024 * 1024
+  await assert.rejects(parts.finished(role.resetTo({ startOffset: 0, endOffset: 2 })), /could not be backed up/)
+  assert.equal(log.logEndOffset, 8)
+})
+
 test('computes the total size of many backup files incrementally', async () => {
   const { parts, host } = await fixture()
   for (let index = 0; index < 400; index++) {
@@ -281,6 +296,16 @@ test('an empty log that starts inside the leader’s first batch is reset to the
   assert.deepEqual([log.logStartOffset, log.logEndOffset], [119, 140])
   assert.deepEqual(reported, ['checkpoints 0', 'truncated 119', 'start 131'])
   await assert.rejects(role.appendFetched([fetched(130, 20, 5)], NO_MARKS), { error: 'CORRUPT_MESSAGE' })
+})
+
+test('a response that restarts the log is rejected if a later batch is corrupt', async () => {
+  const { parts, log, host, role, fetched } = await fixture()
+  await parts.finished(role.resetTo({ startOffset: 5, endOffset: 9 }))
+  const damaged = fetched(7, 2, 5)
+  damaged[damaged.length - 1]! ^= 1
+  const appending = role.appendFetched([fetched(3, 4, 5), damaged], { highWatermark: 9, logStartOffset: 5 })
+  await assert.rejects(parts.finished(appending), { error: 'CORRUPT_MESSAGE' })
+  assert.deepEqual([log.logEndOffset, host.highWatermark], [7, 0])
 })
 
 test('the caller may reuse the buffer of fetched records as soon as appendFetched returns', async () => {
