@@ -9,6 +9,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     path: `${TIERING}/bucket-ownership.ts`,
     decides: ['fenced'],
     functions: ['assertOwner', 'refreshIfDue', '#readAndWrite', '#standingFor'],
+    equivalent: [
+      [
+        'clock.monotonicMs() → clock.wallMs()',
+        'After a write: the object lists this process, so its age decides nothing.',
+      ],
+    ],
   },
   { path: `${TIERING}/store-location.ts`, decides: ['fenced'], functions: ['mayInitialize', 'shouldPropose'] },
   { path: `${TIERING}/takeover.ts`, decides: ['fenced', 'truncated'], functions: ['planTakeover', 'disputedRange'] },

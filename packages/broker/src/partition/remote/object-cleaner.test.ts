@@ -179,6 +179,27 @@ const CASES: [rule: string, Case, expected: string][] = [
     },
     'scan, put, delete page',
   ],
+  ['does not scan early if the wall clock jumps', { isAged: true }, ''],
+  [
+    'fails if its last scan fails after tiering is disabled',
+    { partition: UNTIERED, fails: ['list', 'denied'] },
+    'put, delete 0 1 2, list, denied',
+  ],
+  [
+    'fails if it cannot record the start',
+    { segments: 0, orphans: [legacy(7)], ...startAt(1), fails: ['put', 'denied'] },
+    'scan, put, denied',
+  ],
+  [
+    'fails if it cannot delete an orphan',
+    { orphans: [page(2)], fails: ['delete', 'denied'] },
+    'scan, put, delete page, denied',
+  ],
+  [
+    'does not repeat the write if it cannot free space',
+    { ...startAt(2), fails: ['put', 'full'], during: { 'delete 0 1': () => failing('delete', 'denied')('delete') } },
+    'put, delete 0 1, denied',
+  ],
   ['ends a scan when it is deposed', { orphans: [page(2)], deposedAt: 'list' }, 'list, deposed'],
 ]
 

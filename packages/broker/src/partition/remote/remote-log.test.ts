@@ -383,6 +383,13 @@ test('a check that cannot read the manifest fails, and does not take it for corr
   assert.deepEqual([await settled(remote.verify(5)), remote.isKnown], ['unavailable', true])
 })
 
+test('a check takes over a manifest that is not known yet, and fails if the leader is deposed during its read', async () => {
+  const { objects, remote, settled } = await replica()
+  assert.deepEqual([await settled(remote.verify(5)), remote.isKnown], [undefined, true])
+  recordRequests(objects, () => Object.assign(remote.partition, { isLeader: false }))
+  assert.equal(await settled(remote.verify(5)), 'RemoteLogError')
+})
+
 test('after a conflict, readers lose the segments that the leader knew before', async () => {
   const { objects, remote, settled } = await replica()
   await settled(remote.segments())

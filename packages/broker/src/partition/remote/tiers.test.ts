@@ -143,6 +143,22 @@ test('a search is repeated if local retention deletes a segment meanwhile', asyn
   assert.equal((await fixture.finished(tiers.offsetForTimestamp(NOW_MS + 3)))?.offset, 3)
 })
 
+test('a moved read and a search wait for a local deletion in progress, and continue in the object store', async () => {
+  const leases = [noRecords('pending'), movedTo(3)]
+  const results = [
+    { offset: 3, timestamp: NOW_MS },
+    { offset: 2, timestamp: NOW_MS },
+  ]
+  const reader = { read: () => leases.pop()!, offsetForTimestamp: async () => results.pop()! }
+  const { tiers, log, fixture } = await open({ saved: 1, reader })
+  const removal = fixture.time.sleep(10).then(() => log.changes.advanceLogStartOffset(4))
+  Object.defineProperty(log.changes, 'removal', { value: removal })
+  const [lease, found] = await fixture.finished(
+    Promise.all([tiers.read(requestAt(2)), tiers.offsetForTimestamp(NOW_MS)]),
+  )
+  assert.deepEqual([lease.kind, found?.offset], ['pending', 3])
+})
+
 test('the newest record is remote if the log is empty', async () => {
   const newest = { offset: 2, timestamp: 0 }
   const { tiers, fixture } = await open({ saved: 1, localStart: 6, reader: { maxTimestampOffset: async () => newest } })
