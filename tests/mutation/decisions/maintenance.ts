@@ -20,6 +20,14 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['queueOf(one) === queue → queueOf(one) !== queue', 'The two timers swap their queues.'],
       ['++count → --count', 'The same counts are multiples of the limit.'],
       ['false → true', 'After `saveNextStart`, the log itself keeps a segment that ends above the offset.'],
+      [
+        'await this.#removeBelow(movable) → this.#removeBelow(movable)',
+        'It is the last step, it never rejects, and no caller waits for it.',
+      ],
+      [
+        'this.#options.clock.monotonicMs() → this.#options.clock.wallMs()',
+        'A deletion below the start offset does not ask the gate, which alone reads this time.',
+      ],
       ['untold > 0 → untold >= 0', 'Only a log line differs.'],
     ],
   },

@@ -57,6 +57,16 @@ test('an outage pauses deletion except on a nearly full disk, and each change is
   assert.equal(await permits(), true)
 })
 
+test('a failed confirmation is retried after half a second', async () => {
+  const { time, store, gate } = fixture()
+  store.isCurrent = false
+  void gate.permits('/data', time.monotonicMs())
+  await time.run(store.delayMs + 499)
+  assert.equal(store.reads, 1)
+  await time.run(1)
+  assert.equal(store.reads, 2)
+})
+
 test('a round does not wait for a store that does not respond', async () => {
   const { time, store, permits } = fixture()
   store.delayMs = 10 * CONFIRMATION_MS_MAX

@@ -270,10 +270,11 @@ test('a scan yields to the event loop after ten milliseconds', async () => {
     (ms) => ({ rules: { compacted: true }, mayDelete: taking(ms) }) as unknown as Partition,
   )
   const { endOfTurn } = time
-  time.endOfTurn = (callback) => {
-    steps.push('yield')
-    endOfTurn.call(time, callback)
-  }
+  time.endOfTurn = (callback) =>
+    endOfTurn.call(time, () => {
+      steps.push('yield')
+      callback()
+    })
   await fixture.until(fixture.cleanerOf(() => all).clean())
   assert.deepEqual(steps, [9, 1, 'yield', 0, 10, 'yield', 2])
 })
@@ -298,6 +299,23 @@ test('the first of equally dirty logs is compacted first, and its progress is du
   assert.equal(fixture.checkpoint(), '0\n2\na 0 6\nb 0 6\n')
   assert.equal(fixture.text('/data/removed-deletions-offset-checkpoint'), '0\n2\na 0 0\nb 0 0\n')
 })
+
+for (const name of ['removed-deletions-offset-checkpoint', 'cleaner-offset-checkpoint']) {
+  test(`a stop waits until ${name} is durable, and the cleaner offset is not saved earlier`, async () => {
+    const fixture = await dirty()
+    const { cleaner, disk, time } = fixture
+    disk.holdSyncs(`/data/${name}.tmp`)
+    void cleaner.clean()
+    await time.untilTrue(() => cleaner.runs.value === 1, 6000)
+    let isStopped = false
+    const stopping = cleaner[Symbol.asyncDispose]().then(() => (isStopped = true))
+    await time.run(1000)
+    assert.deepEqual([isStopped, fixture.checkpoint()], [false, ''])
+    disk.releaseSyncs()
+    await fixture.until(stopping)
+    assert.equal(fixture.checkpoint(), '0\n1\nt 0 6\n')
+  })
+}
 
 test('only the first partition that retains tombstones for an out-of-sync replica is logged, and all are counted', async () => {
   const fixture = new Fixture()

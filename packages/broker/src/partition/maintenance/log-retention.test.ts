@@ -108,6 +108,27 @@ test('a tiered log keeps its segments while its start offset is unknown, or cann
   assert.deepEqual([w.kept(), w.warnings()], [[0, [0, 1, 2, 3]], ['retention.deletion-failed']])
 })
 
+test('a tiered log keeps its segments while its tier cannot be saved', async () => {
+  const w = await filled({ configs: TIERED, copied: uploadedBelow(2) })
+  w.partition.logStart.remoteStartsAt(0)
+  w.directory.checkpoints.saveTier = failing(new DiskError('Cannot write', 'ENOSPC'))
+  await w.check()
+  assert.deepEqual([w.kept(), w.warnings()], [[0, [0, 1, 2, 3]], ['retention.deletion-failed']])
+})
+
+test('a tiered segment ages by its timestamp again once the wall clock has passed it', async () => {
+  const w = await filled({ configs: TIERED, hours: [-0.5, -0.5], copied: uploadedBelow(1) })
+  w.partition.logStart.remoteStartsAt(0)
+  for (const [laterMinutes, firstLocal] of [
+    [89, 0],
+    [2, 1],
+  ] as const) {
+    w.one.time.jumpWall(laterMinutes * 60_000)
+    await w.check()
+    assert.equal(w.partition.log.logStartOffset, firstLocal)
+  }
+})
+
 test('a tiered log whose start offset is saved frees space on a full disk', async () => {
   let copiedEnd = 1
   const w = await filled({ configs: TIERED, copied: async () => copiedEnd })
@@ -180,6 +201,7 @@ test('without an object store, only the leader of a tiered log deletes, by the t
     [1, 2],
   ] as const) {
     leader.one.time.stall(laterMs)
+    leader.one.time.jumpWall(60_000)
     await leader.check()
     assert.deepEqual(leader.warnings(), Array(lines).fill('retention.object-store-missing'))
   }
@@ -372,6 +394,21 @@ test('while the clock is in doubt, segments age by the deletion time, and no pro
     await w.check()
     assert.deepEqual([w.partition.logStartOffset, w.partition.log.producers.count], expected)
   }
+})
+
+test('the interval between two checks begins when the first has ended', async () => {
+  const w = await filled()
+  const { time } = w.one
+  const startMs = time.monotonicMs()
+  const checksMs: number[] = []
+  w.partition.mayDelete = async () => {
+    checksMs.push(time.monotonicMs() - startMs)
+    await time.sleep(700)
+    return false
+  }
+  w.retention.start({ initialDelayMs: 500, intervalMs: 1000 })
+  await time.run(4000)
+  assert.deepEqual(checksMs, [500, 2200, 3900])
 })
 
 test('a slow directory does not delay the others', async () => {

@@ -591,6 +591,54 @@ for (const [rule, disks, ...steps] of SEQUENCES) {
   })
 }
 
+/** Makes fsyncs of directories, checkpoint writes and journal replays slow. Lists the steps, and marks those that overtake another. */
+async function stepsOf(broker: Broker, act: Step): Promise<string> {
+  const { disk, time, a, b } = broker
+  const steps: string[] = []
+  let pending = 0
+  const begin = (step: string) => steps.push(pending > 0 ? `${step} too early` : step)
+  const slow = async (step: string): Promise<void> => {
+    begin(step)
+    pending++
+    await time.sleep(10)
+    pending--
+  }
+  const rename = disk.rename.bind(disk)
+  disk.rename = (from, to) => {
+    if (!from.endsWith('.tmp')) begin(`rename ${from}`)
+    rename(from, to)
+  }
+  disk.syncNames = (path) => slow(`fsync ${path}`)
+  for (const { path, checkpoints } of [a, b]) checkpoints.flush = () => slow(`checkpoint ${path}`)
+  journalOfA({ restore: () => slow('replay /a') })(broker)
+  await act(broker)
+  begin('done')
+  return steps.join(', ').replaceAll(FUTURE, 'future')
+}
+
+const futureRemoved: Step = ({ parts, directories, b }) =>
+  parts.finished(directories.removeFuture(directories.createFuture({ ...T, topicId: IDS.own }, b)))
+
+// biome-ignore format: a table
+const ORDERS: [what: string, Disks, before: Step[], act: Step, steps: string][] = [
+  ['committing a move', IN_A, [], movedTo('b'), 'fsync /b/future, rename /b/future'],
+  ['cancelling a move', IN_A, [], futureRemoved, 'rename /b/future, fsync /b'],
+  ['completing a move', both('own', 'own, moved'), [], placedIn('/b'), `fsync /b, rename ${A}, fsync /a, checkpoint /a, fsync ${B}, replay /a`],
+  ['completing a move whose source is gone', { copies: { [B]: 'own, moved' } }, [], placedIn('/b'), `fsync /b, fsync /a, checkpoint /a, fsync ${B}, replay /a`],
+  ['preserving an older copy', { ...both('own', 'own'), newer: '/b' }, [], placedIn('/b'), `checkpoint /a, rename ${A}, fsync /a, replay /a`],
+  ["adopting an operator's move", { copies: { [B]: 'own' }, remembering: ['/a'] }, [], placedIn('/b'), 'replay /a, checkpoint /a'],
+  ['reusing the name of a deleted log', IN_A, [running, fails('rename', A), removedFrom('a')], placedIn('/a'), `rename ${A}, fsync /a, checkpoint /a`],
+  ['preserving an unclaimed directory', IN_A, [], straysRenamed, `checkpoint /a, rename ${A}, fsync /a`],
+]
+
+for (const [what, disks, before, act, steps] of ORDERS) {
+  test(`each step of ${what} is durable before the next`, async () => {
+    const broker = await started(disks)
+    for (const step of before) await step(broker)
+    assert.equal(await stepsOf(broker, act), `${steps}, done`)
+  })
+}
+
 test('a log gets its records from the journal of another log directory, but does not wait for its checkpoints', async () => {
   const broker = await started({ copies: { [B]: 'own' } })
   const restored: string[] = []
