@@ -147,6 +147,25 @@ test('limits the number of partitions per request, and sends the remainder in th
   )
 })
 
+test('a simulated delay holds the request back for two seconds', async () => {
+  const time = new FakeTime()
+  const arrivalsMs: number[] = []
+  const alterPartitions = async () => {
+    arrivalsMs.push(time.monotonicMs())
+    return [WRITTEN]
+  }
+  const probes = { buggify: (name: string) => name === 'isr.request-delayed' } as unknown as Probes
+  const options = { brokerId: 1, session: LIVE_SESSION, timers: time, logger: new MemoryLogger(), probes }
+  const proposed = { topicId: TOPIC_ID, index: 0, leaderEpoch: 4, proposal: { partitionEpoch: 7, isr: [] } }
+  new IsrChanges({ ...options, controller: { alterPartitions } }).propose({
+    ...proposed,
+    isCurrent: () => true,
+    withdraw: () => {},
+  })
+  await time.run(3000)
+  assert.deepEqual(arrivalsMs, [2000])
+})
+
 test('a simulated timeout still delivers the request later, after its retry', async () => {
   const time = new FakeTime()
   const faults = new Set(['isr.request-timed-out'])

@@ -233,6 +233,19 @@ for (const [when, change, expected] of [
   })
 }
 
+test('the age of a diskless batch is measured when its upload has ended', async () => {
+  const { upload, records } = objectStore()
+  const { parts, events, append } = await leading({ expiresAfterMs: 5000 }, records)
+  append({ timestampsMs: [NOW_MS] })
+  const { bytes, onResult } = await parts.finished(upload)
+  parts.time.advance(5001)
+  onResult(bytes)
+  assert.deepEqual(
+    events.filter((event) => event.includes('expired')),
+    ['1 expired at 5001 ms'],
+  )
+})
+
 test('a diskless batch is rejected while merges or uploads are too far behind', async () => {
   for (const state of [{ throttleMs: null }, { isTaken: false }]) {
     const { append } = await leading({}, objectStore(state).records)

@@ -205,6 +205,17 @@ test('a lagging follower blocks the commit until the controller has removed it f
   assert.deepEqual([partition.highWatermark, role.producersWaiting], [10, 0])
 })
 
+test('a follower becomes unresponsive a second after the election, or after it was added', async () => {
+  const { time, role, publish } = await leading()
+  await time.run(400)
+  publish({ replicas: [1, 2, 3, 4], isr: [1, 2, 4] })
+  const unresponsive = [600, 1, 399, 1].map((ms) => {
+    time.advance(ms)
+    return role.unresponsiveFollowers
+  })
+  assert.deepEqual(unresponsive, [[], [2], [2], [2, 4]])
+})
+
 test('a fetch of an earlier incarnation confirms nothing', async () => {
   const { partition, fetch } = await leading()
   assert.deepEqual([fetch(2, 4), fetch(2, 10, { brokerEpoch: 11 }), partition.highWatermark], [true, false, 4])
