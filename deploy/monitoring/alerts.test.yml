@@ -161,7 +161,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a, task: clock }
             exp_annotations:
-              summary: a doubts its clock, which has jumped forward or is ahead of the other brokers
+              summary: a doubts its clock, which has jumped forward or disagrees with the other brokers
               action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing

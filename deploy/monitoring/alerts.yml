@@ -67,7 +67,7 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} doubts its clock, which has jumped forward or is ahead of the other brokers"
+          summary: "{{ $labels.instance }} doubts its clock, which has jumped forward or disagrees with the other brokers"
           action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0

@@ -47,7 +47,7 @@ function fixture(peers: { id: number; isLive: boolean; aheadMs: number | null }[
     },
     store: (path: string, text: string) => disk.replaceFile(`${path}/.ottla_clock`, Buffer.from(text)),
     stored: (path: string): number => JSON.parse(`${disk.readFile(`${path}/.ottla_clock`)}`).timeMs - START_MS,
-    lines: () => logger.lines.map(({ level, message }) => `${level} ${/jumped|ahead|again/.exec(message)}`),
+    lines: () => logger.lines.map(({ level, message }) => `${level} ${/jumped|ahead|behind|again/.exec(message)}`),
   }
 }
 
@@ -130,6 +130,20 @@ test('in a cluster, a first start deletes nothing until the others were asked', 
     await time.run(1)
     assert.deepEqual([clock.deletionMs() - trueMs(), lines()], [laterMs, expected], name)
   }
+})
+
+test('a clock that is behind the others is reported with both times, until it is corrected', async () => {
+  const { time, started, lines, logger } = fixture([peer(2), peer(3)])
+  const clock = await started()
+  time.jumpWall(-DAY)
+  assert.equal(clock.deletionMs(), time.wallMs())
+  const reason = 'the clock says 2023-11-13T22:13:20.001Z, and the other brokers say 2023-11-14T22:13:20.001Z'
+  assert.deepEqual(logger.lines[0]!.fields, { event: 'clock.doubted', task: 'clock', reason })
+  await time.run(2 * ROUND_MS)
+  time.jumpWall(DAY)
+  await time.run(ROUND_MS + 1)
+  assert.deepEqual(lines(), ['warn behind', 'info again'])
+  assert.match(logger.lines[1]!.message, /agrees with the other brokers/)
 })
 
 test('the others confirm a long downtime without a warning', async () => {

@@ -9,7 +9,7 @@ import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
-import { type DeletionTime, decideDeletionTime, type OwnTime } from './deletion-time.ts'
+import { decideDeletionTime, laterTimeOfOthers, type OwnTime } from './deletion-time.ts'
 
 const FILE_NAME = '.ottla_clock'
 const ROUND_INTERVAL_MS = 10_000
@@ -20,7 +20,11 @@ const WARNINGS = {
     "Deletion by age ignores this machine's clock, because the clock has jumped forward by more than an hour, or the broker was stopped or suspended for that long. If the clock is wrong, correct it within an hour. If it is right, there is nothing to do",
   contradicted:
     "Deletion by age ignores this machine's clock, because it is more than an hour ahead of the other brokers. Correct the clocks that are wrong, and synchronize all machines with NTP",
+  behind:
+    "This machine's clock is more than an hour behind the other brokers. If it is wrong, this broker may reject current records as being from the future, and its LogAppendTime records and offset commits expire early. Correct the clocks that are wrong, and synchronize all machines with NTP",
 }
+
+type Problem = keyof typeof WARNINGS
 
 export interface DeletionClockOptions {
   readonly clock: Clock
@@ -43,7 +47,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
   /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
   readonly #peerOffsetsMs = new Map<number, number>()
   #hasAsked = false
-  #logged: DeletionTime['doubt'] = null
+  #logged: Problem | null = null
   #savedAtMs = Number.NEGATIVE_INFINITY
   /** The writes in flight, by directory. */
   readonly #saving = new Map<string, Promise<void>>()
@@ -118,30 +122,34 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   #decide(): number {
-    const [wallMs, monotonicMs] = [this.wallMs(), this.monotonicMs()]
-    const peerOffsetsMs = [...this.#peerOffsetsMs.values()]
-    const { timeMs, doubt, own } = decideDeletionTime(this.#own, { wallMs, monotonicMs, peerOffsetsMs })
+    const wallMs = this.wallMs()
+    const readings = { wallMs, monotonicMs: this.monotonicMs(), peerOffsetsMs: [...this.#peerOffsetsMs.values()] }
+    const { timeMs, doubt, own } = decideDeletionTime(this.#own, readings)
     assert(doubt === null ? timeMs === wallMs : timeMs < wallMs, 'A doubt must only delay deletion')
     this.#own = own
+    const laterMs = laterTimeOfOthers(readings)
+    const problem = laterMs === null ? doubt : 'behind'
     // The other brokers usually dispel the doubt of a broker that has just started.
-    if (this.#hasAsked && doubt !== this.#logged) this.#log(doubt, { wallMs, timeMs })
+    if (this.#hasAsked && problem !== this.#logged) this.#log(problem, { wallMs, otherMs: laterMs ?? timeMs })
     return timeMs
   }
 
-  #log(doubt: DeletionTime['doubt'], { wallMs, timeMs }: { wallMs: number; timeMs: number }): void {
+  #log(problem: Problem | null, { wallMs, otherMs }: { wallMs: number; otherMs: number }): void {
     const { logger } = this.#options
-    this.#logged = doubt
-    if (doubt === null) {
-      logger.info("Deletion by age follows this machine's clock again", {
-        event: 'clock.trusted',
-        ...taskFields('clock'),
-      })
+    const wasBehind = this.#logged === 'behind'
+    this.#logged = problem
+    if (problem === null) {
+      const message = wasBehind
+        ? "This machine's clock agrees with the other brokers again"
+        : "Deletion by age follows this machine's clock again"
+      logger.info(message, { event: 'clock.trusted', ...taskFields('clock') })
       return
     }
-    logger.warn(WARNINGS[doubt], {
+    const other = problem === 'behind' ? 'the other brokers say' : 'deletion uses'
+    logger.warn(WARNINGS[problem], {
       event: 'clock.doubted',
       ...taskFields('clock'),
-      reason: `the clock says ${formatIsoTime(wallMs)}, and deletion uses ${formatIsoTime(timeMs)}`,
+      reason: `the clock says ${formatIsoTime(wallMs)}, and ${other} ${formatIsoTime(otherMs)}`,
     })
   }
 }

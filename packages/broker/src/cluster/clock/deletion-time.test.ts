@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type DeletionTime, decideDeletionTime, type OwnTime } from './deletion-time.ts'
+import { type DeletionTime, decideDeletionTime, laterTimeOfOthers, type OwnTime } from './deletion-time.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -48,5 +48,22 @@ for (const [name, before, wall, peers, time, doubt, after] of CASES) {
   test(name, () => {
     const readings = { wallMs: TRUE_MS + wall, monotonicMs: MONOTONIC_MS, peerOffsetsMs: peers.map(offsetOf) }
     assert.deepEqual(decideDeletionTime(ownOf(before), readings), { timeMs: TRUE_MS + time, doubt, own: ownOf(after) })
+  })
+}
+
+// biome-ignore format: a table
+const BEHIND: [name: string, wall: number, peers: number[], later: number | null][] = [
+  ['a sole broker is behind no one', -DAY, [], null],
+  ['an hour behind the others is tolerated', -HOUR, [0, 0], null],
+  ['more is not', -HOUR - 1, [5, 0], 0],
+  ['one of three that is ahead does not make the others late', 0, [0, DAY], null],
+  ['of two brokers, the earlier one is behind', 0, [DAY], DAY],
+  ['two of three other brokers are enough', -DAY, [0, -DAY, 5], 0],
+]
+
+for (const [name, wall, peers, later] of BEHIND) {
+  test(name, () => {
+    const readings = { wallMs: TRUE_MS + wall, monotonicMs: MONOTONIC_MS, peerOffsetsMs: peers.map(offsetOf) }
+    assert.equal(laterTimeOfOthers(readings), later === null ? null : TRUE_MS + later)
   })
 }

@@ -37,6 +37,14 @@ export function decideDeletionTime(before: OwnTime, { wallMs, monotonicMs, peerO
   return { timeMs: Math.floor(monotonicMs + trustedMs), doubt: own.jump === null ? 'contradicted' : 'jumped', own }
 }
 
+/** Returns the time that most other brokers have reached, if this clock is more than an hour behind it. Otherwise returns null. */
+export function laterTimeOfOthers({ wallMs, monotonicMs, peerOffsetsMs }: Readings): number | null {
+  const offsetMs = peerOffsetsMs.toSorted((a, b) => b - a)[Math.floor(peerOffsetsMs.length / 2)]
+  if (offsetMs === undefined) return null
+  const timeMs = Math.floor(monotonicMs + offsetMs)
+  return timeMs - wallMs > AHEAD_MS_MAX ? timeMs : null
+}
+
 function ownTime(before: OwnTime, { offsetMs, monotonicMs }: { offsetMs: number; monotonicMs: number }): OwnTime {
   const isSameJump = before.jump !== null && Math.abs(offsetMs - before.jump.offsetMs) <= AHEAD_MS_MAX
   const jump = isSameJump ? before.jump : { offsetMs, sinceMs: monotonicMs }
