@@ -239,7 +239,7 @@ export class Registration implements AsyncDisposable {
         this.session.ended()
         if (this.#suspension === null)
           this.#options.logger.warn(
-            'This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. If this recurs, check its load and network',
+            'This broker lost its session, and its partitions failed over to other brokers. The broker will rejoin automatically. If this recurs, check its load and network, and that the other brokers can reach its advertised.listeners',
             {
               event: 'session.ended',
               brokerId: this.#options.broker.id,

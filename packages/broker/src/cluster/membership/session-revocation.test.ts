@@ -70,6 +70,14 @@ test('revokes the session of a broker that refuses connections, and the broker s
   assert.deepEqual([one.image().brokers.get(2)!.fenced, one.image().brokers.get(2)!.epoch], [false, before])
 })
 
+test('the warning names the advertised address, because a running broker may have a wrong one', async () => {
+  const { fixture, logger } = await suspect(2)
+  await using _one = fixture
+  const { host, port } = plaintext(2).listeners[0]!
+  assert.match(logger.lines[0]!.message, /If it is running, check its advertised\.listeners/)
+  assert.deepEqual(logger.lines[0]!.fields['advertised'], [`${host}:${port}`])
+})
+
 test('logs a warning when a peer refuses connections, unless the local broker or the peer is in controlled shutdown', async () => {
   const warnings = async (isStopping: boolean, isOtherStopping: boolean) => {
     const { fixture, logger, suspicions } = await suspect(9, undefined, isStopping)

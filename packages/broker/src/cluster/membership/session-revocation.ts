@@ -42,9 +42,10 @@ export class SessionRevocation {
     if (session === undefined || this.#revoked.get(brokerId) === session.incarnation) return
     this.#revoked.set(brokerId, session.incarnation)
     const isExpected = session.stopping || isStopping()
+    const advertised = watcher.image.brokers.get(brokerId)?.listeners.map(({ host, port }) => `${host}:${port}`)
     logger[isExpected ? 'debug' : 'warn'](
-      'A broker is refusing connections; failing over its partitions to other brokers. Restart the broker unless it was stopped intentionally',
-      { event: 'session.revoked', brokerId },
+      'A broker is refusing connections; failing over its partitions to other brokers. Restart the broker unless it was stopped intentionally. If it is running, check its advertised.listeners',
+      { event: 'session.revoked', brokerId, advertised },
     )
     try {
       await store.commit(planRevocation(watcher.image, brokerId, session.revision))
