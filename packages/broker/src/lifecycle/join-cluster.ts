@@ -202,7 +202,7 @@ function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger
     )
   if (outdated.length > 0)
     logger.warn(
-      'This broker\'s data is stale, possibly because it was restored from a backup. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, start a broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
+      'This broker\'s data is stale, possibly because it was restored from a backup, or copied without its hidden files. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, start a broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
       { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)
