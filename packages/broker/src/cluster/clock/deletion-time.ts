@@ -38,8 +38,8 @@ export function decideDeletionTime(before: OwnTime, { wallMs, monotonicMs, peerO
 }
 
 /** Returns the time that most other brokers have reached, if this clock is more than an hour behind it. Otherwise returns null. */
-export function laterTimeOfOthers({ wallMs, monotonicMs, peerOffsetsMs }: Readings): number | null {
-  const offsetMs = peerOffsetsMs.toSorted((a, b) => b - a)[Math.floor(peerOffsetsMs.length / 2)]
+export function laterTimeOfOthers({ wallMs, monotonicMs, peerOffsetsMs: others }: Readings): number | null {
+  const offsetMs = others.toSorted((a, b) => b - a)[Math.floor(others.length / 2)]
   if (offsetMs === undefined) return null
   const timeMs = Math.floor(monotonicMs + offsetMs)
   return timeMs - wallMs > AHEAD_MS_MAX ? timeMs : null
