@@ -4,6 +4,10 @@ import type { DecidingFile } from '../deciding-files.ts'
 const CLOCK = 'packages/broker/src/cluster/clock'
 
 export const DECIDING_FILES: readonly DecidingFile[] = [
-  { path: `${CLOCK}/deletion-time.ts`, decides: ['deleted'], functions: ['decideDeletionTime', 'ownTime'] },
+  {
+    path: `${CLOCK}/deletion-time.ts`,
+    decides: ['deleted'],
+    functions: ['decideDeletionTime', 'resumeJump', 'ownTime'],
+  },
   { path: `${CLOCK}/deletion-clock.ts`, decides: ['deleted'], functions: ['deletionMs', '#round', 'storedTimeIn'] },
 ]

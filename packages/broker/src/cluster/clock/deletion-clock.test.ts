@@ -82,7 +82,7 @@ test('a file that cannot be read is not a first start, and a bug is not hidden',
   assert.throws(open, /a bug/)
 })
 
-test('a sole broker waits an hour after a jump, also after a restart, and logs each change once', async () => {
+test('a sole broker waits for an hour of running time after a jump, across a restart, and logs each change once', async () => {
   const { time, started, trueMs, lines } = fixture()
   const first = await started()
   time.jumpWall(8 * DAY)
@@ -90,10 +90,39 @@ test('a sole broker waits an hour after a jump, also after a restart, and logs e
   assert.deepEqual([first.deletionMs(), lines()], [trueMs(), ['warn jumped']])
   await time.until(first[Symbol.asyncDispose]())
   const second = await started()
-  await time.run(HOUR - 2)
+  // The first run noticed the jump in its next round, and stored the wait at its end.
+  await time.run(30 * MINUTE + ROUND_MS - 2)
   assert.ok(second.deletionMs() <= trueMs())
   await time.run(1)
   assert.deepEqual([second.deletionMs(), lines()], [time.wallMs(), ['warn jumped', 'warn jumped', 'info again']])
+})
+
+test('a broker that runs for 45 minutes a day deletes by the time of its previous run, even if its clock is then wrong', async () => {
+  const { time, started } = fixture()
+  const lagsInDays: number[] = []
+  for (const days of [1, 1, 1, 300, 1]) {
+    const clock = await started()
+    await time.run(45 * MINUTE)
+    lagsInDays.push(Math.round((time.wallMs() - clock.deletionMs()) / DAY))
+    await time.until(clock[Symbol.asyncDispose]())
+    time.jumpWall(days * DAY - 45 * MINUTE)
+  }
+  assert.deepEqual(lagsInDays, [0, 1, 1, 1, 300])
+})
+
+test('runs of 20 minutes add up to the wait, although each starts with another jump', async () => {
+  const { time, started, store } = fixture()
+  store('/one', stored(DAY))
+  const days: number[] = []
+  for (let run = 0; run < 4; run++) {
+    const clock = await started()
+    await time.run(20 * MINUTE - 2)
+    days.push(Math.round((clock.deletionMs() - START_MS) / DAY) + 1)
+    await time.run(1)
+    await time.until(clock[Symbol.asyncDispose]())
+    time.jumpWall(DAY)
+  }
+  assert.deepEqual(days, [0, 0, 0, 1])
 })
 
 test('the warning states both times', async () => {

@@ -3,13 +3,14 @@
  * inputs of deletion-time.ts, stores its result, and logs a doubt.
  *
  * `.ottla_clock` in each log directory is JSON, {"timeMs":N}: a recent deletion time. It is replaced atomically. If a write fails or is
- * lost, the next start finds an earlier time, which can only delay deletion.
+ * lost, the next start finds an earlier time, which can only delay deletion. While the broker waits after a jump, the file is
+ * {"jumpMs":N,"lastedMs":N,"timeMs":N}, with the time according to that jump, and the running time for which the jump has lasted.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
-import { decideDeletionTime, laterTimeOfOthers, type OwnTime } from './deletion-time.ts'
+import { decideDeletionTime, type Jump, laterTimeOfOthers, type OwnTime, resumeJump } from './deletion-time.ts'
 
 const FILE_NAME = '.ottla_clock'
 const ROUND_INTERVAL_MS = 10_000
@@ -25,6 +26,11 @@ const WARNINGS = {
 }
 
 type Problem = keyof typeof WARNINGS
+
+interface StoredTime {
+  readonly timeMs: number
+  readonly jump?: { readonly jumpMs: number; readonly lastedMs: number }
+}
 
 export interface DeletionClockOptions {
   readonly clock: Clock
@@ -44,6 +50,8 @@ export class DeletionClock implements Clock, AsyncDisposable {
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
+  /** The jump for which an earlier run was still waiting. */
+  #resumed: Jump | null
   /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
   readonly #peerOffsetsMs = new Map<number, number>()
   #hasAsked = false
@@ -58,8 +66,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
     this.#options = options
     const stored = options.directories.flatMap((path) => storedTimeIn(options.disk, path) ?? [])
     this.#hasStoredTime = stored.length > 0
-    const timeMs = this.#hasStoredTime ? Math.max(...stored) : this.wallMs()
-    this.#own = { offsetMs: timeMs - this.monotonicMs(), jump: null }
+    const latest = stored.toSorted((a, b) => b.timeMs - a.timeMs)[0]
+    const { timeMs, jump }: StoredTime = this.#hasStoredTime ? latest! : { timeMs: this.wallMs() }
+    const nowMs = this.monotonicMs()
+    this.#own = { offsetMs: timeMs - nowMs, jump: null }
+    this.#resumed = jump ? { offsetMs: jump.jumpMs - nowMs, sinceMs: nowMs - jump.lastedMs } : null
   }
 
   wallMs(): number {
@@ -115,7 +126,9 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   async #save(directory: string, timeMs: number): Promise<void> {
-    const bytes = Buffer.from(JSON.stringify({ timeMs }))
+    const [jump, nowMs] = [this.#resumed ?? this.#own.jump, this.monotonicMs()]
+    const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
+    const bytes = Buffer.from(JSON.stringify({ ...wait, timeMs }))
     // The checkpoints report a directory that cannot be written.
     await this.#options.syncs.replaceFile(`${directory}/${FILE_NAME}`, bytes).catch(rethrowUnlessDiskError)
     this.#saving.delete(directory)
@@ -124,7 +137,9 @@ export class DeletionClock implements Clock, AsyncDisposable {
   #decide(): number {
     const wallMs = this.wallMs()
     const readings = { wallMs, monotonicMs: this.monotonicMs(), peerOffsetsMs: [...this.#peerOffsetsMs.values()] }
-    const { timeMs, doubt, own } = decideDeletionTime(this.#own, readings)
+    const before = resumeJump(this.#own, this.#resumed, readings)
+    this.#resumed = before.resumed
+    const { timeMs, doubt, own } = decideDeletionTime(before.own, readings)
     assert(doubt === null ? timeMs === wallMs : timeMs < wallMs, 'A doubt must only delay deletion')
     this.#own = own
     const laterMs = laterTimeOfOthers(readings)
@@ -155,14 +170,17 @@ export class DeletionClock implements Clock, AsyncDisposable {
 }
 
 /** Returns null if the directory has no stored time. A file that cannot be read yields 0, which confirms no clock. */
-function storedTimeIn(disk: DeletionClockOptions['disk'], directory: string): number | null {
+function storedTimeIn(disk: DeletionClockOptions['disk'], directory: string): StoredTime | null {
   const path = `${directory}/${FILE_NAME}`
   try {
     if (!disk.exists(path)) return null
-    return Number(/"timeMs":(\d{1,15})\}/.exec(disk.readFile(path).toString())?.[1] ?? 0)
+    const text = disk.readFile(path).toString()
+    const timeMs = Number(/"timeMs":(\d{1,15})\}/.exec(text)?.[1] ?? 0)
+    const wait = /"jumpMs":(\d{1,15}),"lastedMs":(\d{1,7}),/.exec(text)
+    return wait ? { timeMs, jump: { jumpMs: Number(wait[1]), lastedMs: Number(wait[2]) } } : { timeMs }
   } catch (error) {
     rethrowUnlessDiskError(error)
-    return 0
+    return { timeMs: 0 }
   }
 }
 

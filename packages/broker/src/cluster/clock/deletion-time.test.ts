@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type DeletionTime, decideDeletionTime, laterTimeOfOthers, type OwnTime } from './deletion-time.ts'
+import { type DeletionTime, decideDeletionTime, laterTimeOfOthers, type OwnTime, resumeJump } from './deletion-time.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -65,5 +65,24 @@ for (const [name, wall, peers, later] of BEHIND) {
   test(name, () => {
     const readings = { wallMs: TRUE_MS + wall, monotonicMs: MONOTONIC_MS, peerOffsetsMs: peers.map(offsetOf) }
     assert.equal(laterTimeOfOthers(readings), later === null ? null : TRUE_MS + later)
+  })
+}
+
+// biome-ignore format: a table
+const RESUMED: [name: string, vouched: number, jump: Own[1], wall: number, after: number, isWaiting: boolean][] = [
+  ['without a stored jump, nothing is resumed', 0, undefined, DAY, 0, false],
+  ['a stored jump waits for the rest of its hour', 0, [DAY, HOUR - 1], DAY, 0, true],
+  ['a stored jump that has lasted an hour is vouched for', 0, [DAY, HOUR], DAY, DAY, false],
+  ['a later jump gains nothing from that hour', 0, [DAY, HOUR], 9 * DAY, DAY, false],
+  ['a stored jump is forgotten if the clock is behind it', 0, [DAY, HOUR], DAY - 1, 0, false],
+  ['a stored jump does not undo a later confirmation', 2 * DAY, [DAY, HOUR], 2 * DAY, 2 * DAY, false],
+]
+
+for (const [name, vouched, jump, wall, after, isWaiting] of RESUMED) {
+  test(name, () => {
+    const readings = { wallMs: TRUE_MS + wall, monotonicMs: MONOTONIC_MS, peerOffsetsMs: [] }
+    const resumed = jump ? ownOf([0, jump]).jump : null
+    const expected = { own: ownOf([after, [wall, 5]]), resumed: isWaiting ? resumed : null }
+    assert.deepEqual(resumeJump(ownOf([vouched, [wall, 5]]), resumed, readings), expected)
   })
 }

@@ -9,8 +9,13 @@ export const JUMP_WAIT_MS = 3_600_000
 export interface OwnTime {
   /** The offset that the broker vouches for. */
   readonly offsetMs: number
-  /** A later offset that the wall clock has had since the monotonic time `sinceMs`. */
-  readonly jump: { readonly offsetMs: number; readonly sinceMs: number } | null
+  readonly jump: Jump | null
+}
+
+/** A later offset that the wall clock has had since the monotonic time `sinceMs`. */
+export interface Jump {
+  readonly offsetMs: number
+  readonly sinceMs: number
 }
 
 export interface Readings {
@@ -35,6 +40,20 @@ export function decideDeletionTime(before: OwnTime, { wallMs, monotonicMs, peerO
   const trustedMs = peerOffsetsMs.toSorted((a, b) => b - a)[Math.ceil(peerOffsetsMs.length / 2) - 1] ?? own.offsetMs
   if (offsetMs - trustedMs <= AHEAD_MS_MAX) return { timeMs: wallMs, doubt: null, own: { offsetMs, jump: null } }
   return { timeMs: Math.floor(monotonicMs + trustedMs), doubt: own.jump === null ? 'contradicted' : 'jumped', own }
+}
+
+/**
+ * Continues the wait for a jump of an earlier run, as long as the wall clock is not behind that jump. After the wait, the broker vouches for
+ * the time of that jump, and not for the wall clock, which may have jumped again while the broker was stopped.
+ */
+export function resumeJump(
+  own: OwnTime,
+  resumed: Jump | null,
+  { wallMs, monotonicMs }: Readings,
+): { own: OwnTime; resumed: Jump | null } {
+  if (resumed === null || wallMs - monotonicMs < resumed.offsetMs) return { own, resumed: null }
+  if (monotonicMs - resumed.sinceMs < JUMP_WAIT_MS) return { own, resumed }
+  return { own: { ...own, offsetMs: Math.max(own.offsetMs, resumed.offsetMs) }, resumed: null }
 }
 
 /** Returns the time that most other brokers have reached, if this clock is more than an hour behind it. Otherwise returns null. */
