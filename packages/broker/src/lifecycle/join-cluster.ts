@@ -79,6 +79,7 @@ function registrationOf(parts: Assembly): RegisterBroker {
     listeners: advertisedListeners(parts),
     directories: directories.map(({ id }) => id),
     generations: new Map(directories.map(({ id, generation }) => [id, generation])),
+    isAlone: storage.isAlone,
     hasLog: logsIn(directories, ports.disk),
     stoppedEpoch: stoppedEpochOf(directories),
     features: ports.features,

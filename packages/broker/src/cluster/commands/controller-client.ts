@@ -209,6 +209,8 @@ export interface RegisterBroker {
   readonly directories: readonly Uuid[]
   /** The data generation of each log directory, by directory id. */
   readonly generations: ReadonlyMap<Uuid, number>
+  /** Whether the broker is standalone, that is, runs without etcd. Absent means false. */
+  readonly isAlone?: boolean
   /** Whether the log directory with this id contains the partition's log. Called only if the broker has lost data. Default: false. */
   readonly hasLog?: (directory: Uuid, partition: { readonly topicName: string; readonly index: number }) => boolean
   /** The broker epoch of the previous process if it shut down cleanly, otherwise null. */

@@ -98,6 +98,13 @@ const REGISTRATIONS: readonly [rule: string, Before, Partial<RegisterBroker>, lo
   ['a missing directory loses its logs, even if it was never reported', { data: null }, ONLY_A, lostExcept(0)],
   ['an outdated directory loses its logs', {}, generations(5, 6), staleExcept(1)],
   ['a directory without a generation is outdated', {}, { generations: new Map([['a', 6]]) }, staleExcept(0)],
+  ['a standalone broker loses nothing without a generation', {}, { isAlone: true, ...generations(0, 0) }, {}],
+  [
+    'a standalone broker loses the logs of an older generation',
+    {},
+    { isAlone: true, ...generations(0, 5) },
+    staleExcept(0),
+  ],
   ['a newer generation loses nothing', {}, generations(7, 6), {}],
   ['an added directory loses nothing', {}, { directories: ['a', 'b', 'new'] }, {}],
   [

@@ -130,15 +130,18 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
 /**
  * Returns the ids of the log directories whose data is older than the broker's last run, because they were restored from a backup or
  * snapshot. The contents of a directory that the broker did not have in that run are ignored, because the broker was in sync without that
- * directory.
+ * directory. A standalone broker's metadata is copied together with its logs, so only a recorded generation shows that they are older.
  */
 export function outdatedDirectories(
   image: MetadataImage,
-  { id, directories, generations }: Pick<RegisterBroker, 'id' | 'directories' | 'generations'>,
+  { id, directories, generations, isAlone }: Pick<RegisterBroker, 'id' | 'directories' | 'generations' | 'isAlone'>,
 ): Uuid[] {
   const known = image.brokerData.get(id)
   if (known === undefined) return []
-  return directories.filter((one) => known.directories.has(one) && (generations.get(one) ?? 0) < known.generation)
+  const outdated = directories.filter(
+    (one) => known.directories.has(one) && (generations.get(one) ?? 0) < known.generation,
+  )
+  return isAlone ? outdated.filter((one) => generations.get(one)) : outdated
 }
 
 /**
