@@ -6,20 +6,21 @@ import { alterPartitionReassignments, createTopics, electLeaders, incrementalAlt
 import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
-import { copyOf, restore } from './disk-copy.ts'
+import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
 import { DATA_DIRECTORY } from './machine.ts'
 
 const TOPIC = 't'
 const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 
 interface Options {
+  readonly brokers?: number
   readonly replicas: number[]
   readonly configs?: { readonly [name: string]: string }
   readonly settings?: { readonly [name: string]: string }
 }
 
-async function fixture({ replicas, configs = {}, settings = {} }: Options) {
-  const cluster = await SimulatedCluster.start({ seed: 'unclean elections', settings })
+async function fixture({ brokers = 3, replicas, configs = {}, settings = {} }: Options) {
+  const cluster = await SimulatedCluster.start({ seed: 'unclean elections', brokers, settings })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }]))
   const producer = new Producer(client)
@@ -170,8 +171,8 @@ for (const [promise, isDead, leader, end] of [
   })
 }
 
-/** Backs up broker 1 with two records, adds three, and restores the backup. */
-async function restoreOne(w: Awaited<ReturnType<typeof fixture>>): Promise<void> {
+/** Backs up broker 1 with two records, adds three, and restores the backup. Returns the data that the backup replaced. */
+async function restoreOne(w: Awaited<ReturnType<typeof fixture>>): Promise<DiskCopy> {
   const { cluster } = w
   await w.put(2)
   await cluster.stopBroker(1)
@@ -179,10 +180,12 @@ async function restoreOne(w: Awaited<ReturnType<typeof fixture>>): Promise<void>
   await cluster.startBroker(1)
   await w.put(3)
   await cluster.stopBroker(1)
+  const replaced = copyOf(cluster.disk(1), DATA_DIRECTORY)
   cluster.replaceDisk(1)
   restore(cluster.disk(1), backup)
   await cluster.startBroker(1)
   await cluster.time.run(5000)
+  return replaced
 }
 
 const eventsOf = (cluster: SimulatedCluster): unknown[] =>
@@ -209,4 +212,43 @@ test('with unclean.leader.election.enable, a restored sole replica leads after a
   await restoreOne(w)
   assert.equal(w.state().leader, 1)
   assert.ok(eventsOf(w.cluster).includes('election.unclean'))
+})
+
+test('a standalone broker that was copied without its hidden files leads at once', async () => {
+  await using w = await fixture({ brokers: 1, replicas: [1] })
+  const { cluster } = w
+  await w.put(2)
+  await cluster.stopBroker(1)
+  const visible = [...copyOf(cluster.disk(1), DATA_DIRECTORY)].filter(
+    ([path]) => !path.startsWith(`${DATA_DIRECTORY}/.`),
+  )
+  cluster.replaceDisk(1)
+  restore(cluster.disk(1), new Map(visible))
+  await cluster.startBroker(1)
+  assert.equal(w.state().leader, 1)
+  await w.put(1)
+  assert.deepEqual(w.ends(1), [3])
+})
+
+test('a standalone broker whose logs are older than its metadata waits for the operator', async () => {
+  await using w = await fixture({ brokers: 1, replicas: [1] })
+  await restoreOne(w)
+  assert.equal(w.state().leader, -1)
+})
+
+test('a sole replica leads again when its current disk returns after a start on a backup', async (t) => {
+  await using w = await fixture({ replicas: [1] })
+  const { cluster } = w
+  const current = await restoreOne(w)
+  await cluster.stopBroker(1)
+  cluster.replaceDisk(1)
+  restore(cluster.disk(1), current)
+  await cluster.startBroker(1)
+  await cluster.time.run(5000)
+  const { leader } = w.state()
+  await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
+  await w.put(1)
+  assert.deepEqual(w.ends(1), [6], 'the workaround loses nothing')
+  t.todo('The current disk counts as stale after a start on an old copy')
+  assert.equal(leader, 1)
 })

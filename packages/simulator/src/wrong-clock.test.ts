@@ -132,3 +132,17 @@ test('a sole broker keeps everything for an hour after a jump, also across a res
   assert.deepEqual(await kept(), all(false))
   for (const producer of [plain, transactional]) await time.until(producer.close())
 })
+
+test('a leader that is eight days behind for a moment loses no LogAppendTime records', async (t) => {
+  const configs = { ...UNTIERED, 'message.timestamp.type': 'LogAppendTime' }
+  await using w = await tieredFixture({ checksClocks: true, replicas: [3, 1, 2], configs })
+  const { cluster } = w
+  await cluster.time.run(11_000)
+  cluster.jumpClock(3, -8 * DAY_MS)
+  await w.put(RECORDS)
+  cluster.jumpClock(3, 8 * DAY_MS)
+  await cluster.time.run(15_000)
+  const starts = cluster.ids.map((id) => w.held(id).logStartOffset)
+  t.todo('A leader whose clock is behind makes LogAppendTime records expire early')
+  assert.deepEqual(starts, [0, 0, 0])
+})

@@ -14,6 +14,7 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { batchBaseOffset, batchLastOffset, nextBatchAt } from '@ottla/protocol/records'
 import { remoteMetrics } from '../metrics/remote-metrics.ts'
 import { BrokerFixture, batchOf, fetchOne, NOW_MS, produceOne, type Settings } from '../testing/broker-fixture.ts'
+import { httpGet } from '../testing/http-get.ts'
 import type { RawClient } from '../testing/raw-client.ts'
 import {
   alterBrokers,
@@ -559,4 +560,17 @@ test('a timestamp search fails instead of skipping a segment whose deletion has 
   const pending = client.request(ListOffsets, 11, { replicaId: -1, isolationLevel: 0, topics, timeoutMs: 5000 })
   const { errorCode, offset } = (await fixture.time.until(pending)).topics[0]!.partitions[0]!
   assert.deepEqual([errorName(errorCode), offset], ['KAFKA_STORAGE_ERROR', -1])
+})
+
+test('a broker that hosts a tiered topic without an object store is not in sync', async (t) => {
+  const { fixture } = await open()
+  await fixture[Symbol.asyncDispose]()
+  const { disk, time, content } = fixture
+  await using without = await BrokerFixture.start({ disk, time, content, hasHttp: true })
+  await time.run(10_000)
+  const get = (path: string) => httpGet(without.broker.httpPort!, path)
+  assert.equal((await get('/ready')).status, 200)
+  const { status } = await get('/in-sync')
+  t.todo('A broker without tiering settings passes the gate of a rolling restart')
+  assert.equal(status, 503)
 })

@@ -64,6 +64,8 @@ export interface BrokerFixtureOptions {
   readonly network?: MemoryNetwork
   /** The broker's host name on the in-memory network. */
   readonly host?: string
+  /** Whether the broker opens its HTTP endpoint, which uses a real port on 127.0.0.1. Default: false. */
+  readonly hasHttp?: boolean
   readonly services?: HttpServices
   /** Brokers with the same seed generate the same IDs. */
   readonly seed?: number
@@ -122,6 +124,7 @@ export class BrokerFixture implements AsyncDisposable {
       storage: 'memory',
       ...('listeners' in fixture.#settings ? {} : { port: PORT }),
       settings: fixture.#settings,
+      ...(options.hasHttp && { http: { host: '127.0.0.1', port: 0 } }),
       ...(options.services && { services: options.services }),
       ports: { ...ports, memoryBytesMax: () => memoryBytes },
     })
