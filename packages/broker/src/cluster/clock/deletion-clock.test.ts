@@ -83,7 +83,7 @@ test('a file that cannot be read is not a first start, and a bug is not hidden',
 })
 
 test('a sole broker waits for an hour of running time after a jump, across a restart, and logs each change once', async () => {
-  const { time, started, trueMs, lines } = fixture()
+  const { time, started, trueMs, lines, logger } = fixture()
   const first = await started()
   time.jumpWall(8 * DAY)
   await time.run(30 * MINUTE)
@@ -95,6 +95,7 @@ test('a sole broker waits for an hour of running time after a jump, across a res
   assert.ok(second.deletionMs() <= trueMs())
   await time.run(1)
   assert.deepEqual([second.deletionMs(), lines()], [time.wallMs(), ['warn jumped', 'warn jumped', 'info again']])
+  assert.match(logger.lines[2]!.message, /follows this machine's clock/)
 })
 
 test('a broker that runs for 45 minutes a day deletes by the time of its previous run, even if its clock is then wrong', async () => {
