@@ -344,6 +344,16 @@ const WAITING: readonly IntendedDifference[] = [
   { reason: 'The first records of a share group', path: /heartbeatIntervalMs$/, kafka: [5000], ottla: [100] },
 ]
 
+/** All records of the partition have been deleted, and the scenario waits only for the retention of another partition. */
+const EMPTIED_PARTITION: IntendedDifference = {
+  reason: 'When old segments are deleted',
+  api: 'DescribeLogDirs',
+  scenario: /^what lies in the newest segment stays$/,
+  path: /partitions\[1\]\.partitionSize$/,
+  ottla: [0],
+  isOptional: true,
+}
+
 export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
   ...[MORE_DETAIL, NOT_SERVED, OWN_FEATURE, ALREADY_FINISHED, WRITER_EPOCH, LEADER_AFTER_ERROR, IMPOSSIBLE_VALUES],
   ...[
@@ -357,6 +367,7 @@ export const INTENDED_DIFFERENCES: readonly IntendedDifference[] = [
     WAITING,
     AUTHENTICATION,
     TRANSACTIONS,
+    EMPTIED_PARTITION,
   ],
 ].flat()
 
