@@ -114,6 +114,16 @@ test('revoking the session of a controller that refuses connections also ends th
   assert.ok(one.controller.isActive && one.image().controllerEpoch > epoch, 'the broker is elected controller again')
 })
 
+test('revokes the session of a broker that has not registered yet', async () => {
+  const { fixture, commits, suspicions } = await suspect(9)
+  await using one = fixture
+  const value = encodeSession({ incarnation: 'first', stopping: false })
+  await one.store.commit({ ifRevision: [], puts: [{ key: 'alive/9', value }], deletes: [] })
+  await one.watcher.until(({ sessions }) => sessions.has(9))
+  await suspicions.connectionRefused(9)
+  assert.deepEqual(commits[0]?.deletes, ['alive/9'])
+})
+
 test('revokes nothing if the broker has no session', async () => {
   const { fixture, commits, logger } = await suspect(9)
   await using _one = fixture
