@@ -3,7 +3,7 @@
  * event that needs a broker starts a real broker on a copy of the disk, the metadata and the bucket, so each start is also a leader change.
  *
  * Invariants:
- * - An acknowledged record that was uploaded is served at its offset, once the operator has run the command that a stopped leader names.
+ * - An acknowledged record that was uploaded is served at its offset, once the operator has run the commands that the broker names.
  * - A leader stops only after a manifest fault, and accepts no record while it cannot read the manifest.
  * - The served records belong to one history. The value of a record is the path of all records before it, so a prefix check is sufficient.
  *
@@ -26,6 +26,7 @@ import {
   recoverPartition,
 } from '@ottla/bucket'
 import { type MemoryContent, memoryContent } from '@ottla/metadata/memory'
+import { ElectLeaders } from '@ottla/protocol/apis/43-elect-leaders.ts'
 import { batchesIn, batchLastOffset, recordsOf } from '@ottla/protocol/records'
 import { MANIFEST_NAME } from '@ottla/storage/remote'
 import { copyOf, type DiskCopy, restore } from '../disk-copy.ts'
@@ -43,6 +44,8 @@ const DIRECTORY = '/data'
 const RECORDS_PER_EVENT = 2
 const ATTEMPTS_MAX = 20
 const DAY_MS = 86_400_000
+/** The `electionType` of an unclean election. */
+const UNCLEAN = 1
 
 interface Machine {
   readonly files: DiskCopy
@@ -139,6 +142,7 @@ async function lead(state: ModelState, event: BrokerEvent): Promise<ModelState> 
   if (state.events.length === 0) await createTopic(fixture, state.kind)
   const client = await fixture.connect({ allowsDelay: true })
   const isOutage = event === 'outage'
+  await acceptLostDisk(fixture, { client, events: state.events })
   await time.run(isOutage ? 7000 : 4000)
   await claimIfRestored(fixture)
   const isStopped = !isOutage && (await rebuildIfStopped(fixture))
@@ -178,6 +182,17 @@ const NOT_OWNER = 'object-store-lease.in-use'
 
 function accessOf({ objects: store, time }: BrokerFixture) {
   return { store, clock: time, timers: time, random: seededRandom(time.wallMs()), signal: new AbortController().signal }
+}
+
+/** Runs `ottla cluster elect-leaders --unclean` if the controller has asked for it. Only the loss of a disk's data is a reason. */
+async function acceptLostDisk(
+  { logger, time }: BrokerFixture,
+  { client, events }: { readonly client: RawClient; readonly events: readonly ModelEvent[] },
+): Promise<void> {
+  if (!events.some((event) => event.endsWith('-disk'))) return
+  await time.run(1000)
+  if (!logger.lines.some(({ fields }) => fields['event'] === 'election.no-candidates')) return
+  await time.until(client.request(ElectLeaders, 2, { electionType: UNCLEAN, topicPartitions: null, timeoutMs: 5000 }))
 }
 
 /** Runs `ottla bucket claim` if the broker has asked for it. */
