@@ -97,6 +97,16 @@ test('sequence numbers wrap around to 0, even inside a batch, and duplicates are
   assert.equal((await fetchOne(client)).highWatermark, 5)
 })
 
+test('a batch that is retried across a jump of the wall clock is not stored again', async (t) => {
+  await using opened = await open()
+  const { fixture, send } = opened
+  assert.equal(await send(0), 'NONE 0')
+  fixture.time.jumpWall(8 * 86_400_000)
+  const retried = await send(0)
+  t.todo('A leader whose clock jumps ahead can store a retried batch twice')
+  assert.equal(retried, 'NONE 0')
+})
+
 test('the response to a duplicate batch has the log append time of the original batch', async () => {
   await using opened = await open({ configs: { 'message.timestamp.type': 'LogAppendTime' } })
   const { client, fixture, producerId } = opened
