@@ -17,6 +17,7 @@ export {
 export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
+export { checkOptions } from './option-names.ts'
 export { type Backoff, isLostConnection, isRetriable, retryRequest } from './retry.ts'
 export type { SaslOptions, SaslTokenOptions } from './sasl.ts'
 export type { PemText, SslOptions } from './ssl.ts'

@@ -201,9 +201,10 @@ const PREFIX_LENGTH_MIN = 3
  * option's choices.
  *
  * A name that does not resemble any option is ignored, except by `Kafka` and queues: applications written before this check may pass an
- * object with additional fields.
+ * object with additional fields. Returns these names, so that the caller can warn about them.
  */
-export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): void {
+export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): string[] {
+  const ignored: string[] = []
   const known = Object.keys(OPTION_NAMES[of]).filter((name) => !INTERNAL.includes(name))
   const isStrict = of === 'Kafka' || of.startsWith('Queue')
   for (const [name, value] of Object.entries(options)) {
@@ -213,7 +214,9 @@ export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): vo
     }
     const advice = adviceFor(name, { of, known }) ?? (isStrict ? `its options are ${known.join(', ')}` : null)
     if (advice !== null) throw new TypeError(`${of} has no option "${name}": ${advice}`)
+    ignored.push(name)
   }
+  return ignored
 }
 
 /** Applies the defaults. Unlike a spread, treats an option that is undefined or null as omitted. */
