@@ -5,7 +5,8 @@ import { compile } from './dsl/compile.ts'
 import { diagram } from './dsl/diagram.ts'
 import { GlobalTable, type GlobalTableOptions } from './dsl/global-table.ts'
 import { type Flow, Graph } from './dsl/graph.ts'
-import { checkedFunction, checkedTopic, checkOptions } from './dsl/options.ts'
+import { checkedFunction, checkedTopic, checkOptions, isSet } from './dsl/options.ts'
+import { asStep } from './dsl/plan-failures.ts'
 import { source } from './dsl/plan-streams.ts'
 import { SourceStream, SourceTable, type TableOptions } from './dsl/streams.ts'
 import { type Duration, positiveMs } from './duration.ts'
@@ -33,8 +34,8 @@ export interface StreamsAppOptions {
    * partitions, and its records for those windows are late. Event time never passes the newest record. Default: 30 s for a partition that
    * has never had a record, and an hour for the others.
    *
-   * The wait starts again when a task restarts. Undecodable records and skipped tombstones do not end it. In a run with
-   * `until: 'caught-up'`, an empty partition is not waited for, unless the wait is `'forever'`.
+   * The wait is stored, so it spans restarts and periodic runs. Undecodable records and skipped tombstones do not end it. By default, a
+   * run with `until: 'caught-up'` does not wait for a partition that has never had a record.
    */
   readonly partitionWait?: Duration | 'forever'
   /**
@@ -46,7 +47,7 @@ export interface StreamsAppOptions {
   readonly advanceByClockAndDropLateAfter?: Duration
   /**
    * An event time that is more than this ahead of both the wall clock and its partition's watermark does not advance the watermark. The
-   * record goes to `undecodable()` if the application consumes that stream. Default: 1 h.
+   * record goes to `failed()` or `undecodable()` of its input if the application consumes that stream. Default: 1 h.
    *
    * If that stream is not consumed, the record is processed in its own window, and counted as `future`.
    */
@@ -88,7 +89,8 @@ export class StreamsApp {
   ): SourceStream<Awaited<KOut> | null, Awaited<VOut> | null>
   stream(topic: unknown, options: { time?: unknown; tombstones?: boolean } = {}): unknown {
     checkOptions('stream()', options, ['time', 'tombstones'])
-    return new SourceStream(this.#source(topic, { time: options.time, keepsTombstones: options.tombstones === true }))
+    const keepsTombstones = isSet(this.#graph, { of: 'stream()', name: 'tombstones', value: options.tombstones })
+    return new SourceStream(this.#source(topic, { time: options.time, keepsTombstones }))
   }
 
   /** Reads a topic as a table with the latest value of each key. A tombstone deletes its key. */
@@ -150,7 +152,8 @@ export class StreamsApp {
 
   #source(topic: unknown, { time, keepsTombstones }: { time: unknown; keepsTombstones: boolean }): Flow {
     const timeOf = (time === undefined ? time : checkedFunction(time, '"time"')) as SourceOptions['timeOf']
-    return source(this.#graph, checkedTopic(topic, 'An input'), { timeOf, keepsTombstones })
+    const graph = this.#graph
+    return asStep({ graph }, () => source(graph, checkedTopic(topic, 'An input'), { timeOf, keepsTombstones }))
   }
 }
 

@@ -19,6 +19,7 @@ export type {
   JoinOptions,
   Keyed,
   ProcessedStream,
+  Sink,
   SourceStream,
   SourceTable,
   Stream,

@@ -23,6 +23,10 @@ export interface Topology {
    */
   readonly effects: readonly string[]
   readonly stores: readonly StoreDefinition[]
+  /** By store name, for the stores whose contents depend on event time or on the sides of a join. */
+  readonly storeInputs: ReadonlyMap<string, StoreInputs>
+  /** A message for each option or argument of the definition that has no effect. */
+  readonly ignoredOptions: readonly string[]
   /** The tables that each instance loads completely. Their topics are not among `sourceTopics`. */
   readonly globalTables: readonly GlobalTableDefinition[]
   /** The source topics that may gain partitions, and whose event time closes windows after a repartition. */
@@ -32,6 +36,17 @@ export interface Topology {
    * must be co-partitioned have different counts. `existing` may also have internal topics, which keep their count where they can.
    */
   partitionCounts(existing: ReadonlyMap<string, number>): Map<string, number>
+}
+
+/** The source topics whose records reach a store, in any sub-topology. All lists are sorted. */
+export interface StoreInputs {
+  readonly topics: readonly string[]
+  /** The topics whose event time comes from a `time` function. Absent if the operator does not use event time. */
+  readonly extracted?: readonly string[]
+  /** Set if the operator drops late records. */
+  readonly dropsLate?: true
+  /** The topics of each side, if the operator is a join. */
+  readonly sides?: readonly (readonly string[])[]
 }
 
 export interface RepartitionReader {
@@ -130,6 +145,8 @@ export interface Store extends ReadonlyStore {
   delete(key: StoreKey): void
   /** Encodes the writes since the last call, for a checkpoint. They remain uncommitted. */
   takeChanges(): Change[]
+  /** Present if the writes of a rejected record can be undone. A cache of the store's contents must then be discarded. */
+  onUndo?(forget: () => void): void
 }
 
 /** A changelog record, in the form that the producer accepts. */
@@ -162,6 +179,8 @@ export interface TaskContext {
   readonly stopsAtMs: number | null
   /** The wall-clock time up to which `partitionCounts` is known to hold for `Topology.growingTopics`. */
   partitionsConfirmedMs(): number
+  /** Returns the reason why the producer or the broker would reject a record, or null if none is known. */
+  refusalOf?(topic: string, record: ProducerRecord): string | null
   /** Called when asynchronous work has completed or failed, so that `process` should be called again. */
   wake(): void
   report(event: TaskEvent): void
@@ -173,16 +192,18 @@ export interface TaskContext {
 export interface InputPosition {
   /** The offset of the next record to process. */
   readonly offset: number
-  /** The partition's event time, in under 100 characters. Metadata that a task did not write is ignored. */
+  /** The partition's event time and waits (task/input.ts), in under 4,000 characters. Metadata that a task did not write is ignored. */
   readonly metadata: string
 }
 
 /**
  * An event for metrics and logs. `source` is the name of an operator or a topic. `mispartitioned` is reported once per input, `stalled`
- * repeatedly while an operator waits for a quiet input, and the other events every time.
+ * repeatedly while an operator waits for a quiet input, `no-later-records` repeatedly while it waits for any record, and the other events
+ * every time.
  */
 export type TaskEvent =
   | { readonly type: 'late' | 'undecodable' | 'skipped' | 'future' | 'failed' | 'stalled'; readonly source: string }
+  | { readonly type: 'no-later-records'; readonly source: string }
   | { readonly type: 'mispartitioned'; readonly source: string; readonly message: string }
 
 /** How far an input partition has been fetched. */
@@ -277,6 +298,8 @@ export interface Task {
    * holds for all tasks, and their repartition topics are read to end offsets that were requested after the last commit that sent anything.
    */
   readonly isFinished: boolean
+  /** Reports the results that a complete periodic run has left waiting. */
+  reportOpenResults(): void
   /** Whether asynchronous work is in flight, which will call `wake`. */
   readonly isBusy: boolean
   /** The lowest event time of the inputs, in ms since the Unix epoch, or −Infinity if an input has none yet. */

@@ -304,7 +304,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: 'packages/streams/src/task/source-input.ts',
     decides: ['deleted'],
-    functions: ['#emit', 'tick', '#idleAsOf', '#checkedTime'],
+    functions: ['#emit', 'tick', '#idleAsOf', '#confirmedAt', '#checkedTime'],
     equivalent: [
       ['-Infinity → +Infinity', '`#decodeHead` sets the field before it is read.'],
       ['false → true', '`#decodeHead` sets the field before it is read.'],

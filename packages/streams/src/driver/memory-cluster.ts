@@ -32,6 +32,8 @@ export class MemoryCluster implements StateAccess {
   nowMs = 0
   /** Whether this is a bounded run, in which each source topic ends after its last record. */
   isBounded = false
+  /** Set together with `isBounded` for a run that leaves its windows open. See `TaskContext`. */
+  stopsAtMs: number | null = null
   hasArbitraryClock = true
   readonly #topology: Topology
   readonly #counts: Map<string, number>
@@ -196,7 +198,7 @@ export class MemoryCluster implements StateAccess {
       timers: systemTimers,
       skipsBackoff: true,
       hasArbitraryClock: this.hasArbitraryClock,
-      stopsAtMs: null,
+      stopsAtMs: this.stopsAtMs,
       partitionsConfirmedMs: () => Infinity,
       wake: () => {
         one.wasWoken = true
@@ -204,7 +206,7 @@ export class MemoryCluster implements StateAccess {
       },
       report: (event) => {
         // A test advances the clock in jumps, so a stall is no sign of a problem.
-        if (event.type !== 'stalled') this.events.push(event)
+        if (event.type !== 'stalled' && event.type !== 'no-later-records') this.events.push(event)
       },
     })
     const inputs = subtopology.inputs.filter((topic) => partition < this.#counts.get(topic)!)

@@ -1,19 +1,25 @@
 /** Compiles a graph into a topology: it finds the sub-topologies, derives the partition counts, and connects the operators of a task. */
+import { createHash } from 'node:crypto'
 import { getOrInsert } from '@ottla/base'
 import { Stage } from '../operators/barriers.ts'
+import { guarding } from '../operators/guard.ts'
 import type { Receiver } from '../operators/item.ts'
 import { fanOut, NOWHERE, Scope, type TimeOptions } from '../operators/operator.ts'
 import type { Input } from '../task/input.ts'
 import { StreamTask } from '../task/stream-task.ts'
-import type { RepartitionReader, Subtopology, TaskContext, Topology } from '../topology.ts'
+import type { RepartitionReader, StoreInputs, Subtopology, TaskContext, Topology } from '../topology.ts'
 import type { Graph, GraphAnalysis, InputNode, Node, OperatorNode, Port } from './graph.ts'
+
+/** An operator's id has this many hexadecimal digits. */
+const ID_DIGITS = 8
 
 export function compile(graph: Graph): Topology {
   if (graph.nodes.length === 0)
     throw new Error(`The application "${graph.applicationId}" has no input: call stream() or table()`)
   const groups = connectedGroups(graph.nodes)
   const analysis = analyze(graph, groups)
-  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, { facts: analysis, time: graph.time }))
+  const plan = { facts: analysis, time: graph.time, guarded: new Set(graph.guarded), ids: idsOf(graph.nodes) }
+  const subtopologies = groups.map((nodes) => subtopologyOf(nodes, plan))
   const inputs = inputsOf(graph.nodes)
   const repartitionTopics = inputs.filter(({ isInternal }) => isInternal).map(({ reads }) => reads)
   const sourceTopics = inputs.filter(({ isInternal }) => !isInternal).map(({ reads }) => reads)
@@ -30,6 +36,8 @@ export function compile(graph: Graph): Topology {
       ),
     ),
     stores: subtopologies.flatMap(({ stores }) => stores),
+    storeInputs: storeInputsOf(graph.nodes),
+    ignoredOptions: [...graph.ignoredOptions],
     globalTables: [...graph.globalTables],
     growingTopics: repartitionTopics
       .filter((topic) => analysis.usesTime(topic) && analysis.mayGainChannels(topic))
@@ -61,6 +69,41 @@ function operatorsOf(nodes: readonly Node[]): OperatorNode[] {
   return nodes.filter((node) => 'parents' in node)
 }
 
+/** The id of a node is a digest of the node and of everything upstream of it in its sub-topology. */
+function idsOf(nodes: readonly Node[]): Map<Node, string> {
+  const ids = new Map<Node, string>()
+  for (const node of nodes) {
+    const upstream = 'reads' in node ? node.reads : node.parents.map((port) => [ids.get(port.node), port.index])
+    const hash = createHash('sha256').update(JSON.stringify([node.label, upstream]))
+    ids.set(node, hash.digest('hex').slice(0, ID_DIGITS))
+  }
+  return ids
+}
+
+function storeInputsOf(nodes: readonly Node[]): Map<string, StoreInputs> {
+  const sources = new Map<Node, InputNode[]>()
+  const writerOf = (topic: string): Node => operatorsOf(nodes).find(({ writes }) => writes === topic)!
+  const topicsOf = (inputs: readonly InputNode[]): string[] => inputs.map(({ reads }) => reads).sort()
+  const all = new Map<string, StoreInputs>()
+  for (const node of nodes) {
+    if ('reads' in node) {
+      sources.set(node, node.isInternal ? sources.get(writerOf(node.reads))! : [node])
+      continue
+    }
+    const sides = parentsOf(node).map((parent) => sources.get(parent)!)
+    const inputs = [...new Set(sides.flat())]
+    sources.set(node, inputs)
+    if (node.store === undefined || (node.usesTime !== true && sides.length === 1)) continue
+    all.set(node.store.name, {
+      topics: topicsOf(inputs),
+      ...(node.usesTime === true && { extracted: topicsOf(inputs.filter(({ extractsTime }) => extractsTime)) }),
+      ...(node.dropsLate === true && { dropsLate: true }),
+      ...(sides.length > 1 && { sides: sides.map(topicsOf) }),
+    })
+  }
+  return all
+}
+
 /** Divides the effects by whether they are downstream of a repartition topic. The writer of such a topic comes before its reader. */
 function effectsAround(topic: string, nodes: readonly Node[]): Pick<RepartitionReader, 'feeds' | 'bypasses'> {
   const [reached, topics] = [new Set<Node>(), new Set<string | undefined>([topic])]
@@ -84,7 +127,7 @@ function effectsOf(operators: readonly OperatorNode[], nodes: readonly Node[]): 
 }
 
 function analyze(
-  { nodes, joinedTopics, loadedTopics, assumedKeyFormats }: Graph,
+  { nodes, joinedTopics, loadedTopics, assumedKeyFormats, collectors }: Graph,
   groups: readonly Node[][],
 ): GraphAnalysis {
   const readerOf = new Map(inputsOf(nodes).map((node) => [node.reads, node]))
@@ -101,7 +144,10 @@ function analyze(
   const writersOf = (topic: string): Node[] => groupWith((node) => 'parents' in node && node.writes === topic)
   const [joined, loaded] = [new Set(joinedTopics), new Set(loadedTopics)]
   const assumed = new Map(Array.from(assumedKeyFormats, ([topic, formats]) => [topic, [...formats]]))
+  const consumed = new Set(nodes.flatMap(parentsOf))
+  const diverting = new Set([...collectors].flatMap((node) => (consumed.has(node) ? parentsOf(node) : [])))
   return {
+    divertsFailures: (topic) => diverting.has(readerOf.get(topic)!),
     usesTime: (topic) => timed.has(readerOf.get(topic)),
     feedsTable: (topic) => tabled.has(readerOf.get(topic)),
     isJoined: (topic) => joined.has(topic),
@@ -119,6 +165,8 @@ function analyze(
 interface TaskPlan {
   readonly facts: GraphAnalysis
   readonly time: TimeOptions
+  readonly guarded: ReadonlySet<Node>
+  readonly ids: ReadonlyMap<Node, string>
 }
 
 function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
@@ -137,7 +185,8 @@ function subtopologyOf(nodes: readonly Node[], plan: TaskPlan): Subtopology {
 }
 
 /** Creates the operators in reverse order, because each operator needs the receivers of its outputs. */
-function createTask(nodes: readonly Node[], { context, facts, time }: TaskPlan & { context: TaskContext }): StreamTask {
+function createTask(nodes: readonly Node[], plan: TaskPlan & { context: TaskContext }): StreamTask {
+  const { context, facts, time, guarded, ids } = plan
   const scope = new Scope(context, time)
   const consumers = new Map<Node, Edge[]>()
   const inputs: Input[] = []
@@ -145,13 +194,18 @@ function createTask(nodes: readonly Node[], { context, facts, time }: TaskPlan &
   const absent: Receiver[] = []
   for (const node of nodes.toReversed()) {
     const edges = consumers.get(node) ?? []
-    const outputs = (node.outputs ?? ['']).map((_, index) =>
-      fanOut(edges.filter((one) => one.index === index).map(({ receiver }) => receiver)),
-    )
+    const outputAt = (index: number) =>
+      fanOut(edges.filter((one) => one.index === index).map(({ receiver }) => receiver))
+    const outputs = (node.outputs ?? ['']).map((_, index) => outputAt(index))
+    scope.operatorId = ids.get(node)!
     scope.stage = new Stage(scope, 'parents' in node ? node.store : undefined)
     scope.stage.children.push(...edges.map(({ barrier }) => barrier))
     if ('parents' in node) {
-      const incoming = edgesInto(node, { stage: scope.stage, receivers: node.create(scope, outputs, facts) })
+      const failed = guarded.has(node) ? outputAt(outputs.length) : NOWHERE
+      const create = (receivers: readonly Receiver[]) => node.create(scope, receivers, facts)
+      const guard = { name: node.store?.name ?? node.label, store: node.store, outputs, failed, create }
+      const receivers = failed === NOWHERE ? create(outputs) : guarding(scope, guard)
+      const incoming = edgesInto(node, { stage: scope.stage, receivers })
       for (const edge of incoming.toReversed()) getOrInsert(consumers, edge.node, () => []).unshift(edge)
       continue
     }

@@ -20,7 +20,7 @@ export function diagram({ nodes, globalTables }: Graph): string {
       continue
     }
     for (const { node: parent, index } of node.parents) {
-      const name = parent.outputs?.[index] ?? ''
+      const name = (parent.outputs ?? [''])[index] ?? 'failed'
       lines.push(`  ${nodeId(parent)} -->${name === '' ? '' : `|${quoted(name)}|`} ${nodeId(node)}`)
     }
     if (node.writes !== undefined) lines.push(`  ${nodeId(node)} --> ${topicId(node.writes)}`)

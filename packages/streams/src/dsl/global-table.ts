@@ -50,8 +50,9 @@ function applying(typed: AnyTopic, skipsUndecodable: boolean): GlobalTableDefini
     for (const [index, decoded] of all.entries()) {
       if (decoded.error !== null) {
         const origin = records[index]!
-        const reason = `${decoded.error.message}. To continue past such records, set undecodable: 'skip' on the global table`
-        if (!skipsUndecodable) throw new ProcessingError({ origin, key: origin.key?.toString() ?? null }, reason)
+        const advice = "To continue past such records, set undecodable: 'skip' on the global table"
+        if (!skipsUndecodable)
+          throw new ProcessingError({ origin, key: origin.key?.toString() ?? null }, decoded.error.message, advice)
         report({ type: 'undecodable', source: typed.name })
       } else if (decoded.key === null) report({ type: 'skipped', source: typed.name })
       else if (decoded.value === null) store.delete(ROWS + keyId(decoded.key))

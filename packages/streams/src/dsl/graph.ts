@@ -19,6 +19,8 @@ interface Described {
   readonly label: string
   /** The names of the outputs, for the diagram. Default: a single unnamed output. */
   readonly outputs?: readonly string[]
+  /** The output of the node's failures, if it has one of its own. Any other operator gets one from a guard (operators/guard.ts). */
+  readonly failedIndex?: number
 }
 
 export interface OperatorNode extends Described {
@@ -27,7 +29,10 @@ export interface OperatorNode extends Described {
   /** The topic that the node writes. */
   readonly writes?: string
   readonly usesTime?: boolean
+  readonly dropsLate?: boolean
   readonly isTable?: boolean
+  /** Only for the writer of a repartition topic: adds a parent whose failures it passes to the reader. */
+  relayFailures?(port: Port): void
   /** Whether the node has timers, or a handler that is known to be asynchronous. */
   readonly needsSingleEvents?: boolean
   /** Whether the node must receive nothing after a barrier until its asynchronous calls have finished. */
@@ -39,6 +44,8 @@ export interface OperatorNode extends Described {
 export interface InputNode extends Described {
   readonly reads: string
   readonly isInternal: boolean
+  /** Whether event time comes from a `time` function. */
+  readonly extractsTime?: boolean
   /** The name of the operator that a repartition topic belongs to. */
   readonly owner?: string
   createInput(scope: Scope, outputs: readonly Receiver[], analysis: GraphAnalysis): Input
@@ -63,6 +70,8 @@ export interface GraphAnalysis {
    * inputs by event time, the ordering of timers and records, and the limit on queued asynchronous calls.
    */
   allowsPacks(topic: string): boolean
+  /** Whether the application consumes the failures that travel through a repartition topic. */
+  divertsFailures(topic: string): boolean
   /** The inputs of the sub-topology that writes a repartition topic. */
   inputsBefore(topic: string): readonly string[]
 }
@@ -80,6 +89,15 @@ export interface Flow {
   readonly port: Port
   /** How the stream is partitioned by key. Null after an operator has changed the key. */
   readonly partitioning: Partitioning | null
+  /** The step that has produced the stream. Absent if it has no stream of failures. */
+  readonly step?: Step | undefined
+}
+
+/** The nodes that one call of the DSL has added. */
+export interface Step {
+  readonly nodes: readonly Node[]
+  /** The output of all their failures, once the application has asked for it. */
+  failed?: Port
 }
 
 export class Graph {
@@ -91,6 +109,12 @@ export class Graph {
   readonly joinedTopics = new Set<string>()
   readonly loadedTopics = new Set<string>()
   readonly assumedKeyFormats = new Map<string, Set<TopicKeyFormat>>()
+  /** The operators that have a guard. Its failures are the output after the operator's own outputs. */
+  readonly guarded = new Set<Node>()
+  /** The nodes that only collect failures for `failed()`, so that they do not count as consumers. */
+  readonly collectors = new Set<Node>()
+  /** See `Topology`. */
+  readonly ignoredOptions = new Set<string>()
   /** The normalized names of the operators. */
   readonly #names = new Set<string>()
 
@@ -113,6 +137,12 @@ export class Graph {
     }
     this.nodes.push(node)
     return { node, index: 0 }
+  }
+
+  /** Notes the objects that a call has received beyond its `count` parameters. Only JavaScript programs can pass them. */
+  noteExtra(call: string, [given, count]: readonly [given: ArrayLike<unknown>, count: number]): void {
+    if (Array.from(given).some((one, at) => at >= count && typeof one === 'object' && one !== null))
+      this.ignoredOptions.add(`${call} takes ${count} argument${count === 1 ? '' : 's'}, and ignores the others`)
   }
 
   /** Reserves a name. The caller attaches the store to the node that owns it. */

@@ -22,6 +22,16 @@ export function checkOptions(of: string, options: unknown, known: readonly strin
   throw new TypeError(`${of} has no option "${unknown}": ${advice}`)
 }
 
+/** Whether a boolean option is true. Any other type of value counts as false, and is noted. */
+export function isSet(
+  { ignoredOptions }: { readonly ignoredOptions: Set<string> },
+  { of, name, value }: { of: string; name: string; value: unknown },
+): boolean {
+  if (typeof (value ?? false) !== 'boolean')
+    ignoredOptions.add(`The option "${name}" of ${of} is ignored, because it is not a boolean`)
+  return value === true
+}
+
 /** Validates the function and erases its types, which only the DSL's signatures need. */
 export function checkedFunction(value: unknown, what: string): (...values: unknown[]) => unknown {
   if (typeof value !== 'function')

@@ -71,6 +71,9 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
   const { name, kind } = plan
   const combine = combineOf(plan, ['within', 'grace', 'combine'])
   const window = joinWindowOf(plan)
+  for (const key of Object.keys(Object(plan.options.within)))
+    if (typeof plan.options.within === 'object' && key !== 'before' && key !== 'after')
+      left.graph.ignoredOptions.add(`"within" of "${name}" has only "before" and "after", and ignores "${key}"`)
   const description = `${window.beforeMs} ms before to ${window.afterMs} ms after`
   const store = left.graph.store(name, { kind: `${kind} stream-stream join`, window: description })
   const target = left.partitioning === null ? right : left
@@ -82,6 +85,7 @@ export function joinStreams(left: Flow, right: Flow, plan: JoinPlan): Flow {
     parents: [first.port, second.port],
     store: placed(store, first, second),
     usesTime: true,
+    dropsLate: true,
     create(scope, [next, late]) {
       const join = new StreamJoin(scope, { name, kind, combine, ...window, next: next!, late: late! })
       return mergeInputs([(item) => join.push(item, 'l'), (item) => join.push(item, 'r')], { scope, next: join })

@@ -2,7 +2,6 @@
 import { getOrInsert } from '@ottla/base'
 import { type Format, formats } from '@ottla/client'
 import type { RecordHeader } from '@ottla/protocol/records'
-import { canonicalKey } from '../encoding/keys.ts'
 import { decodeValue, encodeValue, isPlainObject } from '../encoding/values.ts'
 import { Attempts, Failure, type FailureOptions } from '../operators/attempts.ts'
 import type { Item, Receiver } from '../operators/item.ts'
@@ -24,7 +23,7 @@ import { encodeKey, isSameKeyFormat, type KeyFormat } from '../task/key-formats.
 import { RepartitionInput, repartitionWriter } from '../task/repartition.ts'
 import { SourceInput, type SourceOptions } from '../task/source-input.ts'
 import { type StoreDefinition, UNORDERED_KIND } from '../topology.ts'
-import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning } from './graph.ts'
+import type { Flow, Graph, GraphAnalysis, Node, OperatorNode, Partitioning, Port } from './graph.ts'
 import {
   checkedConcurrency,
   checkedFunction,
@@ -62,6 +61,8 @@ export function source(
     outputs: ['', 'undecodable'],
     reads: topic,
     isInternal: false,
+    failedIndex: 1,
+    extractsTime: options.timeOf !== undefined,
     createInput(scope, [next, undecodable], analysis) {
       const input = inputOptions({ topic, next: next!, facts: analysis })
       return new SourceInput(scope, {
@@ -120,6 +121,7 @@ export function handled(
   const handle = checkedFunction(handler, `The argument of ${label}()`)
   const [concurrency, deliver] = [checkedConcurrency(options.concurrency), DELIVERIES[label]]
   const policy = checkedPolicy(options)
+  noteUnusedBackoff(flow, { of: `${label}()`, options })
   const invoke = (item: Item): unknown => handle(item.value, item)
   const attempt = label === 'flatMap' ? (item: Item) => iterated(invoke(item)) : invoke
   const store = options.unordered === undefined ? undefined : storeOfCalls(flow, options.unordered)
@@ -140,10 +142,17 @@ export function handled(
           hasPolicy && result instanceof Failure ? attempts.divert(result) : deliver(next!, item, result),
         next: failed === NOWHERE ? next! : fanOut([next!, failed!]),
       }
-      return [store === undefined ? calling(scope, calls) : new UnorderedCalls(scope, { ...calls, name: store.name })]
+      if (store === undefined) return [calling(scope, calls)]
+      const divert = failed === NOWHERE ? null : (failure: Failure) => attempts.divert(failure)
+      return [new UnorderedCalls(scope, { ...calls, store, divert })]
     },
   })
   return { ...flow, port }
+}
+
+function noteUnusedBackoff({ graph }: Flow, { of, options }: { of: string; options: FailureOptions }): void {
+  if (options.backoff !== undefined && options.retries === undefined)
+    graph.ignoredOptions.add(`The option "backoff" of ${of} has no effect without "retries"`)
 }
 
 /** A generator runs only when it is iterated, which must be a part of the attempt for its errors to be retried. */
@@ -266,25 +275,31 @@ export function repartitioned(
   { name, store = name, keyFormat }: { name: string; store?: string; keyFormat: KeyFormat },
 ): Partitioned {
   const topic = graph.internalTopic(name, 'repartition')
+  const parents: Port[] = [parent]
   graph.add({
     label: 'repartition',
-    parents: [parent],
+    parents,
     writes: topic,
-    create: (scope, _outputs, analysis) => [
-      repartitionWriter(scope, {
+    relayFailures: (port) => void parents.push(port),
+    create(scope, _outputs, analysis) {
+      const [records, failures] = repartitionWriter(scope, {
         topic,
         keyFormat,
         sendsTime: analysis.usesTime(topic),
         packsEvents: analysis.allowsPacks(topic),
-      }),
-    ],
+        divertsFailures: analysis.divertsFailures(topic),
+      })
+      return parents.map((port) => (port === parent ? records : failures))
+    },
   })
   const port = graph.add({
     label: 'source',
+    outputs: ['', 'failed'],
+    failedIndex: 1,
     reads: topic,
     isInternal: true,
     owner: store,
-    createInput(scope, [next], facts) {
+    createInput(scope, [next, failed], facts) {
       const channelCount = Math.max(
         ...facts.inputsBefore(topic).map((input) => scope.context.partitionCounts.get(input)!),
       )
@@ -292,6 +307,7 @@ export function repartitioned(
         ...inputOptions({ topic, next: next!, facts }),
         store,
         channelCount,
+        failed: failed!,
         mayGainChannels: facts.usesTime(topic) && facts.mayGainChannels(topic),
       })
     },
@@ -329,7 +345,7 @@ export function processed(
   flow: Flow,
   name: string,
   handlers: ProcessOptions<unknown, unknown, unknown, unknown>,
-): [Flow, QueriedState] {
+): Flow & { readonly state: QueriedState } {
   checkOptions('process()', handlers, ['state', 'version', 'ttl', 'onRecord', 'onTimer', ...HANDLER_OPTIONS])
   const store = flow.graph.store(name, { kind: 'process', format: describeState(handlers) }, serveRows)
   checkedFunction(handlers.onRecord, `onRecord of "${name}"`)
@@ -339,24 +355,23 @@ export function processed(
   }
   const concurrency = checkedConcurrency(handlers.concurrency)
   const [policy, ttlMs] = [checkedPolicy(handlers), ttlMsOf(handlers)]
+  noteUnusedBackoff(flow, { of: `"${name}"`, options: handlers })
   const keyed = byKey(flow, name)
   const port = flow.graph.add({
     label: `process ${name}`,
     outputs: ['', 'failed'],
+    failedIndex: 1,
     parents: [keyed.port],
     store: placed(store, keyed),
     usesTime: true,
     needsSingleEvents: true,
     drainsAtBarrier: true,
     create: (scope, [next, failed]) => [
-      new Process(scope, { name, handlers, format, concurrency, policy, ttlMs, next: next!, failed: failed! }),
+      new Process(scope, { name, store, handlers, format, concurrency, policy, ttlMs, next: next!, failed: failed! }),
     ],
   })
-  const result = { ...keyed, port }
-  return [
-    result,
-    { store: name, view: (stored) => decodeState(format, stored), keyFormat: result.partitioning.keyFormat },
-  ]
+  const view = (stored: unknown): unknown => decodeState(format, stored)
+  return { ...keyed, port, state: { store: name, view, keyFormat: keyed.partitioning.keyFormat } }
 }
 
 function describeState({ state, version }: ProcessOptions<unknown, unknown, unknown, unknown>): string {
@@ -364,16 +379,10 @@ function describeState({ state, version }: ProcessOptions<unknown, unknown, unkn
   return version === undefined ? format : `${format}, version ${version}`
 }
 
-export function sunk(flow: Flow, topic: AnyTopic): void {
+/** Adds a sink, whose only output emits the records that it rejects. */
+export function sunk(flow: Flow, topic: AnyTopic): Flow {
   const isStateful = upstreamOf(flow).some((node) => ('parents' in node ? node.store !== undefined : node.isInternal))
-  const create = (scope: Scope): Receiver => {
-    const next = sink(scope, topic)
-    // Equal keys must be serialized to the same bytes, regardless of the record or stored entry that produced the result.
-    return isStateful ? relay(next, (item) => next.push(withCanonicalKey(item))) : next
-  }
-  append(flow, { label: 'sink', writes: topic.name, create })
-}
-
-function withCanonicalKey(item: Item): Item {
-  return typeof item.key === 'object' ? changed(item, canonicalKey(item.key), item.value) : item
+  const create = (scope: Scope, failed: Receiver): Receiver =>
+    sink(scope, { topic, hasCanonicalKeys: isStateful, failed })
+  return { ...append(flow, { label: 'sink', outputs: ['failed'], writes: topic.name, create }), step: undefined }
 }

@@ -12,8 +12,8 @@ import type { Windowed, WindowShape } from '../operators/windowed.ts'
 import type { StoreDefinition } from '../topology.ts'
 import { foldOf } from './aggregators.ts'
 import type { Flow } from './graph.ts'
-import { checkedFunction, checkOptions } from './options.ts'
-import { append, byKey, output, type Partitioned, placed, repartitioned } from './plan-streams.ts'
+import { checkedFunction, checkOptions, isSet } from './options.ts'
+import { append, byKey, type Partitioned, placed, repartitioned } from './plan-streams.ts'
 import { type QueriedState, serveRows, serveWindows } from './queries.ts'
 import { describeWindows } from './windows.ts'
 
@@ -25,10 +25,8 @@ export interface TableFlow extends Partitioned {
   readonly ttlMs: number
 }
 
-export interface WindowFlows {
-  readonly updates: Flow
-  readonly final: Flow
-  readonly late: Flow
+/** The flow of a windowed aggregation's updates. Its second output emits the final results, and its third the late records. */
+export interface WindowFlow extends Flow {
   readonly state: QueriedState
 }
 
@@ -45,6 +43,7 @@ export function tabled(
     store: placed(store, keyed),
     isTable: true,
     usesTime: true,
+    dropsLate: true,
     create: (scope, next) => new VersionedTable(scope, { name, historyMs, next }),
   })
   return { ...changes, store: name, view: (stored) => stored, isVersioned: true, ttlMs }
@@ -100,7 +99,7 @@ export function viewed(table: TableFlow, label: 'map' | 'filter', handler: unkno
     label,
     create: (_scope, next) => relay(next, (item) => next.push(changed(item, item.key, apply(item.value, item.key)))),
   })
-  return { ...changes, view: (stored, key) => apply(table.view(stored, key), key) }
+  return { ...changes, step: undefined, view: (stored, key) => apply(table.view(stored, key), key) }
 }
 
 /** Adds an aggregation. If `groupOf` is given, the input flow is the changelog of a table. */
@@ -151,7 +150,7 @@ function groupChanges(table: Flow, name: string, groupOf: View): Partitioned {
 export function windowed(
   flow: Flow,
   { name, aggregator, shape }: { name: string; aggregator: unknown; shape: WindowShape },
-): WindowFlows {
+): WindowFlow {
   const { fold, format } = foldOf(aggregator, { name, needs: shape.kind === 'session' ? 'merge' : null })
   const window = describeWindows(shape)
   const serve: StoreDefinition['serve'] = (from, request) => serveWindows(from, request, shape)
@@ -171,18 +170,18 @@ export function windowed(
     parents: [parent],
     store: placed(store, keyed),
     usesTime: true,
+    dropsLate: true,
     create: (scope, [updates, final, late]) => [
       new Operator(scope, { name, shape, fold, updates: updates!, final: final!, late: late! }),
     ],
   })
-  const updates = { graph, port, partitioning }
   const state = { store: name, view: fold.result, keyFormat: partitioning.keyFormat }
-  return { updates, final: output(updates, 1), late: output(updates, 2), state }
+  return { graph, port, partitioning, state }
 }
 
 export function updatesOf(flow: Flow, options: { coalesce?: boolean }, of: 'rows' | 'windows'): Flow {
   checkOptions('updates()', options, ['coalesce'])
-  if (options.coalesce !== true) return flow
+  if (!isSet(flow.graph, { of: 'updates()', name: 'coalesce', value: options.coalesce })) return flow
   const idOf = of === 'rows' ? ({ key }: Item) => keyId(key) : windowId
   return append(flow, { label: 'coalesce', create: (scope, next) => coalescing(scope, { idOf, next }) })
 }

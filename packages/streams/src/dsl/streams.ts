@@ -2,6 +2,7 @@
  * The typed API: streams, tables and groups. They refer to each other, so they share a file. These classes provide only types and
  * documentation; the `plan-` files build the graph.
  */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the arguments that are ignored would become part of the public types.
 import type { TypedTopic } from '@ottla/client'
 import { type Duration, positiveMs } from '../duration.ts'
 import type { Failed, FailureOptions } from '../operators/attempts.ts'
@@ -16,6 +17,7 @@ import { type Aggregated, type Aggregator, type Aggregators, count, reducer } fr
 import { GlobalTable, joinGlobalTable } from './global-table.ts'
 import type { Flow } from './graph.ts'
 import { checkedFunction, checkedTopic, checkOptions, ttlMsOf } from './options.ts'
+import { asStep, failuresOf } from './plan-failures.ts'
 import { type JoinPlan, joinStreams, joinStreamWithTable, joinTables } from './plan-joins.ts'
 import {
   branched,
@@ -35,7 +37,7 @@ import {
   tabled,
   updatesOf,
   viewed,
-  type WindowFlows,
+  type WindowFlow,
   windowed,
 } from './plan-tables.ts'
 import { type QueriedState, type TableReader, tableReader, type WindowReader, windowReader } from './queries.ts'
@@ -154,30 +156,37 @@ export class Stream<K, V> {
 
   /** Replaces the key. The next stateful operator repartitions the stream. Keys may be strings, numbers, or objects and arrays of them. */
   keyBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): Stream<Key extends undefined ? null : Key, V> {
-    return new Stream(rekeyed(this.#flow, keyOf, 'keyBy()'))
+    this.#flow.graph.noteExtra('keyBy()', [arguments, 1])
+    return new Stream(asStep(this.#flow, () => rekeyed(this.#flow, keyOf, 'keyBy()')))
   }
 
   /** Sets or removes headers, and keeps the others. The function must be synchronous. */
   setHeaders(headers: HeaderChanges | ((value: V, record: StreamRecord<K>) => HeaderChanges)): Stream<K, V> {
-    return new Stream(withHeaders(this.#flow, headers))
+    this.#flow.graph.noteExtra('setHeaders()', [arguments, 1])
+    return new Stream(asStep(this.#flow, () => withHeaders(this.#flow, headers)))
   }
 
   /** Keeps the first record of each identity, and drops its duplicates. Records whose identity is null or undefined are all kept. */
   distinct(name: string, options: DistinctOptions<K, V> = {}): Stream<K, V> {
     checkOptions('distinct()', options, ['by', 'ttl'])
-    return new Stream(deduplicated(this.#flow, { name, by: options.by, ttlMs: ttlMsOf(options) }))
+    return new Stream(
+      asStep(this.#flow, () => deduplicated(this.#flow, { name, by: options.by, ttlMs: ttlMsOf(options) })),
+    )
   }
 
   /** Splits the stream. Each record goes to the first branch that accepts it, or else to `rest`. */
   branch<Name extends string>(
     predicates: Readonly<Record<Name, (value: V, record: StreamRecord<K>) => boolean>>,
   ): Record<Name | 'rest', Stream<K, V>> {
-    const branches = branched(this.#flow, predicates).map(([name, flow]) => [name, new Stream(flow)])
-    return Object.fromEntries(branches)
+    this.#flow.graph.noteExtra('branch()', [arguments, 1])
+    const branches = branched(this.#flow, predicates)
+    const step = { nodes: [branches[0]![1].port.node] }
+    return Object.fromEntries(branches.map(([name, flow]) => [name, new Stream({ ...flow, step })])) as never
   }
 
   /** Merges two streams. Records from different topics are interleaved by event time. */
   merge<Key, Value>(other: Stream<Key, Value>): Stream<K | Key, V | Value> {
+    this.#flow.graph.noteExtra('merge()', [arguments, 1])
     return new Stream(merged([this.#flow, other.#flow]))
   }
 
@@ -186,23 +195,26 @@ export class Stream<K, V> {
    * partitioners, or to repartition once for several operators.
    */
   repartition(name: string): Stream<K, V> {
-    return new Stream(explicitlyRepartitioned(this.#flow, name))
+    this.#flow.graph.noteExtra('repartition()', [arguments, 1])
+    return new Stream(asStep(this.#flow, () => explicitlyRepartitioned(this.#flow, name)))
   }
 
   /** Groups by a new key, for an aggregation. Records whose key is null or undefined are skipped. */
   groupBy<Key>(keyOf: (value: V, record: StreamRecord<K>) => Key): GroupedStream<NonNullable<Key>, V> {
-    return new GroupedStream(rekeyed(this.#flow, keyOf, 'groupBy()'))
+    this.#flow.graph.noteExtra('groupBy()', [arguments, 1])
+    return new GroupedStream(asStep(this.#flow, () => rekeyed(this.#flow, keyOf, 'groupBy()')))
   }
 
   /** Groups by the current key, for an aggregation. Records without a key are skipped. */
   groupByKey(): GroupedStream<NonNullable<K>, V> {
-    return new GroupedStream(this.#flow)
+    this.#flow.graph.noteExtra('groupByKey()', [arguments, 0])
+    return new GroupedStream({ ...this.#flow, step: undefined })
   }
 
   /** The latest value of each key. A null value deletes the key. */
   toTable(name: string, options: TableOptions = {}): Table<NonNullable<K>, NonNullable<V>> {
     checkOptions('toTable()', options, ['history', 'ttl'])
-    return new Table(tabled(this.#flow, name, retentionOf(options)))
+    return new Table(asStep(this.#flow, () => tabled(this.#flow, name, retentionOf(options))))
   }
 
   /**
@@ -281,9 +293,9 @@ export class Stream<K, V> {
     name: string,
     handlers: ProcessOptions<NonNullable<K>, V, S, Out>,
   ): ProcessedStream<NonNullable<K>, Out, S, V> {
-    return new ProcessedStream(
-      ...processed(this.#flow, name, handlers as ProcessOptions<unknown, unknown, unknown, unknown>),
-    )
+    const untyped = handlers as ProcessOptions<unknown, unknown, unknown, unknown>
+    const { state, ...flow } = asStep(this.#flow, () => processed(this.#flow, name, untyped))
+    return new ProcessedStream(flow, state)
   }
 
   /**
@@ -294,15 +306,47 @@ export class Stream<K, V> {
   to<VIn, VOut, KIn, KOut>(
     this: Stream<NoInfer<KIn> | null, NoInfer<VIn> | null>,
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
-  ): void {
-    sunk(this.#flow, checkedTopic(topic, 'to()'))
+  ): Sink<K, V> {
+    this.#flow.graph.noteExtra('to()', [arguments, 1])
+    return new Sink(sunk(this.#flow, checkedTopic(topic, 'to()')))
+  }
+
+  /**
+   * Returns the records that the step before this stream has rejected: its function threw, or the record could not be decoded, stored or
+   * repartitioned. They have no effect in that step. Unless the application consumes this stream, they are errors.
+   *
+   * The key is null for an input and for a step that changes the key. The value of an input is its bytes. A value is null if it cannot pass
+   * the step's repartition topic, or if a window's result has failed. Throws TypeError after `merge`, which rejects nothing.
+   */
+  failed(): Stream<K | null, Failed<unknown>> {
+    return new Stream(failuresOf(this.#flow))
   }
 
   #join(other: object, plan: JoinPlan): unknown {
-    if (other instanceof Stream) return new JoinedStream(joinStreams(this.#flow, other.#flow, plan))
-    if (other instanceof GlobalTable) return new Stream(joinGlobalTable(this.#flow, other.definition, plan))
-    if (other instanceof Table) return new Stream(joinStreamWithTable(this.#flow, other.flow, plan))
+    const flow = this.#flow
+    if (other instanceof Stream) return new JoinedStream(asStep(flow, () => joinStreams(flow, other.#flow, plan)))
+    if (other instanceof GlobalTable)
+      return new Stream(asStep(flow, () => joinGlobalTable(flow, other.definition, plan)))
+    if (other instanceof Table) return new Stream(asStep(flow, () => joinStreamWithTable(flow, other.flow, plan)))
     throw new TypeError('A join requires a name, a stream or table, and options as arguments')
+  }
+}
+
+/** The step that writes a stream to a topic. */
+export class Sink<K, V> {
+  readonly #failed: Flow
+
+  /** @internal */
+  constructor(failed: Flow) {
+    this.#failed = failed
+  }
+
+  /**
+   * Returns the records that the topic's formats reject, that are too large, or that the topic's settings forbid: a null key in a compacted
+   * topic, or a timestamp out of range. Unless the application consumes this stream, they are errors.
+   */
+  failed(): Stream<K, Failed<V>> {
+    return new Stream(this.#failed)
   }
 }
 
@@ -332,11 +376,11 @@ export class HandledStream<K, V, In> extends Stream<K, V> {
   /** @internal */
   constructor(flow: Flow) {
     super(flow)
-    this.#failed = output(flow, 1)
+    this.#failed = { ...output(flow, 1), step: undefined }
   }
 
   /** Returns the records for which the handler has failed in every attempt. Unless the application consumes this stream, they are errors. */
-  failed(): Stream<K, Failed<In>> {
+  override failed(): Stream<K, Failed<In>> {
     return new Stream(this.#failed)
   }
 }
@@ -362,12 +406,22 @@ export class ProcessedStream<K, V, S, In = unknown>
   extends HandledStream<K, V, In | null>
   implements Queryable<TableReader<K, S>>
 {
+  readonly #flow: Flow
   readonly #state: QueriedState
 
   /** @internal */
   constructor(flow: Flow, state: QueriedState) {
     super(flow)
+    this.#flow = flow
     this.#state = state
+  }
+
+  /**
+   * Returns the records for which a handler has failed in every attempt, or whose state or repartition was rejected. Unless the application
+   * consumes this stream, they are errors.
+   */
+  override failed(): Stream<K, Failed<In | null>> {
+    return new Stream({ ...failuresOf(this.#flow), partitioning: this.#flow.partitioning })
   }
 
   /** Not for direct use: call `query` on the running application or on the test driver instead. */
@@ -390,11 +444,13 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   filter<Narrow extends V>(accepts: (value: V, row: Keyed<K>) => value is Narrow): Table<K, Narrow>
   filter(accepts: (value: V, row: Keyed<K>) => boolean): Table<K, V>
   filter(accepts: unknown): Table<K, V> {
+    this.flow.graph.noteExtra('filter() of a table', [arguments, 1])
     return new Table(viewed(this.flow, 'filter', accepts))
   }
 
   /** Replaces each value. Null deletes the row. */
   map<R>(handler: (value: V, row: Keyed<K>) => R): Table<K, NonNullable<R>> {
+    this.flow.graph.noteExtra('map() of a table', [arguments, 1])
     return new Table(viewed(this.flow, 'map', handler))
   }
 
@@ -403,6 +459,7 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
    * belong to no group.
    */
   groupBy<Key>(keyOf: (value: V, row: Keyed<K>) => Key): GroupedTable<NonNullable<Key>, V> {
+    this.flow.graph.noteExtra('groupBy()', [arguments, 1])
     const select = checkedFunction(keyOf, 'The key function of groupBy()')
     return new GroupedTable(this.flow, (value, key) => synchronous(select(value, { key }), 'groupBy()') ?? null)
   }
@@ -451,6 +508,14 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
     return new Stream(updatesOf(this.flow, options, 'rows'))
   }
 
+  /**
+   * Returns the records that this table has rejected, as `Stream.failed` does. They leave their row unchanged. Throws TypeError for a table
+   * that is derived from another table, because it must apply each change of that table.
+   */
+  failed(): Stream<K | null, Failed<unknown>> {
+    return new Stream(failuresOf(this.flow))
+  }
+
   /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): TableReader<K, V> {
     const { store, view, partitioning } = this.flow
@@ -458,7 +523,7 @@ export class Table<K, V> implements Queryable<TableReader<K, V>> {
   }
 
   #join(other: object, plan: JoinPlan): unknown {
-    if (other instanceof Table) return new Table(joinTables(this.flow, other.flow, plan))
+    if (other instanceof Table) return new Table({ ...joinTables(this.flow, other.flow, plan), step: undefined })
     throw new TypeError(
       'A table can be joined only with another table: to join it with a stream, call join() on the stream',
     )
@@ -471,7 +536,8 @@ export class SourceTable<K, V> extends Table<K, V> {
 
   /** @internal */
   constructor(source: Flow, name: string, options: TableOptions) {
-    super(tabled(source, name, retentionOf(options)))
+    const table = tabled(source, name, retentionOf(options))
+    super({ ...table, step: { nodes: [source.port.node, table.port.node] } })
     this.#undecodable = undecodableOf(source)
   }
 
@@ -501,12 +567,18 @@ export class GroupedStream<K, V> {
     this.#flow = flow
   }
 
+  /** Returns the records for which the key function of `groupBy` has thrown. Unless the application consumes this stream, they are errors. */
+  failed(): Stream<null, Failed<V>> {
+    return new Stream(failuresOf(this.#flow))
+  }
+
   /** Aggregates each key by windows of event time. */
   window<Kind extends WindowShape['kind']>(
     windows: Windows<Kind>,
   ): WindowedStream<K, V, Kind extends 'session' ? null : never> {
     if (typeof windows?.sizeMs !== 'number')
       throw new TypeError('window() requires tumbling(), hopping(), sliding(), session() or calendar()')
+    this.#flow.graph.noteExtra('window()', [arguments, 1])
     return new WindowedStream(this.#flow, windows)
   }
 
@@ -524,7 +596,8 @@ export class GroupedStream<K, V> {
   ): Table<K, Aggregated<Fields>>
   aggregate(name: string, aggregator: unknown, options: ExpiryOptions = {}): unknown {
     checkOptions(`The aggregation "${name}"`, options, ['ttl'])
-    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: null, ttlMs: ttlMsOf(options) }))
+    const plan = { name, aggregator, groupOf: null, ttlMs: ttlMsOf(options) }
+    return new AggregateTable(asStep(this.#flow, () => aggregated(this.#flow, plan)))
   }
 
   /** The number of records of each key. */
@@ -560,11 +633,16 @@ export class GroupedTable<K, V> {
     fields: Fields & Aggregators<V>,
   ): AggregateTable<K, Aggregated<Fields>>
   aggregate(name: string, aggregator: unknown): unknown {
-    return new AggregateTable(aggregated(this.#flow, { name, aggregator, groupOf: this.#groupOf }))
+    this.#flow.graph.noteExtra('aggregate() of a grouped table', [arguments, 2])
+    return new AggregateTable({
+      ...aggregated(this.#flow, { name, aggregator, groupOf: this.#groupOf }),
+      step: undefined,
+    })
   }
 
   /** The number of rows in each group. */
   count(name: string): AggregateTable<K, number> {
+    this.#flow.graph.noteExtra('count() of a grouped table', [arguments, 1])
     return this.aggregate(name, count())
   }
 }
@@ -587,47 +665,56 @@ export class WindowedStream<K, V, Retracted = never> {
     fields: Fields & Aggregators<V>,
   ): WindowedTable<K, Aggregated<Fields>, V, Retracted>
   aggregate(name: string, aggregator: unknown): unknown {
-    return new WindowedTable(windowed(this.#flow, { name, aggregator, shape: this.#shape }))
+    this.#flow.graph.noteExtra('aggregate() of windows', [arguments, 2])
+    return new WindowedTable(asStep(this.#flow, () => windowed(this.#flow, { name, aggregator, shape: this.#shape })))
   }
 
   /** The number of records in each window. */
   count(name: string): WindowedTable<K, number, V, Retracted> {
+    this.#flow.graph.noteExtra('count() of windows', [arguments, 1])
     return this.aggregate(name, count())
   }
 
   /** Combines the values of each window into a single value of the same type. */
   reduce(name: string, reduce: (earlier: V, later: V) => V): WindowedTable<K, V, V, Retracted> {
+    this.#flow.graph.noteExtra('reduce() of windows', [arguments, 2])
     return this.aggregate(name, reducerOf(name, reduce))
   }
 }
 
 /** The results `R` of an aggregation of values `V` by key and window. */
 export class WindowedTable<K, R, V, Retracted = never> implements Queryable<WindowReader<K, R>> {
-  readonly #flows: WindowFlows
+  readonly #flow: WindowFlow
 
   /** @internal */
-  constructor(flows: WindowFlows) {
-    this.#flows = flows
+  constructor(flow: WindowFlow) {
+    this.#flow = flow
   }
 
   /** One result for each window, when it closes. Its timestamp is the last instant of the window. */
   final(): Stream<K, Windowed<R>> {
-    return new Stream(this.#flows.final)
+    this.#flow.graph.noteExtra('final()', [arguments, 0])
+    return new Stream(output(this.#flow, 1))
   }
 
   /** The new result after each change. When a session grows or merges, a null value is first emitted for its previous bounds. */
   updates(options: UpdateOptions = {}): Stream<K, Windowed<R | Retracted>> {
-    return new Stream(updatesOf(this.#flows.updates, options, 'windows'))
+    return new Stream(updatesOf(this.#flow, options, 'windows'))
   }
 
   /** Returns the records that arrived after one of their windows had closed. They are still aggregated in their windows that were open. */
   late(): Stream<K, V> {
-    return new Stream(this.#flows.late)
+    return new Stream(output(this.#flow, 2))
+  }
+
+  /** Returns the records that the aggregation has rejected, as `Stream.failed` does. They are in none of their windows. */
+  failed(): Stream<K | null, Failed<V | null>> {
+    return new Stream(failuresOf(this.#flow))
   }
 
   /** Not for direct use: call `query` on the running application or on the test driver instead. */
   readerOn(access: StateAccess): WindowReader<K, R> {
-    return windowReader(access, this.#flows.state) as WindowReader<K, R>
+    return windowReader(access, this.#flow.state) as WindowReader<K, R>
   }
 }
 

@@ -1,5 +1,6 @@
 /** Applies the failure policy of a handler: a timeout for each attempt, retries, and a stream for the records that still fail. */
 import { exponentialBackoffMs, retry } from '@ottla/base/time'
+import { SchemaRegistryError } from '@ottla/client/errors'
 import type { Duration } from '../duration.ts'
 import { reasonOf } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
@@ -8,7 +9,7 @@ import { changed, isPromise, NOWHERE, type Scope } from './operator.ts'
 /** The backoff doubles after each failure, up to this time or `backoffMs`, whichever is longer. */
 const BACKOFF_MS_MAX = 10_000
 
-/** A record for which a handler has failed in every attempt. */
+/** A record that a step has rejected, or for which a handler has failed in every attempt. */
 export interface Failed<V> {
   readonly value: V
   /** The message of the last error. */
@@ -46,6 +47,33 @@ export class Failure {
 }
 
 type Handler = (item: Item) => unknown
+
+/** The failure of a record that a step rejects. An error of the schema registry is thrown instead, because the record may be valid. */
+export function failureOf(item: Item, error: unknown): Failure {
+  if (error instanceof SchemaRegistryError) throw error
+  return failureAfter(item, { error, attempts: 1 })
+}
+
+/** Wraps a call that may be asynchronous, so that it returns a `Failure` instead of throwing. */
+export function orFailure<Result>(
+  call: (item: Item) => Result | PromiseLike<Result>,
+): (item: Item) => Result | Failure | PromiseLike<Result | Failure> {
+  return (item) => {
+    try {
+      const result = call(item)
+      if (!isPromise(result)) return result
+      return (result as PromiseLike<Result>).then(undefined, (error: unknown) => failureOf(item, error))
+    } catch (error) {
+      return failureOf(item, error)
+    }
+  }
+}
+
+function failureAfter(item: Item, { error, attempts }: { error: unknown; attempts: number }): Failure {
+  const { topic, partition, offset } = item.origin
+  const failed: Failed<unknown> = { value: item.value, reason: reasonOf(error), attempts, topic, partition, offset }
+  return new Failure(changed(item, item.key, failed))
+}
 
 export class Attempts {
   readonly #scope: Scope
@@ -129,9 +157,6 @@ export class Attempts {
 
   #giveUp(item: Item, error: unknown): Failure {
     if (this.#failed === NOWHERE) throw error
-    const { topic, partition, offset } = item.origin
-    const attempts = this.#policy.retries + 1
-    const failed: Failed<unknown> = { value: item.value, reason: reasonOf(error), attempts, topic, partition, offset }
-    return new Failure(changed(item, item.key, failed))
+    return failureAfter(item, { error, attempts: this.#policy.retries + 1 })
   }
 }

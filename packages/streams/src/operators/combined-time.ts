@@ -4,6 +4,8 @@
  * Invariant: the watermark passes an idle input only up to an event time that another input had reached by the time up to which the idle
  * input is confirmed. So an input whose task is stalled holds back the watermark, and the records that it has not delivered yet do not
  * become late.
+ *
+ * The history of these event times spans a whole wait, so its owner stores it with each commit. A lost sample only delays the watermark.
  */
 import { firstIndex } from '@ottla/base'
 
@@ -19,9 +21,31 @@ export interface InputTime {
   idleAsOfMs: number | null
 }
 
+/** A wall-clock time, and the event time that had been reached by then. */
+export type Sample = readonly [readMs: number, watermarkMs: number]
+
+/** A stored history divides the wait into this many steps, so a restart delays the watermark by one step at most. */
+export const STORED_STEPS_MAX = 16
+
 export class CombinedTime {
   /** The highest event time of any input, by the wall-clock time at which it was reached. Both fields ascend. */
-  #history: { readMs: number; watermarkMs: number }[] = []
+  #history: { readMs: number; watermarkMs: number }[]
+  /** Whether the history is as it was stored, possibly by an instance whose clock was ahead. */
+  #isRestored = true
+
+  constructor(stored: readonly Sample[] = []) {
+    this.#history = stored.map(([readMs, watermarkMs]) => ({ readMs, watermarkMs }))
+  }
+
+  /** The samples to store: the last one of each step, for the `spanMs` before the newest. They change only with the event time. */
+  samples(spanMs: number, stepCount = STORED_STEPS_MAX): Sample[] {
+    const newest = this.#history.at(-1)
+    if (newest === undefined || spanMs === 0) return []
+    const stepMs = Math.ceil(spanMs / stepCount)
+    const firstStep = Math.ceil(newest.readMs / stepMs) - stepCount - 1
+    const kept = new Set(Array.from({ length: stepCount + 2 }, (_, step) => this.#lastBy((firstStep + step) * stepMs)))
+    return Array.from(kept).flatMap((one) => (one === undefined ? [] : [[Math.ceil(one.readMs), one.watermarkMs]]))
+  }
 
   /**
    * Returns the minimum time of the inputs, where an idle input counts as having kept up with the others. Returns Infinity when all inputs
@@ -45,12 +69,20 @@ export class CombinedTime {
 
   /** The highest event time that any input is known to have reached by a wall-clock time. */
   reachedBy(wallMs: number): number {
+    return this.#lastBy(wallMs)?.watermarkMs ?? -Infinity
+  }
+
+  #lastBy(wallMs: number): { readMs: number; watermarkMs: number } | undefined {
     const history = this.#history
     const index = firstIndex((at) => history[at]!.readMs > wallMs, { to: history.length })
-    return index === 0 ? -Infinity : history[index - 1]!.watermarkMs
+    return index === 0 ? undefined : history[index - 1]
   }
 
   #record(watermarkMs: number, readMs: number): void {
+    if (this.#isRestored && watermarkMs !== -Infinity) {
+      this.#isRestored = false
+      this.#history = this.#history.filter((sample) => sample.readMs <= Math.ceil(readMs))
+    }
     const last = this.#history.at(-1)
     if (watermarkMs <= (last?.watermarkMs ?? -Infinity)) return
     if (last !== undefined && Math.ceil(readMs / SAMPLE_MS) <= Math.ceil(last.readMs / SAMPLE_MS)) {

@@ -1,7 +1,10 @@
 /** Describes the failures of operators, and names the record that caused them. */
 import { inspect } from 'node:util'
+import { SchemaRegistryError } from '@ottla/client/errors'
 
 const SHOWN_KEY_LENGTH_MAX = 200
+
+export const FAILED_ADVICE = 'To continue past such records, consume failed() of the step that rejects them'
 
 /** The position of an input record. */
 export interface Origin {
@@ -23,11 +26,12 @@ export class ProcessingError extends Error {
   readonly key: unknown
 
   /** @internal */
-  constructor({ origin, key }: { origin: Origin; key: unknown }, cause: unknown) {
+  constructor({ origin, key }: { origin: Origin; key: unknown }, cause: unknown, advice = FAILED_ADVICE) {
     const { topic, partition, offset, isDerived } = origin
     const shown = inspect(key, { breakLength: Infinity }).slice(0, SHOWN_KEY_LENGTH_MAX)
     const subject = isDerived ? `a result, timer or state with key ${shown} after` : `the record with key ${shown} at`
-    super(`Cannot process ${subject} offset ${offset} of "${topic}-${partition}": ${reasonOf(cause)}`, { cause })
+    const text = `Cannot process ${subject} offset ${offset} of "${topic}-${partition}": ${reasonOf(cause)}`
+    super(cause instanceof SchemaRegistryError ? text : `${text}. ${advice}`, { cause })
     this.name = 'ProcessingError'
     this.topic = topic
     this.partition = partition

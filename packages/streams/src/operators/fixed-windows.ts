@@ -119,8 +119,9 @@ export class FixedWindows extends WindowOperator {
     return page.length < PAGE_ENTRIES
   }
 
-  protected hasPendingResults(): boolean {
-    return this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(Infinity), limit: 1 }).length > 0
+  protected get firstEndMs(): number {
+    const [first] = this.store.range({ from: this.#cursor, to: WINDOWS + timeKey(Infinity), limit: 1 })
+    return first === undefined ? Infinity : this.#grid.endMs(timeAt(first[0], 1))
   }
 }
 

@@ -116,6 +116,11 @@ export class KeyCollections {
     }
   }
 
+  /** The entries that `save` would put. */
+  get written(): [StoreKey, unknown][] {
+    return [...this.#writes].filter(([, value]) => value !== undefined)
+  }
+
   save(): void {
     for (const [key, value] of this.#writes) {
       if (value === undefined) this.#store.delete(key)

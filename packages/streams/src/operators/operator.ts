@@ -1,11 +1,13 @@
 /** Definitions shared by the operators of a task: ways to connect them, and the task's scope. */
 import { DecodingError } from '@ottla/client'
+import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordHeader } from '@ottla/protocol/records'
-import type { Store, TaskContext } from '../topology.ts'
+import type { Store, StoreDefinition, StoreKey, TaskContext } from '../topology.ts'
 import { Epoch, type Stage } from './barriers.ts'
-import { CombinedTime, type InputTime } from './combined-time.ts'
+import type { CombinedTime, InputTime } from './combined-time.ts'
 import { type Origin, ProcessingError } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
+import { StoredTimes } from './stored-times.ts'
 
 export const NO_HEADERS: readonly RecordHeader[] = []
 
@@ -23,7 +25,8 @@ export function relay(next: Receiver, push: (item: Item) => void): Receiver {
   return { push, advance: (watermarkMs, idleAsOfMs) => next.advance(watermarkMs, idleAsOfMs) }
 }
 
-export function fanOut(receivers: readonly Receiver[]): Receiver {
+export function fanOut(all: readonly Receiver[]): Receiver {
+  const receivers = all.filter((receiver) => receiver !== NOWHERE)
   if (receivers.length <= 1) return receivers[0] ?? NOWHERE
   return {
     push(item) {
@@ -41,7 +44,7 @@ export function mergeInputs(
   { scope, next }: { scope: Scope; next: Pick<Receiver, 'advance'> },
 ): Receiver[] {
   const times = pushes.map((): InputTime => ({ watermarkMs: -Infinity, idleAsOfMs: null }))
-  const combinedTime = new CombinedTime()
+  const combinedTime = scope.combinedTime()
   return times.map((time, index) => ({
     push: pushes[index]!,
     advance(watermarkMs, idleAsOfMs) {
@@ -81,6 +84,14 @@ export class Scope {
   epoch = new Epoch()
   /** The stage of the operator that is being created. */
   stage!: Stage
+  /** The id of that operator, which stays the same as long as nothing upstream of it changes. */
+  operatorId = ''
+  /** Receives a result of that operator that cannot be computed. Null unless the operator is guarded (guard.ts). */
+  rejectResult: ((result: Item, error: unknown) => void) | null = null
+  readonly guardedStores = new Map<string, Store>()
+  readonly storedTimes: StoredTimes
+  /** The operators whose results wait for event time. */
+  readonly timed: { reportOpenResults(): void }[] = []
   /** The number of operators that take no input until their calls have finished, because a barrier waits for them. */
   drainingCount = 0
   /** The record that is being processed, which an error names. */
@@ -104,10 +115,16 @@ export class Scope {
 
   constructor(context: TaskContext, time: TimeOptions) {
     this.context = context
+    this.storedTimes = new StoredTimes(context.positions)
     this.time = context.hasArbitraryClock === true ? { ...time, futureMsMax: Infinity } : time
     context.signal.addEventListener('abort', () => {
       for (const call of this.timedCalls) call.abort(context.signal.reason)
     })
+  }
+
+  /** Returns the history of the operator that is being created. */
+  combinedTime(): CombinedTime {
+    return this.storedTimes.open(this.operatorId)
   }
 
   /** A wall-clock time by which the records that have been read so far were written. */
@@ -142,7 +159,18 @@ export class Scope {
   }
 
   store(name: string): Store {
-    return this.context.stores.get(name)!
+    return this.guardedStores.get(name) ?? this.context.stores.get(name)!
+  }
+
+  /** Throws if the commit would fail because of this record. */
+  checkSendable(topic: string, record: ProducerRecord): void {
+    const reason = this.context.refusalOf?.(topic, record) ?? null
+    if (reason !== null) throw new RangeError(reason)
+  }
+
+  /** Throws if the commit would fail because of this entry. */
+  checkStorable({ changelogTopic, codec }: StoreDefinition, [key, value]: readonly [StoreKey, unknown]): void {
+    this.checkSendable(changelogTopic, { key: Buffer.from(key, 'latin1'), value: codec.encode(value) })
   }
 
   /** A record that an operator has computed. It is never late, because the operator holds back its output watermark. */

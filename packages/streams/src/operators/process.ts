@@ -15,12 +15,12 @@ import type { Format } from '@ottla/client'
 import { type Duration, durationMs } from '../duration.ts'
 import { keyId, keyOf, TIME_MS_MAX } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
-import type { Store } from '../topology.ts'
-import { Attempts, Failure, type FailureOptions, type FailurePolicy } from './attempts.ts'
+import type { Store, StoreDefinition } from '../topology.ts'
+import { Attempts, Failure, type FailureOptions, type FailurePolicy, failureOf } from './attempts.ts'
 import { Calls } from './calls.ts'
 import type { Item, Receiver, StreamRecord } from './item.ts'
 import { deleteCollections, KeyCollections, type KeyList, type KeyMap } from './key-collections.ts'
-import { changed, fanOut, isPromise, type Scope } from './operator.ts'
+import { changed, fanOut, isPromise, NOWHERE, type Scope } from './operator.ts'
 import { Schedule } from './schedule.ts'
 import { ROWS } from './tables.ts'
 import { TimedOperator } from './timed.ts'
@@ -99,6 +99,7 @@ interface Job {
 
 export interface ProcessPlan {
   readonly name: string
+  readonly store: StoreDefinition
   readonly handlers: Handlers
   readonly format: Format<unknown>
   readonly concurrency: number
@@ -118,6 +119,8 @@ export class Process extends TimedOperator implements Receiver {
   readonly #format: Format<unknown>
   readonly #outputs: Pick<Receiver, 'advance'>
   readonly #attempts: Attempts
+  /** Set if a call whose state cannot be stored goes to `failed()`. */
+  readonly #checkedStore: StoreDefinition | null
   readonly #timers = new Schedule(this.store, 's')
   readonly #ttlMs: number
   readonly #expiries = new Schedule(this.store, 'x')
@@ -140,6 +143,7 @@ export class Process extends TimedOperator implements Receiver {
     this.#ttlMs = options.ttlMs
     this.#outputs = fanOut([next, failed])
     this.#attempts = new Attempts(scope, options)
+    this.#checkedStore = failed === NOWHERE ? null : options.store
     this.#calls = new Calls<Job, void>(scope, {
       concurrency: options.concurrency,
       idOf: ({ id }) => id,
@@ -221,6 +225,10 @@ export class Process extends TimedOperator implements Receiver {
     })
   }
 
+  protected override get nextResultMs(): number {
+    return this.#timers.firstMs
+  }
+
   protected hasPendingResults(): boolean {
     return this.#timers.firstMs !== Infinity
   }
@@ -271,8 +279,9 @@ export class Process extends TimedOperator implements Receiver {
       })
       return isTimer ? this.#handlers.onTimer?.(call.context) : this.#handlers.onRecord(item.value, call.context)
     })
-    const save = (outcome: unknown): void => {
+    const save = (returned: unknown): void => {
       this.scope.check()
+      const outcome = returned instanceof Failure ? returned : this.#unstorable(job.id, { call: call!, item })
       const entry = outcome instanceof Failure ? entryOf() : call!.entry
       call!.finish()
       if (outcome instanceof Failure) job.emitted.push(outcome)
@@ -287,6 +296,19 @@ export class Process extends TimedOperator implements Receiver {
       this.#save(job.id, { stored, entry })
     }
     return isPromise(result) ? result.then(save) : void save(result)
+  }
+
+  /** The handler has succeeded, so it is not retried if its state cannot be stored. */
+  #unstorable(id: string, { call, item }: { call: Call; item: Item }): Failure | null {
+    if (this.#checkedStore === null) return null
+    // The time of the last record is added to the entry afterwards.
+    const entry = [ROWS + id, [call.entry[0], call.entry[1], TIME_MS_MAX]] as const
+    try {
+      for (const one of [entry, ...(call.collections?.written ?? [])]) this.scope.checkStorable(this.#checkedStore, one)
+      return null
+    } catch (error) {
+      return failureOf(item, error)
+    }
   }
 
   #save(id: string, { stored, entry }: { stored: Entry | undefined; entry: Entry }): void {

@@ -28,6 +28,10 @@ export class Schedule {
     this.#section = section
     this.#cachedTo = section
     this.#end = prefixRange(section).to
+    store.onUndo?.(() => {
+      this.#keys = []
+      this.#cachedTo = section
+    })
   }
 
   /** The time of the earliest entry, or Infinity. */

@@ -110,8 +110,8 @@ export class SessionWindows extends WindowOperator {
     }
   }
 
-  protected hasPendingResults(): boolean {
-    return this.#closing.firstMs !== Infinity
+  protected get firstEndMs(): number {
+    return this.#closing.firstMs + this.shape.sizeMs
   }
 }
 

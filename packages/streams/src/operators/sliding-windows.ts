@@ -89,8 +89,8 @@ export class SlidingWindows extends WindowOperator {
     this.emitFinal(keyOf(id), { start, end, value: accumulator }, end)
   }
 
-  protected hasPendingResults(): boolean {
-    return this.#closing.firstMs !== Infinity
+  protected get firstEndMs(): number {
+    return this.#closing.firstMs
   }
 }
 

@@ -2,7 +2,8 @@
 import { TypedTopic } from '@ottla/client'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordBytes } from '@ottla/protocol/records'
-import { keyId } from '../encoding/keys.ts'
+import { canonicalKey, keyId } from '../encoding/keys.ts'
+import { Failure, orFailure } from './attempts.ts'
 import { type CallOptions, Calls } from './calls.ts'
 import type { InputTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
@@ -87,24 +88,55 @@ export function coalescing(scope: Scope, { idOf, next }: { idOf(item: Item): str
   }
 }
 
-export function sink(scope: Scope, topic: AnyTopic): Receiver {
+export interface SinkOptions {
+  readonly topic: AnyTopic
+  /** Whether equal keys must be serialized to the same bytes, regardless of the record or stored entry that produced the result. */
+  readonly hasCanonicalKeys: boolean
+  readonly failed: Receiver
+}
+
+export function sink(scope: Scope, { topic, hasCanonicalKeys, failed }: SinkOptions): Receiver {
   const { name, formats } = topic
   const { stage } = scope
-  if (formats.isAsync) {
-    const copying = (format: typeof formats.value): typeof formats.value => ({
-      isAsync: true,
-      encode: (content, part) => ownBytes(format.encode(content, part)),
-      decode: (bytes, part) => format.decode(bytes, part),
-    })
-    const target = new TypedTopic(name, { key: copying(formats.key), value: copying(formats.value) })
-    return calling<ProducerRecord>(scope, {
-      concurrency: ENCODINGS_IN_FLIGHT_MAX,
-      idOf: () => null,
-      call: ({ key, value, timestampMs, headers }) => target.encode({ key, value, timestampMs, headers }),
-      deliver: (item, record) => stage.epoch.send(name, record, item),
-      next: NOWHERE,
-    })
+  const encodeRecord = formats.isAsync ? asyncEncoder(topic) : syncEncoder(topic)
+  const encode = (item: Item): ProducerRecord | Promise<ProducerRecord> =>
+    encodeRecord(hasCanonicalKeys && typeof item.key === 'object' ? canonicalKey(item.key) : item.key, item)
+  if (failed === NOWHERE && !formats.isAsync)
+    return { push: (item) => stage.epoch.send(name, encode(item) as ProducerRecord, item), advance() {} }
+  const checked = (record: ProducerRecord): ProducerRecord => {
+    scope.checkSendable(name, record)
+    return record
   }
+  const encodeChecked = orFailure<ProducerRecord>((item) => {
+    const record = encode(item)
+    return isPromise(record) ? record.then(checked) : checked(record)
+  })
+  return calling<ProducerRecord | Failure>(scope, {
+    concurrency: ENCODINGS_IN_FLIGHT_MAX,
+    idOf: () => null,
+    call: failed === NOWHERE ? encode : encodeChecked,
+    deliver(item, result) {
+      if (!(result instanceof Failure)) return stage.epoch.send(name, result, item)
+      scope.context.report({ type: 'failed', source: name })
+      failed.push(result.item)
+    },
+    next: failed,
+  })
+}
+
+type Encoder = (key: unknown, item: Item) => ProducerRecord | Promise<ProducerRecord>
+
+function asyncEncoder({ name, formats }: AnyTopic): Encoder {
+  const copying = (format: typeof formats.value): typeof formats.value => ({
+    isAsync: true,
+    encode: (content, part) => ownBytes(format.encode(content, part)),
+    decode: (bytes, part) => format.decode(bytes, part),
+  })
+  const target = new TypedTopic(name, { key: copying(formats.key), value: copying(formats.value) })
+  return (key, { value, timestampMs, headers }) => target.encode({ key, value, timestampMs, headers })
+}
+
+function syncEncoder({ name, formats }: AnyTopic): Encoder {
   const encoder = (part: 'key' | 'value'): ((content: unknown) => RecordBytes | null) => {
     const [format, where] = [formats[part], { topic: name, part, headers: [] }]
     return (content) => {
@@ -116,13 +148,12 @@ export function sink(scope: Scope, topic: AnyTopic): Receiver {
     }
   }
   const [encodeKey, encodeValue] = [encoder('key'), encoder('value')]
-  return {
-    push(item) {
-      const { key, value, timestampMs, headers } = item
-      stage.epoch.send(name, { key: encodeKey(key), value: encodeValue(value), timestampMs, headers }, item)
-    },
-    advance() {},
-  }
+  return (key, { value, timestampMs, headers }) => ({
+    key: encodeKey(key),
+    value: encodeValue(value),
+    timestampMs,
+    headers,
+  })
 }
 
 /** Copies encoded bytes, because a record is sent later, and the format may reuse its buffer before then. */

@@ -126,8 +126,10 @@ export class StreamJoin extends TimedOperator {
     const own = payload as Stored
     if (!this.isFuture(own[0])) this.reach(timeMs + this.#options.graceMs + 1)
     if (this.#partners(id, { side, timestampMs: own[0], isOneEnough: true }).length > 0) return
-    this.scope.actsOn(keyOf(id))
-    this.#emit(keyOf(id), { side, own, partner: null })
+    const { combine, next } = this.#options
+    const key = keyOf(id)
+    const compute = (): unknown => (side === 'l' ? combine(own[1], null, key) : combine(null, own[1], key))
+    this.emitDue(next, { key, timestampMs: own[0], compute })
   }
 
   /**
@@ -148,6 +150,10 @@ export class StreamJoin extends TimedOperator {
     const heldMs = kind === 'inner' ? 0 : Math.max(afterMs, kind === 'outer' ? beforeMs : 0)
     next.advance(timeMs - graceMs - heldMs, idleAsOfMs)
     late.advance(this.inputWatermarkMs, idleAsOfMs)
+  }
+
+  protected override get nextResultMs(): number {
+    return this.#unmatched.firstMs + this.#options.graceMs
   }
 
   protected hasPendingResults(): boolean {

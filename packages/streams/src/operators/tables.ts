@@ -9,7 +9,6 @@
 import { END, keyId, scan, timeKey } from '../encoding/keys.ts'
 import { copyValue } from '../encoding/values.ts'
 import type { ReadonlyStore, Store } from '../topology.ts'
-import { CombinedTime } from './combined-time.ts'
 import type { Item, Receiver } from './item.ts'
 import { changed, NO_HEADERS, NOWHERE, relay, type Scope } from './operator.ts'
 import { Schedule, type Scheduled } from './schedule.ts'
@@ -86,7 +85,7 @@ export function derived({ key, watermarkMs, signal, origin }: Item, value: unkno
 /** Orders the versions of a key by event time. Only changes of the latest version are forwarded. */
 export class VersionedTable extends TimedOperator implements Receiver {
   readonly #historyMs: number
-  readonly #retainedTime = new CombinedTime()
+  readonly #retainedTime = this.scope.combinedTime()
   readonly #next: Receiver
   readonly #versions = new Schedule(this.store, 'x')
 

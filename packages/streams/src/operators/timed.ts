@@ -7,13 +7,19 @@
  */
 import { PAGE_ENTRIES } from '../encoding/keys.ts'
 import type { Store } from '../topology.ts'
-import type { Item } from './item.ts'
+import type { Item, Receiver } from './item.ts'
 import type { Scope } from './operator.ts'
 import type { Schedule, Scheduled } from './schedule.ts'
 
 const WATERMARK_KEY = 'w'
 /** An operator is reported as stalled when its input time has not advanced for this long, and trails a record by at least as much. */
 const STALL_MS = 120_000
+
+interface DueResult {
+  readonly key: unknown
+  readonly timestampMs: number
+  compute(): unknown
+}
 
 export abstract class TimedOperator {
   protected readonly scope: Scope
@@ -25,23 +31,30 @@ export abstract class TimedOperator {
    */
   protected watermarkMs: number
   readonly #graceMs: number
+  readonly #rejectResult: Scope['rejectResult']
   #storedMs: number
   #inputMs = -Infinity
   /** The highest watermark of any record, which is that of the fastest input. */
   #newestMs = -Infinity
-  /** The wall-clock time at which to report a stall, or null if the operator is not waiting for an input. */
+  /** The wall-clock time at which to report a stall, or null if the input time has just advanced. */
   #stallsAtMs: number | null = null
+  /** Whether the input time trails a record by `STALL_MS`. */
+  #isBehind = false
+  readonly #restoredMs: number
   #isEnding = false
   #idleAsOfMs: number | null = null
 
   constructor(scope: Scope, name: string, graceMs: number) {
     this.#graceMs = graceMs
+    this.#rejectResult = scope.rejectResult
     this.scope = scope
     this.name = name
     this.store = scope.store(name)
     this.watermarkMs = ((this.store.get(WATERMARK_KEY) as number | undefined) ?? -Infinity) + graceMs
     this.#storedMs = this.watermarkMs
+    this.#restoredMs = this.watermarkMs
     scope.stage.flushes.push(() => this.#save())
+    scope.timed.push(this)
   }
 
   advance(watermarkMs: number, idleAsOfMs: number | null): void {
@@ -62,6 +75,16 @@ export abstract class TimedOperator {
     if (this.expire(timeMs))
       this.forward(timeMs, this.#idleAsOfMs === null || this.hasPendingResults() ? null : this.#idleAsOfMs)
     else this.scope.deferred.add(this)
+  }
+
+  /** A periodic run is too short to observe a stall. It reports one at its end, if it has not advanced the operator at all. */
+  reportOpenResults(): void {
+    if (this.watermarkMs === this.#restoredMs) this.#reportStall()
+  }
+
+  /** The event time at which the next result is emitted, or Infinity if none is pending. */
+  protected get nextResultMs(): number {
+    return Infinity
   }
 
   /** The watermark for outputs that pass records through without delay. `watermarkMs` is ahead of it after the grace period was raised. */
@@ -109,19 +132,43 @@ export abstract class TimedOperator {
     if (watermarkMs > this.#newestMs) this.#newestMs = watermarkMs
   }
 
+  /** Emits a result that event time has made due. It has no record of its own, so the guard of a record does not cover it. */
+  protected emitDue(next: Receiver, { key, timestampMs, compute }: DueResult): void {
+    this.scope.actsOn(key)
+    let value: unknown
+    try {
+      value = compute()
+    } catch (error) {
+      if (this.#rejectResult === null) throw error
+      return this.#rejectResult(this.scope.result(key, null, timestampMs), error)
+    }
+    next.push(this.scope.result(key, value, timestampMs))
+  }
+
   protected reportLate(): void {
     this.scope.lateCount++
     this.scope.context.report({ type: 'late', source: this.name })
   }
 
   #watchForStall(watermarkMs: number): void {
-    const { nowMs, context } = this.scope
-    if (watermarkMs > this.#inputMs || this.#newestMs <= this.#inputMs + STALL_MS) this.#stallsAtMs = null
-    else if (this.#stallsAtMs === null) this.#stallsAtMs = nowMs + STALL_MS
+    const { nowMs } = this.scope
+    const isBehind = this.#newestMs > this.#inputMs + STALL_MS
+    if (watermarkMs > this.#inputMs) this.#stallsAtMs = null
+    else if (this.#stallsAtMs === null || isBehind !== this.#isBehind) this.#stallsAtMs = nowMs + STALL_MS
     else if (nowMs >= this.#stallsAtMs) {
       this.#stallsAtMs = null
-      if (this.hasPendingResults()) context.report({ type: 'stalled', source: this.name })
+      this.#reportStall()
     }
+    this.#isBehind = isBehind
+  }
+
+  /** If no input is ahead, a result is reported only when the wall clock has passed its time. */
+  #reportStall(): void {
+    const { nowMs, time, context } = this.scope
+    if (!this.hasPendingResults()) return
+    if (this.#isBehind) context.report({ type: 'stalled', source: this.name })
+    else if (!time.usesClock && this.nextResultMs + STALL_MS <= nowMs)
+      context.report({ type: 'no-later-records', source: this.name })
   }
 
   #save(): void {

@@ -11,7 +11,8 @@
 import type { RecordHeader } from '@ottla/protocol/records'
 import { END, keyId, prefixRange, scan, TIME_LENGTH, timeAt, timeKey } from '../encoding/keys.ts'
 import { decodeValue, encodeValue } from '../encoding/values.ts'
-import type { Store, StoreKey } from '../topology.ts'
+import type { Store, StoreDefinition, StoreKey } from '../topology.ts'
+import { type Failure, failureOf } from './attempts.ts'
 import { Calls } from './calls.ts'
 import type { InputTime } from './combined-time.ts'
 import type { Origin } from './errors.ts'
@@ -33,9 +34,16 @@ interface Job {
   readonly before: InputTime
 }
 
+interface UnorderedOptions<Result> extends CallingOptions<Result> {
+  readonly store: StoreDefinition
+  /** Receives a record that cannot be stored. Null if such a record is an error. */
+  readonly divert: ((failure: Failure) => void) | null
+}
+
 export class UnorderedCalls<Result> implements Receiver {
   readonly #scope: Scope
   readonly #store: Store
+  readonly #options: UnorderedOptions<Result>
   readonly #next: Pick<Receiver, 'advance'>
   readonly #calls: Calls<Job, Result>
   /** The unfinished jobs in input order. */
@@ -44,10 +52,11 @@ export class UnorderedCalls<Result> implements Receiver {
   /** Null until the stored calls are resumed. */
   #nextSequence: number | null = null
 
-  constructor(scope: Scope, options: CallingOptions<Result> & { name: string }) {
+  constructor(scope: Scope, options: UnorderedOptions<Result>) {
     const { stage } = scope
     this.#scope = scope
-    this.#store = scope.store(options.name)
+    this.#store = scope.store(options.store.name)
+    this.#options = options
     this.#next = options.next
     this.#calls = new Calls<Job, Result>(scope, {
       concurrency: options.concurrency,
@@ -68,9 +77,17 @@ export class UnorderedCalls<Result> implements Receiver {
   push(item: Item): void {
     this.#resume()
     this.#scope.current = item
-    const storeKey = RECORDS + keyId(item.key) + END + timeKey(this.#nextSequence!++)
-    // Every record is encoded, so that it does not depend on timing whether a value that cannot be stored is rejected.
-    const job = { item, storeKey, text: encodeValue(storedRecordOf(item)), before: this.#time }
+    const { store, divert } = this.#options
+    let job: Job
+    try {
+      const storeKey = RECORDS + keyId(item.key) + END + timeKey(this.#nextSequence!++)
+      // Every record is encoded, so that it does not depend on timing whether a value that cannot be stored is rejected.
+      job = { item, storeKey, text: encodeValue(storedRecordOf(item)), before: this.#time }
+      if (divert !== null) this.#scope.checkStorable(store, [storeKey, job.text])
+    } catch (error) {
+      if (divert === null) throw error
+      return divert(failureOf(item, error))
+    }
     this.#jobs.add(job)
     this.#calls.submit(job)
   }

@@ -69,6 +69,17 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
 
   abstract push(item: Item): void
 
+  /** The end of the first open window, after which only its grace period remains. */
+  protected abstract get firstEndMs(): number
+
+  protected hasPendingResults(): boolean {
+    return this.firstEndMs !== Infinity
+  }
+
+  protected override get nextResultMs(): number {
+    return this.#options.final === NOWHERE ? Infinity : this.firstEndMs + this.shape.graceMs
+  }
+
   protected get wantsUpdates(): boolean {
     return this.#options.updates !== NOWHERE
   }
@@ -79,8 +90,8 @@ export abstract class WindowOperator extends TimedOperator implements Receiver {
 
   /** A final result has the last instant of its window as its timestamp. */
   protected emitFinal(key: unknown, { start, end, value: accumulator }: Windowed<unknown>, lastMs: number): void {
-    this.scope.actsOn(key)
-    this.#options.final.push(this.scope.result(key, { start, end, value: this.fold.result(accumulator) }, lastMs))
+    const compute = (): Windowed<unknown> => ({ start, end, value: this.fold.result(accumulator) })
+    this.emitDue(this.#options.final, { key, timestampMs: lastMs, compute })
   }
 
   protected emitLate(item: Item): void {

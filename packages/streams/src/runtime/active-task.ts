@@ -5,7 +5,7 @@
 import { listOffsets } from '@ottla/client'
 import type { ConsumerRecord, fetchOnce, NewOffset } from '@ottla/client/consumer'
 import { ProtocolError } from '@ottla/protocol'
-import type { Change, Checkpoint, InputPosition, InputProgress, Subtopology, Task } from '../topology.ts'
+import type { Change, Checkpoint, InputPosition, InputProgress, Subtopology, Task, TaskContext } from '../topology.ts'
 import { ChangelogReplay, type TaskHost } from './changelog-replay.ts'
 import { StreamsError } from './errors.ts'
 import type { GlobalTables } from './global-tables.ts'
@@ -40,7 +40,10 @@ export interface ActiveTaskOptions extends TaskSpec {
   readonly fetchOffsets: (call: Omit<Parameters<typeof fetchOnce>[1], 'identity'>) => ReturnType<typeof fetchOnce>
   /** Returns the offset at which a bounded run stops reading a source partition. */
   readonly endOffsetOf: (topic: string, partition: number) => number | undefined
+  /** Whether a source partition of a bounded run ends at an open transaction. */
+  readonly endsAtTransaction: (topic: string, partition: number) => boolean
   /** See `TaskContext`. */
+  readonly refusalOf: NonNullable<TaskContext['refusalOf']>
   readonly stopsAtMs: number | null
   readonly partitionsConfirmedMs: () => number
   readonly wake: () => void
@@ -168,6 +171,7 @@ export class ActiveTask {
       ...{ partition, partitionCounts: layout.partitionCounts, stores: this.stores, positions, signal, wake },
       ...{ timers: context.client.ports.timers, stopsAtMs, partitionsConfirmedMs, globalStores: globals.stores },
       report: (event) => context.report(event),
+      refusalOf: this.#options.refusalOf,
       trace: tracing && ((record, step) => tracing.step(context.topology.applicationId, record, step)),
     })
     wake()
@@ -182,6 +186,10 @@ export class ActiveTask {
 
   beginCheckpoint(options: { readonly isFinal: boolean }): void {
     this.#task!.beginCheckpoint(options)
+  }
+
+  reportOpenResults(): void {
+    this.#task!.reportOpenResults()
   }
 
   /** Returns null if no checkpoint is complete. The task must be closed unless the commit succeeds. */
@@ -247,7 +255,8 @@ export class ActiveTask {
     const records = input.isOutOfRange ? [] : this.#take(input)
     const { nextOffset } = reader
     const state = nextOffset >= reader.position.untilOffset ? 'ended' : reader.isCaughtUp ? 'caught-up' : 'lagging'
-    input.progress = { nextOffset, state, confirmedMs: reader.confirm(nowMs), isBlocked: reader.isBlocked }
+    const isBlocked = state === 'ended' ? this.#options.endsAtTransaction(topic, this.spec.partition) : reader.isBlocked
+    input.progress = { nextOffset, state, confirmedMs: reader.confirm(nowMs), isBlocked }
     task.add(topic, records, input.progress)
     const { topology, counters } = this.#host.context
     if (topology.sourceTopics.includes(topic)) counters.processedRecords += records.length

@@ -11,18 +11,26 @@ export class BoundedRun {
   readonly stopsAtMs: number | null
   readonly #context: InstanceContext
   readonly #sourceEnds: ReadonlyMap<string, number>
+  /** The high watermarks of the sources, which exceed their ends where a transaction is open. */
+  readonly #writtenEnds: ReadonlyMap<string, number>
   /** The end offsets of the repartition topics. Null if a commit has written to such a topic since the offsets were listed. */
   #repartitionEnds: ReadonlyMap<string, number> | null = null
 
   /** Starts a bounded run over the records that are committed at this point. */
   static async open(context: InstanceContext, layout: Layout, signal: AbortSignal): Promise<BoundedRun> {
-    const topics = context.topology.sourceTopics
-    return new BoundedRun(context, await listEnds(context, { layout, topics, isolation: 'read_committed', signal }))
+    const call = { layout, topics: context.topology.sourceTopics, signal }
+    const writtenEnds = await listEnds(context, { ...call, isolation: 'read_uncommitted' })
+    return new BoundedRun(context, await listEnds(context, { ...call, isolation: 'read_committed' }), writtenEnds)
   }
 
-  private constructor(context: InstanceContext, sourceEnds: ReadonlyMap<string, number>) {
+  private constructor(
+    context: InstanceContext,
+    sourceEnds: ReadonlyMap<string, number>,
+    writtenEnds: ReadonlyMap<string, number>,
+  ) {
     this.#context = context
     this.#sourceEnds = sourceEnds
+    this.#writtenEnds = writtenEnds
     this.stopsAtMs = context.settings.until === 'caught-up' ? context.client.ports.clock.wallMs() : null
   }
 
@@ -30,6 +38,12 @@ export class BoundedRun {
   endOffsetOf(topic: string, partition: number): number | undefined {
     if (!this.#context.topology.sourceTopics.includes(topic)) return undefined
     return this.#sourceEnds.get(partitionKey({ topic, partition })) ?? 0
+  }
+
+  /** Whether an open transaction hides records of a source partition from this run, so that the partition is not quiet. */
+  isBlocked(topic: string, partition: number): boolean {
+    const key = partitionKey({ topic, partition })
+    return (this.#writtenEnds.get(key) ?? 0) > (this.#sourceEnds.get(key) ?? 0)
   }
 
   /**
@@ -53,7 +67,9 @@ export class BoundedRun {
     this.#repartitionEnds ??= await listEnds(this.#context, { ...call, isolation: 'read_uncommitted' })
     const ends = this.#repartitionEnds
     const offsets = tasks.running.flatMap((task) => task.offsets)
-    return tasks.areFinished && offsets.every((one) => one.offset >= (ends.get(partitionKey(one)) ?? 0))
+    const isComplete = tasks.areFinished && offsets.every((one) => one.offset >= (ends.get(partitionKey(one)) ?? 0))
+    if (isComplete && this.stopsAtMs !== null) for (const task of tasks.running) task.reportOpenResults()
+    return isComplete
   }
 }
 

@@ -7,7 +7,7 @@
 import { type Client, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { Producer, type ProducerRecord } from '@ottla/client/producer'
-import type { RepartitionReader, StateDescriptor } from '../topology.ts'
+import type { RepartitionReader, StateDescriptor, StoreInputs } from '../topology.ts'
 import { StreamsError } from './errors.ts'
 
 /** This key exists once the group has committed offsets together with state. No topic has such a name. */
@@ -24,6 +24,8 @@ export interface StateEntry {
   readonly topicId: string
   /** Absent until a topology that uses this state has run. Becomes `stale` if a topology without this state runs later. */
   readonly status?: 'active' | 'stale'
+  /** The inputs under which the state was last updated. Version 0.3.0 does not store them, and keeps those that it finds. */
+  readonly inputs?: StoreInputs
   /** How often the state has become stale. */
   readonly gapCount?: number
 }

@@ -8,6 +8,7 @@ import type { MemberIdentity } from '@ottla/client/consumer'
 import { DeliveryTimeoutError, ProducerFencedError, RecordTooLargeError } from '@ottla/client/errors'
 import { type BatchResult, Producer, type ProducerRecord } from '@ottla/client/producer'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { FAILED_ADVICE } from '../operators/errors.ts'
 import type { TaskCommit } from './active-task.ts'
 import type { InstanceContext } from './context.ts'
 import type { LocalState } from './state/local-state.ts'
@@ -102,8 +103,10 @@ export function isRecoverable(error: unknown): boolean {
   return isRetriable(error) || blameOf(error) === 'transient'
 }
 
-/** If a commit has failed because a record is too large, returns an error that names the record's key and input. */
+/** If a record has made a commit fail, returns an error with the remedy. For a record that is too large, it names the key and input. */
 export function blameLargest(error: unknown, { tasks }: Commit): unknown {
+  if (error instanceof ProtocolError && (error.error === 'INVALID_RECORD' || error.error === 'INVALID_TIMESTAMP'))
+    return new ProtocolError(error.error, `${error.message}. ${FAILED_ADVICE}`, { cause: error })
   const isTooLarge =
     error instanceof RecordTooLargeError || (error instanceof ProtocolError && error.error === 'MESSAGE_TOO_LARGE')
   if (!isTooLarge) return error

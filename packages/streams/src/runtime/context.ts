@@ -9,7 +9,7 @@ const RETRY_REPORT_INTERVAL_MS = 30_000
 /** The same for a stalled operator. */
 const STALL_REPORT_INTERVAL_MS = 3_600_000
 
-type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled'> | 'past-retention'
+type CountedType = Exclude<TaskEvent['type'], 'mispartitioned' | 'stalled' | 'no-later-records'> | 'past-retention'
 
 export class InstanceContext {
   readonly client: Client
@@ -18,6 +18,7 @@ export class InstanceContext {
   readonly counters = { processedRecords: 0, restoredRecords: 0, commits: 0, rollbacks: 0, rebalances: 0 }
   readonly dropped = new Map<string, { readonly type: string; readonly source: string; count: number }>()
   readonly #stallReportedMs = new Map<string, number>()
+  readonly #reportedOpen = new Set<string>()
 
   constructor(client: Client, { topology, settings }: { topology: Topology; settings: Settings }) {
     this.client = client
@@ -39,7 +40,18 @@ export class InstanceContext {
     const { type, source } = event
     if (type === 'mispartitioned') return this.emit({ type, source, level: 'warn', message: event.message })
     if (type === 'stalled') return this.#reportStall(source)
+    if (type === 'no-later-records') return this.#reportOpen(source)
     this.count({ type, source }, { count: 1, text: null })
+  }
+
+  #reportOpen(source: string): void {
+    if (this.#reportedOpen.has(source)) return
+    this.#reportedOpen.add(source)
+    const message =
+      `A window or timer of "${source}" is overdue by the clock, but only later records advance event time, and none have arrived. ` +
+      "To emit its result without them, set advanceByClockAndDropLateAfter, for example to '30s'. " +
+      'Records that a producer delivers after a longer pause are then late'
+    this.emit({ type: 'no-later-records', source, level: 'warn', message })
   }
 
   #reportStall(source: string): void {
@@ -89,7 +101,7 @@ export class InstanceContext {
 }
 
 function describe(type: CountedType, source: string): string {
-  if (type === 'failed') return `A handler of "${source}" has failed, and its record was sent to failed()`
+  if (type === 'failed') return `A record has failed at "${source}", and was sent to failed()`
   if (type === 'late') {
     const causes =
       'it was out of order by more than grace (raise grace), its window closed while its partition was empty or idle ' +
@@ -97,6 +109,7 @@ function describe(type: CountedType, source: string): string {
     return `A record was late at "${source}": ${causes}. To keep such records, consume late()`
   }
   if (type !== 'future') return `A record was ${type} at "${source}"`
-  const advice = 'To divert such records, consume undecodable() of the input. To accept them, raise futureTolerance'
+  const advice =
+    'To divert such records, consume failed() or undecodable() of the input. To accept them, raise futureTolerance'
   return `A record of "${source}" has an event time far in the future, so it was processed without advancing event time. ${advice}`
 }

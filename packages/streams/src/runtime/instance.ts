@@ -11,6 +11,7 @@ import { InstanceContext } from './context.ts'
 import { asError, StreamsError } from './errors.ts'
 import type { MemberAssignment } from './group/group-protocol.ts'
 import { Membership } from './group/membership.ts'
+import { reportIgnoredOptions } from './ignored-options.ts'
 import { type Layout, prepareLayout } from './layout.ts'
 import { type RunningStreams, type StreamsMetrics, type StreamsRunOptions, settingsOf } from './options.ts'
 import { OutputTimes } from './output-times.ts'
@@ -40,6 +41,7 @@ export class Instance implements RunningStreams {
   readonly #context: InstanceContext
   readonly #state: LocalState
   readonly #boundedRun: BoundedRun | null
+  readonly #outputTimes: OutputTimes
   readonly #stopping = new AbortController()
   readonly #aborting = new AbortController()
   readonly #joined = deferred<void>()
@@ -64,6 +66,7 @@ export class Instance implements RunningStreams {
     const context = new InstanceContext(client, { topology, settings })
     const signal = AbortSignal.any([client.connections.disposed, ...(settings.signal ? [settings.signal] : [])])
     signal.throwIfAborted()
+    reportIgnoredOptions(context)
     const state = await openLocalState(context)
     let instance: Instance
     try {
@@ -89,6 +92,7 @@ export class Instance implements RunningStreams {
     this.#context = context
     this.#state = state
     this.#boundedRun = boundedRun
+    this.#outputTimes = outputTimes
     this.#committer = new Committer(context, state)
     this.#activation = new Activation(context, { committer: this.#committer, identity: () => this.#identity! })
     this.#inputs = new PartitionReaders(client, {
@@ -231,6 +235,8 @@ export class Instance implements RunningStreams {
       activated: (task) => this.#activation.ensure(task),
       fetchOffsets: (call) => fetchOnce(this.#membership.coordinator, { ...call, identity: this.#identity }),
       endOffsetOf: (topic, partition) => this.#boundedRun?.endOffsetOf(topic, partition),
+      endsAtTransaction: (topic, partition) => this.#boundedRun?.isBlocked(topic, partition) === true,
+      refusalOf: (topic, record) => this.#outputTimes.refusalOf(topic, record),
       stopsAtMs: this.#boundedRun?.stopsAtMs ?? null,
       partitionsConfirmedMs: () => (this.#boundedRun === null ? this.#maintenance.confirmedMs(layout) : Infinity),
       wake: () => this.#wakeUps.notifyAll(),

@@ -114,6 +114,10 @@ export type StreamsEventData =
   | { readonly type: 'waiting' }
   /** The windows or timers of an operator have waited two minutes for a quiet partition. Reported at most once an hour. */
   | { readonly type: 'stalled'; readonly source: string }
+  /** A window or timer is two minutes overdue by the clock, and stays open for lack of records. Reported once for each operator. */
+  | { readonly type: 'no-later-records'; readonly source: string }
+  /** An option or argument has no effect. Reported once, at the start. */
+  | { readonly type: 'ignored-option' }
   /** Reported for the first such record at an operator or topic. The metrics count all such records. */
   | {
       readonly type: 'late' | 'undecodable' | 'skipped' | 'mispartitioned' | 'future' | 'failed' | 'past-retention'

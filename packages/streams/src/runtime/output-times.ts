@@ -1,7 +1,8 @@
-/** Checks the timestamps of output records against what the broker does with them: it rejects future ones, and deletes old ones. */
+/** Checks output records against the settings of their topics: the broker rejects future timestamps, deletes old ones, and has limits. */
 import { describeConfigs } from '@ottla/client/admin'
 import type { ProducerRecord } from '@ottla/client/producer'
 import type { InstanceContext } from './context.ts'
+import { refusalOf } from './topic-limits.ts'
 
 /** By default, brokers reject timestamps that are over an hour ahead, which would fail every retry. The margin allows for clock skew. */
 const TIMESTAMP_AHEAD_MS_MAX = 50 * 60_000
@@ -12,6 +13,7 @@ export class OutputTimes {
   readonly #context: InstanceContext
   /** Null for a sink that does not delete records by their timestamps. */
   readonly #retentions = new Map<string, { readonly retentionMs: number; readonly advice: string } | null>()
+  readonly #configs = new Map<string, ReadonlyMap<string, string | null>>()
   /** The sinks that the application may not describe. They are not requested again, because the broker logs each denial. */
   readonly #denied = new Set<string>()
 
@@ -19,10 +21,12 @@ export class OutputTimes {
     this.#context = context
   }
 
-  /** Reads the retention of the sinks. */
+  /** Reads the settings of the topics that the tasks write. */
   async refresh(signal: AbortSignal): Promise<void> {
     const { client, topology } = this.#context
-    const names = topology.sinkTopics.filter((name) => !this.#denied.has(name))
+    const { sinkTopics, repartitionTopics, stores } = topology
+    const written = [...sinkTopics, ...repartitionTopics, ...stores.map(({ changelogTopic }) => changelogTopic)]
+    const names = written.filter((name) => !this.#denied.has(name))
     if (names.length === 0) return
     const resources = names.map((name) => ({ type: 'topic' as const, name }))
     for (const {
@@ -30,13 +34,32 @@ export class OutputTimes {
       error,
       entries,
     } of await describeConfigs(client, resources, { signal })) {
-      if (error === null)
-        this.#retentions.set(name, retentionOf(new Map(entries.map((entry) => [entry.name, entry.value]))))
-      else if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
+      if (error === null) {
+        const configs = new Map(entries.map((entry) => [entry.name, entry.value]))
+        this.#configs.set(name, configs)
+        this.#retentions.set(name, retentionOf(configs))
+      } else if (error.error === 'TOPIC_AUTHORIZATION_FAILED') {
         this.#denied.add(name)
         this.#retentions.set(name, assumedRetention())
       }
     }
+  }
+
+  /** See `TaskContext`. A timestamp that `check` will replace is no reason. */
+  refusalOf(topic: string, record: ProducerRecord): string | null {
+    const { client, settings } = this.#context
+    const nowMs = client.ports.clock.wallMs()
+    const sent = (record.timestampMs ?? nowMs) > this.#latestMs(nowMs) ? { ...record, timestampMs: nowMs } : record
+    return refusalOf(sent, {
+      topic,
+      configs: this.#configs.get(topic) ?? new Map(),
+      producer: settings.producer ?? {},
+      nowMs,
+    })
+  }
+
+  #latestMs(nowMs: number): number {
+    return nowMs + (this.#context.settings.until === 'end' ? 0 : TIMESTAMP_AHEAD_MS_MAX)
   }
 
   /**
@@ -44,9 +67,9 @@ export class OutputTimes {
    * retention. A run with `until: 'end'` closes future windows, so it writes no future timestamp at all.
    */
   check(outputs: ReadonlyMap<string, ProducerRecord[]>): void {
-    const { client, settings, topology } = this.#context
+    const { client, topology } = this.#context
     const nowMs = client.ports.clock.wallMs()
-    const latestMs = nowMs + (settings.until === 'end' ? 0 : TIMESTAMP_AHEAD_MS_MAX)
+    const latestMs = this.#latestMs(nowMs)
     for (const topic of topology.sinkTopics) {
       const records = outputs.get(topic) ?? []
       const { retentionMs = Infinity, advice } = this.#retentions.get(topic) ?? {}

@@ -5,6 +5,7 @@ import {
   type RepartitionReader,
   type StateDescriptor,
   type StoreDefinition,
+  type StoreInputs,
   type Topology,
   UNORDERED_KIND,
   WATERMARK_KINDS,
@@ -43,11 +44,27 @@ export function resetAdvice(applicationId: string, state?: string): string {
     : `discard this state store with "ottla streams reset ${applicationId} --state ${state}"`
 }
 
-export function checkStates({ applicationId, stores }: Topology, stored: Stored): void {
+export function checkStates({ applicationId, stores, storeInputs }: Topology, stored: Stored): void {
   for (const store of stores) {
     const entry = stored.catalog.get(store.changelogTopic)
-    if (entry?.type === 'state') checkState(store, { ...stored, entry, applicationId })
+    if (entry?.type !== 'state') continue
+    checkState(store, { ...stored, entry, applicationId })
+    if (!hasChangedSides(entry.inputs, storeInputs.get(store.name))) continue
+    const text = `The inputs of the join "${store.name}" have changed sides, so its stored records would be on the wrong side`
+    throw new StreamsError(
+      'incompatible-state',
+      `${text}. Undo the change, use a new name, or ${resetAdvice(applicationId)}`,
+    )
   }
+}
+
+/** Whether a topic that fed only one side now feeds only the other. */
+function hasChangedSides(before: StoreInputs | undefined, after: StoreInputs | undefined): boolean {
+  const sideOf = (inputs: StoreInputs | undefined, topic: string): number => {
+    const [left = [], right = []] = inputs?.sides ?? []
+    return Number(right.includes(topic)) - Number(left.includes(topic))
+  }
+  return before?.topics.some((topic) => sideOf(before, topic) * sideOf(after, topic) < 0) === true
 }
 
 /**
@@ -68,6 +85,7 @@ export function checkTakeover(
     ...changedRepartitions(topology, catalog),
     ...removedCalls(topology, catalog),
     ...changedPartitionings(topology, catalog),
+    ...changedInputs(topology, catalog),
     ...changedKeyBytes(topology, rekeyed),
     ...staleStates(topology, catalog),
   ]
@@ -175,6 +193,30 @@ function changedPartitionings({ applicationId, stores }: Topology, catalog: Cata
   })
 }
 
+/** The stored watermark was reached by the records and event times of the stored inputs, so other records can be behind it. */
+function changedInputs({ applicationId, stores, storeInputs }: Topology, catalog: Catalog): Risk[] {
+  const advice =
+    'Records whose event time is behind the stored watermark would be late. Consume late() if they must not be dropped, or ' +
+    resetAdvice(applicationId)
+  return stores.flatMap(({ name, changelogTopic }) => {
+    const entry = catalog.get(changelogTopic)
+    const [before, after] = [entry?.type === 'state' ? entry.inputs : undefined, storeInputs.get(name)]
+    if (before?.extracted === undefined || after?.extracted === undefined) return []
+    return after.topics.flatMap((topic): Risk[] => {
+      const isExtracted = after.extracted!.includes(topic)
+      if (!before.topics.includes(topic))
+        return after.dropsLate
+          ? [{ name, change: `The state store "${name}" has the new input "${topic}"`, advice }]
+          : []
+      if (before.extracted!.includes(topic) === isExtracted) return []
+      const source = isExtracted ? 'a time function' : 'the timestamps of its records'
+      return [
+        { name, change: `The state store "${name}" now takes the event time of "${topic}" from ${source}`, advice },
+      ]
+    })
+  })
+}
+
 /** Stale state has missed records that another topology processed. */
 function staleStates({ applicationId, stores }: Topology, catalog: Catalog): Risk[] {
   return stores.flatMap(({ name, changelogTopic }) => {
@@ -186,8 +228,9 @@ function staleStates({ applicationId, stores }: Topology, catalog: Catalog): Ris
   })
 }
 
-/** Returns the catalog entries whose status, partitioning or reader changes when this topology begins to process records. */
-export function statusChanges({ stores, repartitionReaders }: Topology, catalog: Catalog): Map<string, CatalogEntry> {
+/** Returns the catalog entries whose status, partitioning, inputs or reader changes when this topology begins to process records. */
+export function statusChanges(topology: Topology, catalog: Catalog): Map<string, CatalogEntry> {
+  const { stores, storeInputs, repartitionReaders } = topology
   const changes = new Map<string, CatalogEntry>()
   for (const [topic, entry] of catalog) {
     const reader = repartitionReaders.get(topic)
@@ -198,9 +241,14 @@ export function statusChanges({ stores, repartitionReaders }: Topology, catalog:
     if (descriptor === undefined) {
       if (entry.status === 'active')
         changes.set(topic, { ...entry, status: 'stale', gapCount: (entry.gapCount ?? 0) + 1 })
-    } else if (entry.status !== 'active' || entry.descriptor.partitioning !== descriptor.partitioning) {
-      changes.set(topic, { ...entry, descriptor, status: 'active' })
+      continue
     }
+    const { inputs: before, ...rest } = entry
+    const inputs = storeInputs.get(entry.name)
+    const isSame =
+      entry.descriptor.partitioning === descriptor.partitioning && JSON.stringify(before) === JSON.stringify(inputs)
+    if (entry.status !== 'active' || !isSame)
+      changes.set(topic, { ...rest, descriptor, status: 'active', ...(inputs && { inputs }) })
   }
   return changes
 }

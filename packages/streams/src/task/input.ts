@@ -1,11 +1,22 @@
 /**
- * The base of a task's inputs: the queue of fetched records, and the position. The watermark is committed as the metadata of the offset:
- * "ottla-time:" and the time in ms. The console reads it.
+ * The base of a task's inputs: the queue of fetched records, and the position. The metadata of the offset has these fields, each of them
+ * optional, separated by spaces. A reader ignores the fields that it does not know.
+ *
+ *     "ottla-time:" ms    the watermark, which the console reads. Always the first field
+ *     "quiet:" ms         the wall-clock time from which a source partition's wait counts
+ *     "reached:"…         operators/stored-times.ts
+ *     "late:" count       the task's late records, which the console reads. Always the last field
  */
 import type { ConsumerRecord } from '@ottla/client/consumer'
 import type { Receiver } from '../operators/item.ts'
 import type { Scope } from '../operators/operator.ts'
 import type { InputPosition, InputProgress } from '../topology.ts'
+
+/**
+ * After a start or an outage, an input is not idle for this long, or for its wait if that is shorter. The brokers may have been unavailable
+ * to its producers too, which then need time to reconnect.
+ */
+const RECONNECT_MS = 30_000
 
 export interface InputOptions {
   readonly topic: string
@@ -60,7 +71,21 @@ export abstract class Input {
 
   get position(): InputPosition | null {
     const offset = this.head?.offset ?? this.#nextOffset
-    return offset === null ? null : { offset, metadata: this.watermarkMs < 0 ? '' : `ottla-time:${this.watermarkMs}` }
+    return offset === null ? null : { offset, metadata: this.fields().join(' ') }
+  }
+
+  /** How far an idle input can trail the wall clock, which is how much history the operators after it need. */
+  get trailMs(): number {
+    const { usesClock, quietMs } = this.scope.time
+    return usesClock || this.idleMs === Infinity ? 0 : Math.max(this.idleMs, quietMs)
+  }
+
+  protected get reconnectMs(): number {
+    return Math.min(this.idleMs, RECONNECT_MS)
+  }
+
+  protected fields(): string[] {
+    return this.watermarkMs < 0 ? [] : [`ottla-time:${this.watermarkMs}`]
   }
 
   get head(): ConsumerRecord | undefined {

@@ -47,6 +47,8 @@ export type Pack = [
   events: Event[],
   baseMs: number,
   others?: ChannelReport[],
+  /** Records for `failed()` of the reading operator. Each value is a `Failed`. */
+  failures?: Event[],
 ]
 
 type Header = Pick<ChannelUpdate, 'channel' | 'watermarkMs' | 'status'>
@@ -65,6 +67,11 @@ export function packOf(
   const rest = others.length === 0 ? '' : `,[${others.map((other) => `[${reportOf(other)}]`).join()}]`
   // `join` makes one flat string. With `+`, each event would remain an object that the garbage collector copies until the commit.
   return `[${PACK_VERSION},${reportOf(header)},${JSON.stringify(beforeMs)},[${texts.join()}],${baseMs}${rest}]`
+}
+
+/** A failure travels alone, and leaves the channel's watermark unchanged. `event` is relative to a base of 0. */
+export function failurePackOf(channel: number, event: string): string {
+  return `[${PACK_VERSION},${channel},null,"active",null,[],0,[],[${event}]]`
 }
 
 function reportOf({ channel, watermarkMs, status }: Header): string {

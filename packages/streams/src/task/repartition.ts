@@ -9,15 +9,26 @@
  * idle channel keeps sending heartbeats, and holds back the minimum when they stop (combined-time.ts).
  */
 import { decodeValue, encodeValue } from '../encoding/values.ts'
+import { type Failed, Failure, failureOf, orFailure } from '../operators/attempts.ts'
 import type { Epoch, Stage } from '../operators/barriers.ts'
-import { CombinedTime } from '../operators/combined-time.ts'
+import { CombinedTime, type Sample } from '../operators/combined-time.ts'
+import { ProcessingError } from '../operators/errors.ts'
 import type { Item, Receiver } from '../operators/item.ts'
-import { NO_HEADERS, type Scope } from '../operators/operator.ts'
+import { changed, NO_HEADERS, NOWHERE, type Scope } from '../operators/operator.ts'
 import { calling, ENCODINGS_IN_FLIGHT_MAX } from '../operators/stateless.ts'
 import type { ChannelStatus, UnsentEvents } from '../topology.ts'
 import { Input, type InputOptions } from './input.ts'
 import { type KeyFormat, partitionOfKey } from './key-formats.ts'
-import { baseOf, type ChannelReport, type Event, PACK_LENGTH_MAX, PACK_VERSION, type Pack, packOf } from './packs.ts'
+import {
+  baseOf,
+  type ChannelReport,
+  type Event,
+  failurePackOf,
+  PACK_LENGTH_MAX,
+  PACK_VERSION,
+  type Pack,
+  packOf,
+} from './packs.ts'
 
 interface Channels {
   watermarkMs: number
@@ -26,7 +37,15 @@ interface Channels {
   /** Whether the last bounded run was processed completely. The channels are then stored as active, for the next run. */
   isFinished: boolean
   readonly channels: { watermarkMs: number; status: ChannelStatus }[]
+  /**
+   * If the clock advances event time, idle channels still hold back the watermark until this time. After a start, or when one of several
+   * idle channels becomes active, the other channels may have records that their tasks have not committed yet.
+   */
+  trustsIdleFromMs: number
 }
+
+/** Version 0.3.0 stores neither of the optional fields, and ignores them. */
+type StoredChannels = Omit<Channels, 'trustsIdleFromMs'> & { trustsIdleFromMs?: number; history?: Sample[] }
 
 export interface WriterOptions {
   readonly topic: string
@@ -34,19 +53,44 @@ export interface WriterOptions {
   /** Whether watermarks are sent. If no downstream operator uses event time, only the start and the end of a channel are reported. */
   readonly sendsTime: boolean
   readonly packsEvents: boolean
+  /** Whether a record that cannot be sent is replaced by a failure, which the reader passes to `failed()`. */
+  readonly divertsFailures: boolean
 }
 
-export function repartitionWriter(scope: Scope, options: WriterOptions): Receiver {
+/** Returns the receiver of records, and the receiver of the failures of the operators that prepare them. */
+export function repartitionWriter(scope: Scope, options: WriterOptions): [records: Receiver, failures: Receiver] {
   const writer = new PackWriter(scope, options)
   const { partition, partitionCounts } = scope.context
   const target = { keyFormat: options.keyFormat, count: partitionCounts.get(options.topic)! }
-  return calling<number>(scope, {
-    concurrency: ENCODINGS_IN_FLIGHT_MAX,
-    idOf: () => null,
-    call: ({ key }) => (key === null ? partition % target.count : partitionOfKey(key, target)),
-    deliver: (item, to) => writer.write(item, to),
-    next: writer,
-  })
+  const own = partition % target.count
+  const partitionOf = ({ key }: Item) => (key === null ? own : partitionOfKey(key, target))
+  const calls = { concurrency: ENCODINGS_IN_FLIGHT_MAX, idOf: () => null, next: writer }
+  if (!options.divertsFailures)
+    return [
+      calling<number>(scope, { ...calls, call: partitionOf, deliver: (item, to) => writer.write(item, to) }),
+      NOWHERE,
+    ]
+  const reject = ({ item }: Failure, to: number): void => {
+    scope.context.report({ type: 'failed', source: options.topic })
+    writer.writeFailure(item, to)
+  }
+  const deliver = (item: Item, to: number | Failure): void => {
+    if (to instanceof Failure) return reject(new Failure(changed(to.item, null, to.item.value)), own)
+    try {
+      writer.write(item, to)
+    } catch (error) {
+      reject(failureOf(item, error), to)
+    }
+  }
+  const failures = { push: (item: Item) => writer.writeFailure(item, own), advance() {} }
+  return [calling<number | Failure>(scope, { ...calls, call: orFailure(partitionOf), deliver }), failures]
+}
+
+/** `baseMs` is subtracted from the timestamp. */
+function textOf({ key, value, timestampMs, watermarkMs, headers }: Item, baseMs: number): string {
+  const event: Event = [timestampMs - baseMs, watermarkMs - timestampMs, key, value]
+  if (headers.length > 0) event.push(headers.map((header) => ({ key: header.key, value: header.value })))
+  return encodeValue(event)
 }
 
 class PackWriter {
@@ -66,11 +110,12 @@ class PackWriter {
   }
 
   write(item: Item, partition: number): void {
-    const { key, value, timestampMs, watermarkMs, headers } = item
-    const baseMs = this.#unsent[partition]?.baseMs ?? baseOf(timestampMs)
-    const event: Event = [timestampMs - baseMs, watermarkMs - timestampMs, key, value]
-    if (headers.length > 0) event.push(headers.map((header) => ({ key: header.key, value: header.value })))
-    const text = encodeValue(event)
+    const baseMs = this.#unsent[partition]?.baseMs ?? baseOf(item.timestampMs)
+    const text = textOf(item, baseMs)
+    if (this.#options.divertsFailures) {
+      const alone = packOf(this.#header, { texts: [text], length: text.length, baseMs, beforeMs: this.#watermarkMs })
+      this.#scope.checkSendable(this.#options.topic, { value: alone })
+    }
     const earlier = this.#unsent[partition]!
     // The last event of an epoch always stays unsent, so that its record can carry the watermarks of all tasks of the instance.
     if (earlier !== null && (!this.#options.packsEvents || earlier.length + text.length > PACK_LENGTH_MAX)) {
@@ -85,6 +130,22 @@ class PackWriter {
     unsent.texts.push(text)
     unsent.length += text.length + 1
     if (unsent.length > PACK_LENGTH_MAX) this.#flush(partition, this.#header)
+  }
+
+  /** Leaves out the parts that cannot be sent: first the value, and then the key and the headers. */
+  writeFailure(item: Item, partition: number): void {
+    const { topic } = this.#options
+    const valueless = changed(item, item.key, { ...(item.value as Failed<unknown>), value: null })
+    const versions = [item, valueless, { ...valueless, key: null, headers: NO_HEADERS }]
+    for (const version of versions) {
+      try {
+        const record = { partition, value: failurePackOf(this.#scope.context.partition, textOf(version, 0)) }
+        this.#scope.checkSendable(topic, record)
+        return this.#stage.epoch.send(topic, record, item)
+      } catch (error) {
+        if (version === versions.at(-1)) throw error
+      }
+    }
   }
 
   advance(watermarkMs: number, idleAsOfMs: number | null): void {
@@ -113,29 +174,34 @@ class PackWriter {
   }
 }
 
+interface ReaderOptions extends InputOptions {
+  readonly store: string
+  readonly channelCount: number
+  readonly mayGainChannels: boolean
+  readonly failed: Receiver
+}
+
 export class RepartitionInput extends Input {
   readonly #store: string
   /** Whether the writers read source topics that may gain partitions. */
   readonly #mayGainChannels: boolean
+  readonly #failed: Receiver
   readonly #key: string
   readonly #state: Channels
-  readonly #combinedTime = new CombinedTime()
+  readonly #combinedTime: CombinedTime
   #pack: Pack | null = null
   #isChanged = false
   #nowMs = -Infinity
-  /**
-   * If the clock advances event time, idle channels still hold back the watermark until this time. After a start, or when one of several
-   * idle channels becomes active, the other channels may have records that their tasks have not committed yet.
-   */
-  #trustsIdleFromMs: number | null = null
 
-  constructor(scope: Scope, options: InputOptions & { store: string; channelCount: number; mayGainChannels: boolean }) {
+  constructor(scope: Scope, options: ReaderOptions) {
     super(scope, options)
     scope.readsRepartition = true
     this.#store = options.store
+    this.#failed = options.failed
     this.#mayGainChannels = options.mayGainChannels
     this.#key = `i${options.topic}`
-    const stored = scope.store(options.store).get(this.#key) as Channels | undefined
+    const stored = scope.store(options.store).get(this.#key) as StoredChannels | undefined
+    this.#combinedTime = new CombinedTime(stored?.history)
     const channels = Array.from({ length: options.channelCount }, (_, index) => {
       return { watermarkMs: -Infinity, status: 'active' as ChannelStatus, ...stored?.channels[index] }
     })
@@ -145,6 +211,7 @@ export class RepartitionInput extends Input {
       sentMs: stored?.sentMs ?? -Infinity,
       isFinished: stored?.isFinished ?? false,
       channels,
+      trustsIdleFromMs: stored?.trustsIdleFromMs ?? -Infinity,
     }
   }
 
@@ -160,11 +227,9 @@ export class RepartitionInput extends Input {
   }
 
   step(): number {
-    const [, index, afterMs, status, beforeMs, events, baseMs, others = []] = this.#pack!
+    const [, index, afterMs, status, beforeMs, events, baseMs, others = [], failures = []] = this.#pack!
     const { scope } = this
-    const { signal } = scope.context
-    const origin = this.head!
-    scope.current = { origin, key: null }
+    scope.current = { origin: this.head!, key: null }
     this.#pack = null
     this.#state.sentMs = Math.max(this.#state.sentMs, this.head!.timestampMs)
     // A channel is unknown if its source topic has gained partitions since this task was created.
@@ -173,14 +238,8 @@ export class RepartitionInput extends Input {
       channel.watermarkMs = beforeMs
       this.#advance()
     }
-    for (const event of events) {
-      const timestampMs = baseMs + event[0]
-      const watermarkMs = timestampMs + event[1]
-      const headers = event[4] ?? NO_HEADERS
-      const item = { key: event[2], value: event[3], timestampMs, watermarkMs, headers, signal, origin }
-      scope.current = item
-      this.next.push(item)
-    }
+    for (const event of events) this.next.push(this.#itemOf(event, baseMs))
+    for (const event of failures) this.#divert(this.#itemOf(event, baseMs))
     this.shift()
     this.#update([index, afterMs, status])
     for (const other of others) this.#update(other)
@@ -190,20 +249,41 @@ export class RepartitionInput extends Input {
     return Math.max(events.length, 1)
   }
 
+  #itemOf(event: Event, baseMs: number): Item {
+    const { scope, head } = this
+    const { signal } = scope.context
+    const timestampMs = baseMs + event[0]
+    const watermarkMs = timestampMs + event[1]
+    const headers = event[4] ?? NO_HEADERS
+    const item = { key: event[2], value: event[3], timestampMs, watermarkMs, headers, signal, origin: head! }
+    scope.current = item
+    return item
+  }
+
+  /** Only an earlier version of the application can have sent a failure that has no consumer. */
+  #divert(item: Item): void {
+    const failed = item.value as Failed<unknown>
+    if (this.#failed === NOWHERE) throw new ProcessingError({ origin: failed, key: item.key }, failed.reason)
+    this.#failed.push(item)
+  }
+
   #update([index, watermarkMs, status]: ChannelReport): void {
     const { channels } = this.#state
     const channel = channels[index]
     if (status !== 'ended') this.#state.isFinished = false
     if (channel === undefined) return
     if (status === 'active' && channels.every((one) => typeof one.status === 'number'))
-      this.#trustsIdleFromMs = this.#nowMs + this.idleMs
+      this.#state.trustsIdleFromMs = this.#nowMs + this.idleMs
     channel.watermarkMs = Math.max(channel.watermarkMs, watermarkMs ?? -Infinity)
     channel.status = status
   }
 
   tick(nowMs: number): void {
+    if (this.#nowMs === -Infinity) {
+      const storedMs = Math.min(this.#state.trustsIdleFromMs, nowMs + this.idleMs)
+      this.#state.trustsIdleFromMs = Math.max(storedMs, nowMs + this.reconnectMs)
+    }
     this.#nowMs = nowMs
-    this.#trustsIdleFromMs ??= nowMs + this.idleMs
     this.#advance()
   }
 
@@ -219,7 +299,8 @@ export class RepartitionInput extends Input {
       watermarkMs,
       status: state.isFinished ? 'active' : status,
     }))
-    epoch.inputStates.push({ store: this.#store, key: this.#key, value: { ...state, channels } })
+    const value: StoredChannels = { ...state, channels, history: this.#combinedTime.samples(this.trailMs) }
+    epoch.inputStates.push({ store: this.#store, key: this.#key, value })
   }
 
   get #haveAllEnded(): boolean {
@@ -228,7 +309,7 @@ export class RepartitionInput extends Input {
 
   #advance(): void {
     const { context, time, readMs } = this.scope
-    const trustsIdle = !time.usesClock || context.stopsAtMs !== null || this.#nowMs >= this.#trustsIdleFromMs!
+    const trustsIdle = !time.usesClock || context.stopsAtMs !== null || this.#nowMs >= this.#state.trustsIdleFromMs
     const { channels, sentMs } = this.#state
     const times = channels.map(({ watermarkMs, status }) => ({
       watermarkMs: status === 'ended' ? Infinity : watermarkMs,
@@ -245,6 +326,7 @@ export class RepartitionInput extends Input {
     }
     if (watermarkMs !== Infinity) this.watermarkMs = Math.max(this.watermarkMs, watermarkMs)
     this.next.advance(Math.max(this.watermarkMs, watermarkMs), idleAsOfMs)
+    this.#failed.advance(Math.max(this.watermarkMs, watermarkMs), idleAsOfMs)
   }
 
   #decode(): Pack {

@@ -109,6 +109,7 @@ const TOMBSTONE = { value: null, timestampMs: 900 }
 const BY_VALUE = { timeOf: (value: unknown) => Number(value) }
 const CLOCK = { time: { usesClock: true } }
 const STOPPING = { stopsAtMs: NOW_MS - 1, time: { quietMs: 0 } }
+const QUIET = { metadata: 'ottla-time:450 quiet:95000 late:3' }
 const FUTURE_MS = NOW_MS + TIME.futureMsMax + 1
 const ended = (source: Source) => source.add([], { state: 'ended' })
 
@@ -284,17 +285,84 @@ const CASES: readonly (readonly [string, Setup, (source: Source) => unknown, rea
 
   ['a stopping run leaves the windows open', STOPPING, (s) => ended(s.process(500)).tick(0), ['time 500']],
   [
-    'a stopping run passes a partition without records',
-    STOPPING,
+    'by default, a stopping run passes a partition that never had a record',
+    { stopsAtMs: NOW_MS - 1 },
     (s) => ended(s).tick(0),
     ['time -Infinity idle 99999'],
   ],
-  ['a stopping run waits for the end of that partition', STOPPING, (s) => s.add([]).tick(0, 9_000), ['time -Infinity']],
+  [
+    'a stopping run obeys a wait that is set for such a partition',
+    STOPPING,
+    (s) => ended(s).tick(0),
+    ['time -Infinity'],
+  ],
+  [
+    'a stopping run waits for the end of that partition',
+    { stopsAtMs: NOW_MS - 1 },
+    (s) => s.add([]).tick(0, 9_000),
+    ['time -Infinity'],
+  ],
   [
     'a stopping run does not pass a partition with a longer wait',
     { stopsAtMs: NOW_MS, metadata: 'ottla-time:450' },
     (s) => ended(s).tick(0),
     ['time 450'],
+  ],
+  [
+    'a stopping run counts the stored wait',
+    { stopsAtMs: NOW_MS, ...QUIET },
+    (s) => ended(s).tick(0),
+    ['time 450 idle 95000'],
+  ],
+  [
+    'the clock of a stopping run stands still',
+    { stopsAtMs: NOW_MS - 1, ...QUIET },
+    (s) => ended(s).tick(0, 9_000),
+    ['time 450'],
+  ],
+  [
+    'a stopping run does not pass an open transaction',
+    { stopsAtMs: NOW_MS, ...QUIET },
+    (s) => s.add([], { state: 'ended', isBlocked: true }).tick(0),
+    ['time 450'],
+  ],
+  [
+    'a stopping run advances by the clock',
+    { stopsAtMs: NOW_MS + 3_000, ...QUIET, ...CLOCK },
+    (s) => ended(s).tick(3_000),
+    ['time 3450 idle 103000'],
+  ],
+  ['after a start, producers have time to reconnect', QUIET, (s) => s.add([]).tick(0, 1_999), ['time 450']],
+  ['then the stored wait counts', QUIET, (s) => s.add([]).tick(0, 2_000), ['time 450 idle 97000']],
+  [
+    'the time to reconnect is at most 30 s',
+    { ...QUIET, time: { idleMs: 34_000 } },
+    (s) => s.add([]).tick(0, 30_000),
+    ['time 450 idle 96000'],
+  ],
+  [
+    'producers have that time after an outage too',
+    QUIET,
+    (s) => s.add([]).tick(0).add([], { state: 'lagging' }).tick(9_000).add([]).tick(10_999),
+    ['time 450'],
+  ],
+  [
+    'an outage does not renew the wait',
+    QUIET,
+    (s) => s.add([], { state: 'lagging' }).tick(0, 9_000).add([]).tick(11_000),
+    ['time 450 idle 106000'],
+  ],
+  [
+    'a longer wait applies to a stored start',
+    { ...QUIET, time: { quietMs: 8_000 } },
+    (s) => s.add([]).tick(0, 2_999),
+    ['time 450'],
+  ],
+  [
+    'a stored start in the future counts from now',
+    { metadata: 'ottla-time:450 quiet:999000' },
+    (s) => s.add([]).tick(0, 5_000),
+    ['time 450 idle 100000'],
   ],
   [
     'a stopping run does not pass a partition that is never idle',
@@ -311,6 +379,18 @@ for (const [rule, setup, steps, expected] of CASES) {
     assert.deepEqual(source.log, expected)
   })
 }
+
+const POSITIONS: readonly (readonly [string, Setup, (source: Source) => Source, string])[] = [
+  ['the time of the last record', {}, (s) => s.process(500).tick(0, 3_000), 'ottla-time:500 quiet:100000'],
+  ['the first start of an empty partition', {}, (s) => s.add([]).tick(0, 3_000), 'quiet:100000'],
+  ['a restored start unchanged', QUIET, (s) => s.add([]).tick(0), 'ottla-time:450 quiet:95000'],
+  ['no start between a record and the next tick', QUIET, (s) => s.process(500), 'ottla-time:500'],
+  ['no start for an input that is never idle', { ...QUIET, usesTime: false }, (s) => s.tick(0), 'ottla-time:450'],
+  ['the time that the clock has added', CLOCK, (s) => s.process(500).tick(0, 7_000), 'ottla-time:2500 quiet:102000'],
+]
+
+for (const [rule, setup, steps, metadata] of POSITIONS)
+  test(`the position stores ${rule}`, () => assert.equal(steps(new Source(setup)).input.position!.metadata, metadata))
 
 const WRITE_TIMES: readonly (readonly [string, Setup, (source: Source) => Source, number])[] = [
   ['the highest timestamp', BY_VALUE, (s) => s.process({ value: Buffer.from('5'), timestampMs: 900 }, 300), 900],

@@ -3,6 +3,7 @@
  * highest event time so far, and is restored from the metadata of the offset.
  *
  * Invariant: no operator passes a partition before it has been quiet for its whole wait, so until then its records in order are not late.
+ * The start of the wait is committed with the offset, so the wait spans restarts, rebalances and periodic runs.
  */
 import { formatIsoTime, msOfDate } from '@ottla/base/time'
 import { DecodingError } from '@ottla/client'
@@ -18,6 +19,7 @@ import { Input, type InputOptions } from './input.ts'
 import { checkKeyBytes, isAsyncKeyFormat, shown, type TopicKeyFormat } from './key-formats.ts'
 
 const METADATA = /^ottla-time:(\d+)(?: |$)/
+const QUIET_SINCE = /(?:^| )quiet:(\d+)(?: |$)/
 /** The step by which an idle input's event time advances, unless `idleMs` is smaller, because each step must be committed. */
 const CLOCK_STEP_MS = 1000
 const DECODINGS_IN_FLIGHT_MAX = 256
@@ -63,7 +65,8 @@ export class SourceInput extends Input {
    * must not keep the input from becoming idle.
    */
   #hadData = true
-  #hasEverHadData = false
+  /** The wall-clock time before which the input is not idle, because of a start or an outage. Null until the first `tick`. */
+  #reconnectedMs: number | null = null
   /** The wall-clock time at which the input becomes idle, or up to which elapsed time has been added to the watermark. */
   #clockFromMs = Infinity
   /** Whether the decoded record is far in the future. */
@@ -79,8 +82,17 @@ export class SourceInput extends Input {
     this.#isAsync = this.#formats.isAsync || options.keyFormats.some(isAsyncKeyFormat)
     this.#checksPartition = options.isJoined
     this.#isLoading = options.loadsFirst
-    const [, timeMs] = METADATA.exec(scope.context.positions.get(this.topic)?.metadata ?? '') ?? []
+    const metadata = scope.context.positions.get(this.topic)?.metadata ?? ''
+    const [[, timeMs], [, quietSinceMs]] = [METADATA.exec(metadata) ?? [], QUIET_SINCE.exec(metadata) ?? []]
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
+    this.#hadData = quietSinceMs === undefined
+    if (!this.#hadData) this.#clockFromMs = Number(quietSinceMs) + this.#waitMs
+  }
+
+  /** The start of the wait is stored instead of its end, so that a deployment can change the wait. */
+  protected override fields(): string[] {
+    if (this.#hadData || this.idleMs === Infinity) return super.fields()
+    return [...super.fields(), `quiet:${Math.ceil(this.#clockFromMs - this.#waitMs)}`]
   }
 
   get hasEnded(): boolean {
@@ -149,7 +161,6 @@ export class SourceInput extends Input {
     else {
       const hasTime = value !== null || this.#options.timeOf === undefined
       this.#hadData ||= hasTime
-      this.#hasEverHadData ||= hasTime
       scope.sourceMs = Math.max(scope.sourceMs, record.timestampMs)
       if (watermarkMs > this.watermarkMs || this.#idleAsOfMs !== null) {
         if (hasTime) this.watermarkMs = watermarkMs
@@ -164,39 +175,48 @@ export class SourceInput extends Input {
   tick(nowMs: number): void {
     if (this.queuedCount === 0 && this.state !== 'lagging') this.#isLoading = false
     const { stopsAtMs } = this.scope.context
-    if (stopsAtMs !== null) {
-      // A run that stops at the end of its input cannot wait for a partition, so a partition is idle if the run has no record from it.
-      // Such a run cannot determine whether the longer wait has passed, and leaves the windows open instead.
-      const mayBeIdle = this.idleMs !== Infinity && this.#waitMs === this.idleMs
-      this.#idleAsOfMs = this.hasEnded && !this.#hasEverHadData && mayBeIdle ? stopsAtMs : null
-      return this.#advance(this.watermarkMs)
-    }
     // Until a record is decoded, it is unknown whether it has an event time, so an idle input stays idle.
     const staysIdle = this.isDecoding && this.state === 'caught-up'
-    this.#idleAsOfMs = this.#idleAsOf(nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
+    this.#idleAsOfMs = this.#idleAsOf(stopsAtMs ?? nowMs) ?? (staysIdle ? this.#idleAsOfMs : null)
     // Records blocked by an open transaction may have any event time, so even a backlog with old timestamps must not overtake them.
     if (this.isBlocked && this.#idleAsOfMs !== null) this.scope.sourceMs = Math.max(this.scope.sourceMs, nowMs)
-    this.#advance(this.hasEnded ? Infinity : this.watermarkMs)
+    this.#advance(this.hasEnded && stopsAtMs === null ? Infinity : this.watermarkMs)
   }
 
   get #waitMs(): number {
-    return this.watermarkMs === -Infinity ? this.idleMs : Math.max(this.idleMs, this.scope.time.quietMs)
+    const { time, context } = this.scope
+    if (this.watermarkMs !== -Infinity) return Math.max(this.idleMs, time.quietMs)
+    // The default wait for an empty partition is for producers that start together. It would delay a periodic job by a whole period.
+    return time.quietMs > 0 && context.stopsAtMs !== null ? 0 : this.idleMs
+  }
+
+  /** The wall-clock time up to which the partition is known to have no further records, or −Infinity if it may have some. */
+  #confirmedAt(nowMs: number): number {
+    if (this.scope.context.stopsAtMs !== null) return this.state === 'ended' && !this.isBlocked ? nowMs : -Infinity
+    if (this.#reconnectedMs === null || this.state !== 'caught-up') this.#reconnectedMs = nowMs + this.reconnectMs
+    // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
+    // time is rounded down, so that all idle inputs advance in the same commit.
+    const confirmedMs = Math.min(nowMs, Math.floor(this.confirmedMs / this.#stepMs) * this.#stepMs)
+    return confirmedMs < this.#reconnectedMs ? -Infinity : confirmedMs
+  }
+
+  get #stepMs(): number {
+    return Math.min(CLOCK_STEP_MS, this.idleMs)
   }
 
   /** Returns the time up to which the input counts as idle, or null if it is active. */
   #idleAsOf(nowMs: number): number | null {
     if (this.idleMs === Infinity) return null
-    if (this.#hadData || this.state !== 'caught-up') this.#clockFromMs = nowMs + this.#waitMs
+    // A wait that starts in the future was stored by an instance with a wrong clock.
+    if (this.#hadData || this.#clockFromMs > nowMs + this.#waitMs + CLOCK_STEP_MS)
+      this.#clockFromMs = nowMs + this.#waitMs
     this.#hadData = false
-    // After a pause of the process, the input appears idle until a fetch returns the records that have arrived meanwhile. The confirmed
-    // time is rounded down, so that all idle inputs advance in the same commit.
-    const stepMs = Math.min(CLOCK_STEP_MS, this.idleMs)
-    const asOfMs = Math.min(nowMs, Math.floor(this.confirmedMs / stepMs) * stepMs)
+    const asOfMs = this.#confirmedAt(nowMs)
     const elapsedMs = Math.floor(asOfMs - this.#clockFromMs)
     if (this.queuedCount > 0 || elapsedMs < 0) return null
     // A producer that resumes after a pause reaches its partitions at different times, so each may trail the others by its wait.
     if (!this.scope.time.usesClock) return asOfMs - this.#waitMs
-    if (elapsedMs >= stepMs) {
+    if (elapsedMs >= this.#stepMs) {
       this.watermarkMs += elapsedMs
       this.#clockFromMs += elapsedMs
       // Event time may lag behind the wall clock. The new watermark corresponds to a record that was written `idleMs` ago.
@@ -270,9 +290,12 @@ export class SourceInput extends Input {
   #divert(record: ConsumerRecord, error: Error): void {
     const { undecodable: receiver } = this.#options
     if (receiver === NOWHERE) {
-      throw new DecodingError(`${error.message}. To continue past such records, consume undecodable() of this input`, {
-        cause: error.cause,
-      })
+      throw new DecodingError(
+        `${error.message}. To continue past such records, consume failed() or undecodable() of this input`,
+        {
+          cause: error.cause,
+        },
+      )
     }
     const { topic, partition, offset, headers } = record
     const { watermarkMs, scope } = this

@@ -123,7 +123,7 @@ export class StreamTask implements Task {
   }
 
   #beginCheckpoint(): void {
-    const { epoch, derivedOrigin, lateCount } = this.#scope
+    const { epoch, derivedOrigin } = this.#scope
     this.#wasFinished = this.#hasFinished
     this.#hasWorked = false
     epoch.origin = derivedOrigin
@@ -131,14 +131,23 @@ export class StreamTask implements Task {
     for (const input of this.#inputs) {
       if (input instanceof RepartitionInput) input.save(epoch, this.#wasFinished)
       const { topic, position } = input
-      const count = positions.size === 0 ? this.#earlierLateCount + lateCount : 0
       if (position === null) continue
-      positions.set(
-        topic,
-        count === 0 ? position : { ...position, metadata: `${position.metadata} late:${count}`.trim() },
-      )
+      const fields = positions.size === 0 ? this.#fields() : []
+      positions.set(topic, { ...position, metadata: [position.metadata, ...fields].join(' ').trim() })
     }
     this.#checkpoints.begin(positions)
+  }
+
+  /** The metadata that belongs to the whole task. */
+  #fields(): string[] {
+    const { storedTimes, lateCount } = this.#scope
+    const count = this.#earlierLateCount + lateCount
+    const histories = storedTimes.fields(Math.max(...this.#inputs.map(({ trailMs }) => trailMs)))
+    return count === 0 ? histories : [...histories, `late:${count}`]
+  }
+
+  reportOpenResults(): void {
+    for (const operator of this.#scope.timed) operator.reportOpenResults()
   }
 
   get isBusy(): boolean {
