@@ -204,7 +204,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   // `npm test` omits this tier. Besides these files, it repeats the files of other tiers that have more seeds or inputs for a long run.
   long: [
     { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
-    { files: ['tests/compat/released-programs'] },
+    { files: ['tests/compat/released-programs', 'tests/chaos/upgrade/streams-state'] },
     { files: ['tests/compat/transactions/kills', 'tests/chaos/secured/secured'], cores: 0.8 },
   ],
 }

@@ -1,0 +1,122 @@
+/** The stream library of 0.3.0 and this version take turns with one application's state, and then run it side by side. */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import type * as Client from '@ottla/client'
+import { AssignedConsumer } from '@ottla/client/consumer'
+import type * as KafkaModule from '@ottla/client/kafka'
+import type * as Streams from '@ottla/streams'
+import { BrokerProcess } from '../../support/broker-process.ts'
+import { REPOSITORY } from '../../support/processes.ts'
+import { commandOf, releases } from '../../support/releases.ts'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
+
+const MINUTE_MS = 60_000
+const SHOPS = ['a', 'd']
+const INPUTS = ['orders', 'refunds']
+
+/** Defines the application with the library of a clone. It counts both inputs by ten minutes, and pairs them. */
+async function versionIn(root: string, { brokers, stateDirectory }: { brokers: string; stateDirectory: string }) {
+  const load = (path: string) => import(pathToFileURL(join(root, 'packages', path)).href)
+  const { formats, TypedTopic }: typeof Client = await load('client/src/index.ts')
+  const { Kafka }: typeof KafkaModule = await load('client/src/kafka.ts')
+  const { StreamsApp, tumbling }: typeof Streams = await load('streams/src/index.ts')
+  const topic = (name: string) => new TypedTopic(name, { value: formats.text })
+  const app = new StreamsApp({ id: 'sales' })
+  const [orders, refunds] = INPUTS.map((name) =>
+    app.stream(topic(name), { time: (minute) => Number(minute) * MINUTE_MS }),
+  )
+  orders!
+    .merge(refunds!)
+    .groupBy(() => 'all')
+    .window(tumbling('10m', { grace: 0 }))
+    .count('totals')
+    .final()
+    .map(({ start, value }) => `${value} from ${start / MINUTE_MS}`)
+    .to(topic('results'))
+  orders!.join('pairs', refunds!, { within: 0, grace: 0, combine: (minute) => `pair ${minute}` }).to(topic('results'))
+  const kafka = new Kafka({ brokers })
+  const problems: string[] = []
+  const onEvent = ({ type }: Streams.StreamsEvent): void =>
+    void (['late', 'waiting'].includes(type) && problems.push(type))
+  return {
+    app,
+    kafka,
+    problems,
+    options: { kafka, stateDirectory, onEvent },
+    [Symbol.asyncDispose]: () => kafka.close(),
+  }
+}
+
+test('open windows, stored records and offsets pass between 0.3.0 and this version in both directions', async () => {
+  using directory = new TempDirectory('streams-state')
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  const release = join(await commandOf(releases().find(({ name }) => name === '0.3.0')!.commit), '../../../..')
+  const brokers = broker.bootstrap
+  await using old = await versionIn(release, { brokers, stateDirectory: directory.of('old') })
+  await using current = await versionIn(REPOSITORY, { brokers, stateDirectory: directory.of('current') })
+  const admin = await current.kafka.admin()
+  await admin.createTopics([...INPUTS.map((name) => ({ name, partitions: SHOPS.length })), { name: 'results' }])
+
+  // Each turn has seven minutes of orders, and the refunds of the turn before. So it leaves a window open, and orders unmatched.
+  let turn = 0
+  const send = async (topic: string, ofTurn: number): Promise<void> => {
+    for (let minute = 7 * ofTurn; minute < 7 * ofTurn + 7; minute++)
+      await Promise.all(SHOPS.map((key) => current.kafka.send(topic, { key, value: `${minute}` })))
+  }
+  const sendTurn = async (): Promise<void> => {
+    await send('orders', turn + 1)
+    await send('refunds', turn++)
+  }
+  const metadata = async () => (await admin.listGroupOffsets('sales')).map((offset) => offset.metadata).join()
+  await send('orders', 0)
+  await sendTurn()
+  await old.app.run({ ...old.options, until: 'caught-up' })
+  assert.doesNotMatch(await metadata(), /quiet:/)
+  // The upgrade keeps the state directory.
+  await sendTurn()
+  await current.app.run({ ...current.options, stateDirectory: old.options.stateDirectory, until: 'caught-up' })
+  assert.match(await metadata(), /quiet:\d+ reached:/)
+  await sendTurn()
+  await old.app.run({ ...old.options, until: 'caught-up' })
+
+  {
+    await using first = await current.app.start(current.options)
+    await sendTurn()
+    await waitUntil('a commit of this version', () => first.metrics().commits > 0)
+    await using second = await old.app.start(old.options)
+    const runs = ({ tasks }: Streams.StreamsMetrics) => tasks.some(({ status }) => status === 'running')
+    await waitUntil('tasks on both instances', () => runs(first.metrics()) && runs(second.metrics()))
+    await sendTurn()
+    await waitUntil('a commit of 0.3.0', () => second.metrics().commits > 0)
+    await first.close()
+    await waitUntil(
+      'all tasks on 0.3.0',
+      () => second.metrics().tasks.filter(({ status }) => status === 'running').length === 4,
+    )
+    await second.close()
+    await Promise.all([first.closed, second.closed])
+  }
+  await send('refunds', turn)
+  await current.app.run({ ...current.options, until: 'end' })
+
+  const minutes = Array.from({ length: 7 * (turn + 1) }, (_, minute) => minute)
+  const windows = Map.groupBy(minutes, (minute) => minute - (minute % 10))
+  const expected = [
+    ...Array.from(windows, ([start, { length }]) => `all=${length * SHOPS.length * INPUTS.length} from ${start}`),
+    ...minutes.flatMap((minute) => SHOPS.map((shop) => `${shop}=pair ${minute}`)),
+  ]
+  const assignments = [{ topic: 'results', partition: 0, from: 'beginning', until: 'end' } as const]
+  const results = await waitUntil('the last commit', async () => {
+    await using reader = await AssignedConsumer.open(await current.kafka.client(), {
+      assignments,
+      isolation: 'read_committed',
+    })
+    const found = await Array.fromAsync(reader.records(), ({ key, value }) => `${key}=${value}`)
+    return found.length >= expected.length ? { found } : { missing: `${found.length} of ${expected.length} results` }
+  })
+  assert.deepEqual([results.sort(), old.problems, current.problems], [expected.sort(), [], []])
+})
