@@ -223,8 +223,12 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${CLIENT}/queue/schedule.ts`,
     decides: ['fenced'],
-    functions: ['#advance', 'applyClaim'],
-    equivalent: [['schedule.#nextMs < 0 → schedule.#nextMs <= 0', 'The next slot is after the Unix epoch.']],
+    functions: ['#commit'],
+  },
+  {
+    path: `${CLIENT}/queue/schedule-claims.ts`,
+    decides: ['fenced', 'elected'],
+    functions: ['nextStep', 'standBy', 'owedSlots', 'decodeClaim'],
   },
   {
     path: `${CLIENT}/queue/claim-log.ts`,

@@ -38,7 +38,10 @@ export class ClaimLog<State> {
   readonly #transactionalId: string
   #producer: Producer | null = null
 
-  constructor(connection: QueueConnection, options: Pick<TopicViewOptions<State>, 'topic' | 'begin' | 'apply'>) {
+  constructor(
+    connection: QueueConnection,
+    options: Pick<TopicViewOptions<State>, 'topic' | 'begin' | 'apply' | 'onEnded'>,
+  ) {
     const { client } = connection
     this.#connection = connection
     this.#topic = options.topic

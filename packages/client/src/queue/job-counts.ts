@@ -40,15 +40,9 @@ export async function countJobs(client: Client, queue: string, options: AdminOpt
     // These topics are looked up, because the group has no offsets for them until a worker with priorities has joined.
     describeTopics(client, [topicOf(queue, 'high'), topicOf(queue, 'low')], options),
   ])
-  const known = new Map(offsets?.map((row) => [partitionKey(row), row]))
   const existing = ofPriorities.filter(({ error }) => error === null).map(({ name }) => name)
   const topics = [...new Set([...topicsOf(queue, offsets), ...existing])]
-  const ranges = await Promise.all(topics.map((topic) => rangesOf(client, topic, options)))
-  const unfinished = sum(ranges.flat(), (range) => {
-    const { offset = 0, lag = -1 } = known.get(partitionKey(range)) ?? {}
-    const inLog = Math.max(0, range.until - Math.max(range.from, offset))
-    return lag < 0 ? inLog : Math.min(lag, inLog)
-  })
+  const unfinished = await unfinishedIn(client, { topics, offsets }, options)
   const [active, delayed] = [sum(inFlight, (row) => row.locked), sum(inFlight, (row) => row.delayed)]
   const dead = deadTopic === null ? null : await deadRanges(client, { queue, deadTopic }, options)
   return {
@@ -57,6 +51,16 @@ export async function countJobs(client: Client, queue: string, options: AdminOpt
     delayed: inFlight.length === 0 ? null : delayed,
     dead: dead === null ? null : sum(dead, ({ from, until }) => until - from),
   }
+}
+
+/** Returns the number of jobs in these topics that are waiting, active or delayed. */
+export async function countUnfinished(
+  client: Client,
+  { queue, topics }: { readonly queue: string; readonly topics: readonly string[] },
+  options: AdminOptions,
+): Promise<number> {
+  const offsets = await listShareOffsets(new Coordinator(client, queue), options)
+  return await unfinishedIn(client, { topics, offsets }, options)
 }
 
 /**
@@ -83,6 +87,20 @@ export async function deadRanges(
   const ranges = await rangesOf(client, deadTopic, options)
   return ranges.map((range) => {
     return { ...range, from: Math.min(range.until, Math.max(range.from, offsets.get(partitionKey(range)) ?? 0)) }
+  })
+}
+
+async function unfinishedIn(
+  client: Client,
+  { topics, offsets }: { topics: readonly string[]; offsets: Awaited<ReturnType<typeof listShareOffsets>> },
+  options: AdminOptions,
+): Promise<number> {
+  const known = new Map(offsets?.map((row) => [partitionKey(row), row]))
+  const ranges = await Promise.all(topics.map((topic) => rangesOf(client, topic, options)))
+  return sum(ranges.flat(), (range) => {
+    const { offset = 0, lag = -1 } = known.get(partitionKey(range)) ?? {}
+    const inLog = Math.max(0, range.until - Math.max(range.from, offset))
+    return lag < 0 ? inLog : Math.min(lag, inLog)
   })
 }
 

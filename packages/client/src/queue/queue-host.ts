@@ -38,6 +38,8 @@ export class QueueHost {
   readonly closing: AbortSignal
   readonly timers: Timers
   readonly unsent: UnsentCalls
+  /** The number of calls of `schedule` so far. */
+  scheduleCount = 0
   readonly #options: QueueHostOptions
   #connection: QueueConnection | null = null
 

@@ -3,6 +3,7 @@
  * preserves every setting that an operator has configured.
  */
 import { ProtocolError } from '@ottla/protocol'
+import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions } from '../admin/call.ts'
 import { type ConfigEntry, type ConfigResource, describeConfigs, incrementalAlterConfigs } from '../admin/configs.ts'
 import { listShareOffsets } from '../admin/share-group-offsets.ts'
@@ -10,6 +11,7 @@ import { createTopics, type NewTopic } from '../admin/topics.ts'
 import type { Client } from '../client.ts'
 import { ShareConsumer } from '../consumer/share-consumer.ts'
 import { Coordinator } from '../coordinator.ts'
+import { UnsupportedVersionError } from '../errors.ts'
 import { retryRequest } from '../retry.ts'
 import type { QueueConnection } from './queue-host.ts'
 
@@ -155,6 +157,17 @@ export async function allowDeliveries(client: Client, name: string, count: numbe
     return true
   } catch (error) {
     if (error instanceof ProtocolError && !error.retriable) return false
+    throw error
+  }
+}
+
+/** Whether the brokers take a job back without counting its delivery. Ottla's do since 0.2.0, which also added the API below. */
+export async function canHandBack(client: Client): Promise<boolean> {
+  const connection = await retryRequest(client, () => client.connections.any(), { timeoutMs: ADMIN_TIMEOUT_MS })
+  try {
+    return connection.versionOf(DescribeTaskFailures) >= 0
+  } catch (error) {
+    if (error instanceof UnsupportedVersionError) return false
     throw error
   }
 }

@@ -3,6 +3,8 @@
  *
  * Before an attempt, a worker appends an empty record, a ticket, to the topic `NAME.tickets`. The broker gives it an offset and a
  * timestamp. The timestamp determines the window, and the first `max` offsets of a window are admitted. Workers share no other state.
+ *
+ * A worker may draw a ticket before it has chosen the job. Such a ticket expires with its window, so that idle workers cannot save up.
  */
 import { unlessAborted } from '../abort.ts'
 import { UsageError } from '../errors.ts'
@@ -18,6 +20,8 @@ export interface RateLimit {
 }
 
 const DAY_MS = 24 * 3_600_000
+/** A reserved ticket lasts at least this long, so that a job can be fetched for it even if the windows are shorter than a request. */
+const RESERVED_MS_MIN = 100
 const CONFIGS = {
   'message.timestamp.type': 'LogAppendTime',
   'retention.ms': String(2 * DAY_MS),
@@ -39,6 +43,8 @@ export class RateLimiter {
   #window: { readonly startMs: number; readonly topicId: unknown; readonly firstOffset: Promise<number> } | null = null
   /** When that window ends if it is full, in monotonic ms. */
   #fullUntilMs = 0
+  /** When each reserved ticket expires, in monotonic ms. */
+  #reservedUntilMs: number[] = []
 
   constructor(connection: QueueConnection, { queue, limit }: { queue: string; limit: RateLimit }) {
     this.#connection = connection
@@ -52,31 +58,53 @@ export class RateLimiter {
 
   /** Resolves when an attempt may start. Rejects with the signal's reason, or with the error of a request. */
   async admit(signal: AbortSignal): Promise<void> {
-    const { clock, timers } = this.#connection.client.ports
-    do {
-      const waitMs = this.#fullUntilMs - clock.monotonicMs()
-      if (waitMs > 0) await timers.sleep(waitMs, { signal })
-    } while (!(await unlessAborted(this.#drawTicket(), signal)))
+    await this.#awaitTicket(signal)
   }
 
-  async #drawTicket(): Promise<boolean> {
+  /** Like `admit`, but returns false instead of waiting for the next window. */
+  async tryToAdmit(signal: AbortSignal): Promise<boolean> {
+    const nowMs = this.#connection.client.ports.clock.monotonicMs()
+    this.#reservedUntilMs = this.#reservedUntilMs.filter((untilMs) => untilMs > nowMs)
+    if (this.#reservedUntilMs.shift() !== undefined) return true
+    return nowMs >= this.#fullUntilMs && (await unlessAborted(this.#drawTicket(), signal)) !== null
+  }
+
+  /** Like `admit`, but keeps the ticket for the next call of `tryToAdmit`. */
+  async reserve(signal: AbortSignal): Promise<void> {
+    const endMs = await this.#awaitTicket(signal)
+    this.#reservedUntilMs.push(Math.max(endMs, this.#connection.client.ports.clock.monotonicMs() + RESERVED_MS_MIN))
+  }
+
+  async #awaitTicket(signal: AbortSignal): Promise<number> {
+    const { clock, timers } = this.#connection.client.ports
+    for (;;) {
+      const waitMs = this.#fullUntilMs - clock.monotonicMs()
+      if (waitMs > 0) await timers.sleep(waitMs, { signal })
+      const endMs = await unlessAborted(this.#drawTicket(), signal)
+      if (endMs !== null) return endMs
+    }
+  }
+
+  /** Returns when the ticket's window ends, in monotonic ms, or null if the ticket is not admitted. */
+  async #drawTicket(): Promise<number | null> {
     const { client, producer } = this.#connection
     const { max, perMs } = this.#limit
     await this.prepare()
     const { offset, logAppendTimeMs } = await producer.send(this.#topic, { partition: 0, value: null })
     const storedMs = client.ports.clock.monotonicMs()
     // The broker may no longer know the position of a ticket that was sent twice.
-    if (offset < 0) return false
+    if (offset < 0) return null
     if (logAppendTimeMs < 0)
       throw new UsageError(
         `Cannot limit the rate: the topic "${this.#topic}" needs message.timestamp.type=LogAppendTime`,
       )
     const startMs = logAppendTimeMs - (logAppendTimeMs % perMs)
     const firstOffset = await this.#firstOffsetAt(startMs)
+    const endMs = storedMs + startMs + perMs - logAppendTimeMs
     if (firstOffset < 0 || firstOffset > offset) this.#window = null
-    else if (offset - firstOffset < max) return true
-    else this.#fullUntilMs = storedMs + startMs + perMs - logAppendTimeMs
-    return false
+    else if (offset - firstOffset < max) return endMs
+    else this.#fullUntilMs = endMs
+    return null
   }
 
   #firstOffsetAt(startMs: number): Promise<number> {

@@ -10,7 +10,7 @@ import type { ClientEvent } from '../client-events.ts'
 import { AssignedConsumer } from '../consumer/assigned-consumer.ts'
 import { RequestTimeoutError } from '../errors.ts'
 import { QueueConnection } from './queue-host.ts'
-import { RunningSchedule, type Schedule, type ScheduleParts } from './schedule.ts'
+import { type Schedule, type ScheduleParts, startSchedule } from './schedule.ts'
 
 /** The time of slot 0. The test begins half an interval later. */
 const FIRST_MS = 1_800_000_000_000
@@ -50,6 +50,8 @@ async function slotsAdded(scenario: (processes: Processes) => Promise<unknown>):
       queue: 'q',
       name: 'daily',
       topic: 'jobs',
+      order: 0,
+      timing: String(EVERY_MS),
       next,
       catchUpMs: Infinity,
       record,
@@ -60,7 +62,7 @@ async function slotsAdded(scenario: (processes: Processes) => Promise<unknown>):
       time,
       connection,
       failures,
-      start: (parts) => RunningSchedule.start(connect(), { ...same, closing: closing.signal, ...parts }),
+      start: (parts) => startSchedule(connect(), { ...same, closing: closing.signal, ...parts }),
       pass: (slot) => time.sleep(FIRST_MS + slot * EVERY_MS + 1_000 - time.wallMs()),
     }).finally(() => closing.abort())
     await time.sleep(100)

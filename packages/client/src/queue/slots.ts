@@ -28,6 +28,18 @@ export async function slotsOf({ cron, timeZone, everyMs }: SlotOptions): Promise
   return (afterMs) => (Math.floor(afterMs / everyMs!) + 1) * everyMs!
 }
 
+/** Returns the options that determine the slots, in the form in which they are stored. */
+export function timingOf({ cron, timeZone, everyMs }: SlotOptions): string {
+  return cron === undefined ? String(everyMs) : `${timeZone ?? 'UTC'} ${cron}`
+}
+
+/** Returns the slots of a stored timing. A timing that this process cannot read, such as one in an unknown time zone, has none. */
+export async function slotsOfTiming(timing: string): Promise<NextSlot> {
+  const [first, ...fields] = timing.split(' ')
+  const options = fields.length === 0 ? { everyMs: Number(first) } : { timeZone: first!, cron: fields.join(' ') }
+  return await slotsOf(options).catch(() => () => Number.POSITIVE_INFINITY)
+}
+
 /** Returns the next slots after `lastMs` that are due. A slot that is more than `catchUpMs` late is skipped, unless it is the newest. */
 export function dueSlots(next: NextSlot, times: { lastMs: number; nowMs: number; catchUpMs: number }): number[] {
   const { lastMs, nowMs, catchUpMs } = times

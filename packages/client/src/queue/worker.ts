@@ -4,6 +4,7 @@
  *
  * A record is accepted only after the job's result, its dead letter or its retry is stored. If the worker cannot store a dead letter, it
  * rejects the record, and the broker writes a dead letter that lacks the error details. If it cannot store a retry, it keeps the record.
+ * Once a handler has returned, only the storing of its result is retried. If that fails permanently, the job is dead.
  */
 import { pause } from '@ottla/base/time'
 import { unlessAborted, withinLimits } from '../abort.ts'
@@ -12,10 +13,10 @@ import type { Client } from '../client.ts'
 import { messageOf } from '../consumer/group/dead-letters.ts'
 import type { ShareRecord } from '../consumer/share/share-record.ts'
 import { ShareConsumer } from '../consumer/share-consumer.ts'
-import { DisposedError, SchemaRegistryError } from '../errors.ts'
+import { DisposedError, SchemaRegistryError, UnrecoverableError, UsageError } from '../errors.ts'
 import { formats } from '../formats.ts'
 import type { ProducerRecord } from '../producer/producer-record.ts'
-import { backoffMs } from '../retry.ts'
+import { backoffMs, retryRequest } from '../retry.ts'
 import type { DecodedRecord, DecodingError } from '../typed-topic.ts'
 import { toDeadLetter } from './dead-job.ts'
 import { type ActiveJob, attemptOf, DeliveredJob, originOf, retryOf } from './job.ts'
@@ -24,6 +25,7 @@ import { storeReport } from './job-results.ts'
 import type { PauseWatch } from './pausing.ts'
 import type { QueueConnection } from './queue-host.ts'
 import type { RateLimiter } from './rate-limit.ts'
+import { reportStrandedJobs } from './stranded-jobs.ts'
 import { BACKOFF, type WorkOptions } from './work-options.ts'
 
 export interface WorkerParts<Value> {
@@ -38,6 +40,8 @@ export interface WorkerParts<Value> {
   readonly prepare: (topic: string) => Promise<{ readonly retentionMs: number }>
   readonly pausing: PauseWatch
   readonly limiter: RateLimiter | null
+  /** Whether a handler slot waits for the rate limit without a job, and then takes the job with the highest priority. */
+  readonly choosesLate: boolean
   readonly decode: (record: ShareRecord) => Decoding<Value> | Promise<Decoding<Value>>
   /** Null if the queue stores no results. */
   readonly encodeResult: ((result: unknown) => ProducerRecord | Promise<ProducerRecord>) | null
@@ -52,8 +56,10 @@ const RECORDS_MAX = 500
 const CLOSE_MS_MAX = 20_000
 /** The longest backoff for which the worker keeps the job's lock. It exceeds the default backoff with its jitter. */
 const HELD_MS_MAX = 90_000
-/** How long a stopping worker tries to store the jobs that are in backoff. The rest of its leaving must fit in 2 s. */
+/** How long a stopping worker tries to store results, and the jobs that are in backoff. The rest of its leaving must fit in 2 s. */
 const STORE_MS_MAX = 1_000
+/** How long the worker retries to store a result, for example while the schema registry is unavailable. */
+const RESULT_MS_MAX = 300_000
 /** How often the worker checks the client's cached metadata for a deleted topic. */
 const TOPIC_CHECK_MS = 200
 
@@ -67,6 +73,9 @@ export class Worker<Value> {
   readonly #running = new Map<ShareRecord, DeliveredJob<Value> | null>()
   /** The backoffs of the failed attempts that the consumer is about to hold. */
   readonly #backoffsMs = new WeakMap<ShareRecord, number>()
+  /** The records whose handler has returned, and whose result is being stored. */
+  readonly #finishing = new Map<ShareRecord, Promise<void>>()
+  #hasReportedResultKey = false
   readonly #closing = new AbortController()
   /** Aborted when a handler throws a fatal error. */
   readonly #failing = new AbortController()
@@ -110,13 +119,14 @@ export class Worker<Value> {
   }
 
   async #run(): Promise<void> {
-    const { pausing } = this.#parts
+    const { queue, topics, pausing } = this.#parts
     const closing = this.#closing.signal
     const background = new AbortController()
     const onChange = (): void => this.#consumer.setPaused(pausing.isPaused)
     onChange()
     void pausing.follow({ onChange, signal: background.signal })
     void this.#keepTopics(background.signal)
+    if (topics.length === 1) void reportStrandedJobs(this.#client, { queue, signal: background.signal })
     const handle = (record: ShareRecord): Promise<void> => this.#handle(record)
     const handling = this.#consumer.forEach(handle, {
       concurrency: this.#options.concurrency ?? 1,
@@ -129,8 +139,10 @@ export class Worker<Value> {
       if (!closing.aborted || error !== closing.reason) throw error
     } finally {
       background.abort()
-      for (const record of this.#running.keys()) record.handBack()
+      for (const record of this.#running.keys()) if (!this.#finishing.has(record)) record.handBack()
+      const finished = this.#awaitResults()
       await this.#storeBackoffs()
+      await finished
       await this.#consumer.leave()
       this.#client.parts.delete(this)
     }
@@ -174,13 +186,20 @@ export class Worker<Value> {
       await this.#failed(record, { error, isLast })
     } finally {
       this.#running.delete(record)
+      this.#finishing.delete(record)
     }
   }
 
   /** Waits for the rate limit. Returns false if the job must not start here any more. */
   async #admit(limiter: RateLimiter, record: ShareRecord): Promise<boolean> {
     try {
-      await limiter.admit(this.#stopping)
+      if (!this.#parts.choosesLate) await limiter.admit(this.#stopping)
+      else if (!(await limiter.tryToAdmit(this.#stopping))) {
+        // A job of a higher priority may arrive during the wait. The slot stays occupied, so it fetches again only when it has a ticket.
+        record.handBack()
+        await limiter.reserve(this.#stopping)
+        return false
+      }
       return !record.signal.aborted
     } catch (error) {
       if (this.#stopping.aborted) return false
@@ -197,8 +216,47 @@ export class Worker<Value> {
     // A handler may obey its signal by returning early, so a return does not show that the job is done.
     if (job.isInterrupted) throw job.signal.reason
     // A handler that was abandoned at the deadline of `kafka.close` no longer speaks for its job.
-    if (encodeResult === null || record.isSettled) return
-    await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })
+    if (record.isSettled) return
+    if (encodeResult === null) return this.#checkResultKey(record)
+    const stored = this.#storeResult(record, () => encodeResult(result ?? null))
+    this.#finishing.set(record, stored)
+    await stored
+  }
+
+  /** Finishes the job. Rejects with UnrecoverableError, because another attempt would repeat the handler's work. */
+  async #storeResult(record: ShareRecord, encode: () => ProducerRecord | Promise<ProducerRecord>): Promise<void> {
+    let isReported = false
+    const canRetry = (error: unknown): boolean => {
+      const blame = blameOf(error)
+      // After the lock is lost, the job belongs to another worker.
+      if (record.isSettled || record.signal.aborted || blame === 'record' || blame === 'fatal') return false
+      if (!isReported) this.#report('store the result of a job yet', error)
+      isReported = true
+      return true
+    }
+    const store = async (): Promise<void> => await this.#store(record, { state: 'completed', record: await encode() })
+    await retryRequest(this.#client, store, { timeoutMs: RESULT_MS_MAX, canRetry }).catch((cause: unknown) => {
+      throw resultError(cause)
+    })
+    record.accept()
+  }
+
+  /** A job whose result is still not stored when the worker leaves is rejected, so that no other worker repeats it. */
+  async #awaitResults(): Promise<void> {
+    if (this.#finishing.size === 0) return
+    const limits = { timeoutMs: STORE_MS_MAX, timers: this.#client.ports.timers, what: 'results' }
+    await withinLimits(limits, () => Promise.allSettled(this.#finishing.values())).catch(() => {})
+    for (const record of this.#finishing.keys().filter(({ isSettled }) => !isSettled)) {
+      this.#reportDead(record, resultError(new DisposedError('client')))
+      record.reject()
+    }
+  }
+
+  #checkResultKey(record: ShareRecord): void {
+    if (this.#hasReportedResultKey || jobHeader(record.headers, 'resultKey') === null) return
+    this.#hasReportedResultKey = true
+    const error = new UsageError('It was added with the option "result", which this worker lacks; give it to both')
+    this.#report('store the result of a job', error)
   }
 
   async #callWithin(job: DeliveredJob<Value>, timeoutMs: number): Promise<unknown> {
@@ -256,9 +314,7 @@ export class Worker<Value> {
 
   async #deadLetter(record: ShareRecord, cause: unknown): Promise<void> {
     const { connection, queue, deadTopic, prepare } = this.#parts
-    const { partition, offset } = originOf(record)
-    const error = cause instanceof Error ? cause : new Error(messageOf(cause))
-    this.#client.events.emit({ type: 'job-dead', queue, partition, offset, error })
+    this.#reportDead(record, cause instanceof Error ? cause : new Error(messageOf(cause)))
     try {
       await prepare(deadTopic)
       await connection.producer.send(deadTopic, toDeadLetter(record, { group: queue, error: cause }))
@@ -291,9 +347,20 @@ export class Worker<Value> {
     return backoffMs(failures, { backoff: this.#options.backoff ?? BACKOFF, random: this.#client.ports.random })
   }
 
+  #reportDead(record: ShareRecord, error: Error): void {
+    const { partition, offset } = originOf(record)
+    this.#client.events.emit({ type: 'job-dead', queue: this.#parts.queue, partition, offset, error })
+  }
+
   #report(task: string, error: unknown): void {
     this.#client.events.emit({ type: 'queue-failed', queue: this.#parts.queue, task, error: error as Error })
   }
+}
+
+function resultError(cause: unknown): UnrecoverableError {
+  return new UnrecoverableError(`The handler has finished, but its result was not stored: ${messageOf(cause)}`, {
+    cause,
+  })
 }
 
 /**

@@ -171,7 +171,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     name: 'slot-claim-not-checked',
     focus: 'queues',
     what: 'Two processes add the job of the same slot',
-    edits: [{ file: 'client/src/queue/schedule.ts', from: 'state.get(name) === lastMs', to: 'true' }],
+    edits: [{ file: 'client/src/queue/schedule.ts', from: 'state.get(entry.parts.name) === last', to: 'true' }],
   },
   {
     name: 'missed-slots-dropped',
@@ -206,8 +206,8 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'client/src/queue/worker.ts',
-        from: 'this.#running.keys()) record.handBack()',
-        to: 'this.#running.keys()) record.release()',
+        from: 'this.#finishing.has(record)) record.handBack()',
+        to: 'this.#finishing.has(record)) record.release()',
       },
     ],
   },
@@ -266,8 +266,8 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     edits: [
       {
         file: 'client/src/queue/worker.ts',
-        from: "await this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) })",
-        to: "void this.#store(record, { state: 'completed', record: await encodeResult(result ?? null) }).catch(() => {})",
+        from: '    await stored\n',
+        to: '    stored.catch(() => {})\n',
       },
     ],
   },
