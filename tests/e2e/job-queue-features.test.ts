@@ -70,6 +70,29 @@ describe('a job queue', { concurrency: 4 }, () => {
     )
   })
 
+  test('follows the clock of the test cluster with its schedules, also in a later client and after a reset', async () => {
+    await using it = await fixture()
+    await using other = await fixture()
+    const hourly = { name: 'hourly', cron: `${(new Date().getUTCMinutes() + 30) % 60} * * * *`, catchUpMs: 0 }
+    const schedule = await it.queue.schedule('first', hourly)
+    await other.queue.schedule('elsewhere', hourly)
+    const firstMs = schedule.nextMs
+    await it.cluster.advanceClock(24 * HOUR_MS)
+    assert.deepEqual([await it.values(), await other.values()], [Array(24).fill('first'), []])
+    assert.equal(schedule.nextMs, firstMs + 24 * HOUR_MS)
+    await it.kafka.close()
+    const { queue } = it.open()
+    await queue.schedule('second', hourly)
+    await it.cluster.advanceClock(HOUR_MS)
+    const slots: number[] = []
+    void queue.work(({ value, slotMs }) => void (value === 'second' && slots.push(slotMs!)))
+    await until(() => slots.length > 0)
+    assert.deepEqual(slots, [firstMs + 24 * HOUR_MS])
+    await it.cluster.reset()
+    await it.cluster.advanceClock(2 * HOUR_MS)
+    assert.deepEqual(await it.values(), ['second', 'second'])
+  })
+
   test('returns results, progress and failures to any process', async () => {
     await using it = await fixture(WITH_RESULTS)
     const seen = deferred<unknown>()

@@ -22,6 +22,7 @@ import type { ApiName } from './api-keys.ts'
 import { type ConnectionFilter, type Effect, type Fault, type FaultOptions, Faults } from './faults.ts'
 import { caughtUp, removeAllMembers } from './groups.ts'
 import { poll } from './poll.ts'
+import { ScheduleClocks } from './schedule-clocks.ts'
 import { type ClusterParts, TestBroker } from './test-broker.ts'
 import { TestClock } from './test-clock.ts'
 import { checkNames, settingsFor, type TestClusterOptions } from './test-cluster-options.ts'
@@ -39,6 +40,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #topics: readonly NewTopic[]
   readonly #brokers: TestBroker[] = []
   readonly #stack = new AsyncDisposableStack()
+  readonly #schedules = this.#stack.use(new ScheduleClocks(() => this.#brokers.map(({ address }) => address)))
 
   /**
    * Starts the cluster. Resolves when all brokers accept requests and the topics exist. Rejects with ConfigError, TypeError or
@@ -164,14 +166,21 @@ export class TestCluster implements AsyncDisposable {
 
   /**
    * Moves the brokers' clock forward: sessions, transactions and record locks expire, delayed records become due, and retention is applied.
-   * The clients' clocks do not move. A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
+   * The schedules of job queues in this process follow, and the call resolves when the skipped slots have their jobs: for each schedule,
+   * about the last 1,000. Otherwise the clients' clocks do not move.
+   *
+   * A member keeps its session if it sends a heartbeat during the call, which takes a quarter of a second.
    * Members of classic groups send heartbeats too infrequently, so they lose their sessions and rejoin.
    */
   async advanceClock(ms: number): Promise<void> {
     checkDuration('ms', ms)
+    const schedules = this.#brokers.some(({ isRunning }) => isRunning) ? this.#schedules : null
+    await schedules?.caughtUp()
     // Pending transaction markers are written first, because a marker with a timestamp after the jump would keep its segment from expiring.
     if (this.#brokers.some(({ isRunning }) => isRunning)) await this.#withClient(markersWritten)
     await this.#parts.clock.advance(Math.ceil(ms))
+    this.#schedules.advance(Math.ceil(ms))
+    await schedules?.caughtUp()
   }
 
   /**
@@ -183,6 +192,7 @@ export class TestCluster implements AsyncDisposable {
   async reset(): Promise<void> {
     this.#parts.faults.clear()
     this.#parts.clock.resetWall()
+    this.#schedules.reset()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
     // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its recreation.
     await using held = new AsyncDisposableStack()
