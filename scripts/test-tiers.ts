@@ -205,6 +205,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
   long: [
     { files: ['tests/chaos/upgrade/after-crash'], cores: 0.7 },
     { files: ['tests/compat/released-programs', 'tests/chaos/upgrade/streams-state'] },
+    { files: ['tests/compat/released-queues'], cores: 0.4 },
     { files: ['tests/compat/transactions/kills', 'tests/chaos/secured/secured'], cores: 0.8 },
   ],
 }
