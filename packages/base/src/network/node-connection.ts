@@ -84,14 +84,14 @@ export class ConnectionOnSocket implements Connection {
   }
 
   /**
-   * Chooses the buffer for the next read. An owner that provides its own buffers must copy any bytes that are read elsewhere, so such reads
-   * are kept small. The owner's buffer is not used while the stream holds earlier bytes, because the owner will copy those bytes into the
-   * same buffer.
+   * Chooses the buffer for the next read. The owner's buffer is not used while the stream holds earlier bytes, because the owner will copy
+   * those bytes into the same buffer. After the owner's buffer, the next read is small: it probably begins another large message, and the
+   * owner must copy what is read elsewhere.
    */
   #nextBuffer({ small }: ReadBuffers): Buffer {
-    const { handlers } = this
-    if (handlers.readInto === undefined) return this.#reader?.buffer ?? small
-    return this.#socket.readableLength > 0 ? small : (handlers.readInto() ?? small)
+    const own = this.#socket.readableLength > 0 ? null : this.handlers.readInto?.()
+    if (own) this.#reader?.release()
+    return own ?? this.#reader?.buffer ?? small
   }
 
   /**
@@ -99,7 +99,7 @@ export class ConnectionOnSocket implements Connection {
    */
   #onRead(bytes: Buffer): boolean {
     const socket = this.#socket
-    if (this.handlers.readInto === undefined) this.#reader?.hasRead(bytes.length)
+    this.#reader?.hasRead(bytes.length)
     // The stream emits these bytes in order after `resume`, and before the end of the connection.
     if (this.#isPaused || socket.readableLength > 0) socket.push(Buffer.from(bytes))
     else this.#deliver(bytes)

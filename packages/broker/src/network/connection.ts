@@ -148,6 +148,7 @@ export class ClientConnection {
     options.client.pause = (ms) => this.#pauseFor(ms)
     options.socket.handlers = {
       onSecured: (certificate) => this.#identify(certificate),
+      readInto: () => this.#assembler.readTarget,
       onData: (bytes) => this.#received(bytes),
       onClose: (error) => this.#closedByPeer(error),
     }

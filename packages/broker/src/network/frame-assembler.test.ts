@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteBudget, seededRandom } from '@ottla/base'
-import { FrameAssembler } from './frame-assembler.ts'
+import { DIRECT_READ_BYTES_MIN, FrameAssembler } from './frame-assembler.ts'
 import { FramePool } from './frame-pool.ts'
 
 const FRAME_BYTES_MAX = 10_000
@@ -54,6 +54,13 @@ class Fixture {
     const read = Buffer.from(bytes)
     this.assembler.push(read)
     read.fill(0xdd)
+  }
+
+  /** Reads the start of `bytes` like a socket: into `target` if there is one. Returns the number of bytes read. */
+  read(bytes: Buffer, target = this.assembler.readTarget): number {
+    if (target === null) this.push(bytes)
+    else this.assembler.push(target.subarray(0, bytes.copy(target)))
+    return Math.min(bytes.length, target?.length ?? Infinity)
   }
 }
 
@@ -119,6 +126,62 @@ test('reassembles frames from single bytes and from chunks of any length', () =>
       at = end
     }
     assert.deepEqual(fixture.frames, texts)
+    assert.equal(fixture.share.usedBytes, 0)
+  }
+})
+
+test('offers the rest of a large frame to the socket, and nothing of a smaller frame', () => {
+  for (const [size, offered] of [
+    [DIRECT_READ_BYTES_MIN - 1, undefined],
+    [DIRECT_READ_BYTES_MIN, DIRECT_READ_BYTES_MIN - 96],
+    [DIRECT_READ_BYTES_MIN + 1, DIRECT_READ_BYTES_MIN - 95],
+  ] as const) {
+    const fixture = new Fixture({ frameBytesMax: 1_000_000 })
+    const text = 'abcdefg'.repeat(size).slice(0, size)
+    assert.equal(fixture.assembler.readTarget, null)
+    fixture.read(frameOf(text).subarray(0, 100))
+    assert.equal(fixture.assembler.readTarget?.length, offered)
+    fixture.read(frameOf(text).subarray(100))
+    assert.ok(fixture.frames.length === 1 && fixture.frames[0] === text)
+    assert.deepEqual([fixture.assembler.readTarget, fixture.share.usedBytes], [null, 0])
+  }
+})
+
+test('a frame that a direct read completes during a stall takes no more memory, and is delivered first afterwards', () => {
+  const fixture = new Fixture({ frameBytesMax: 1_000_000 })
+  const large = frameOf('x'.repeat(DIRECT_READ_BYTES_MIN))
+  fixture.read(large.subarray(0, 100))
+  fixture.assembler.rest()
+  fixture.read(large.subarray(100))
+  assert.deepEqual([fixture.frames, fixture.isPaused, fixture.share.usedBytes], [[], true, DIRECT_READ_BYTES_MIN])
+  fixture.read(frameOf('next'))
+  fixture.taken = 1
+  fixture.assembler.ready()
+  assert.deepEqual([fixture.frames.map(({ length }) => length), fixture.isPaused], [[DIRECT_READ_BYTES_MIN], true])
+  fixture.taken = Infinity
+  fixture.assembler.ready()
+  assert.deepEqual([fixture.frames.slice(1), fixture.isPaused, fixture.share.usedBytes], [['next'], false, 0])
+})
+
+test('reassembles large frames from any mixture of direct reads, copied reads and stalls', () => {
+  const random = seededRandom('direct')
+  const sizes = Array.from({ length: 30 }, (_, i) => (i % 3 === 0 ? 2 : DIRECT_READ_BYTES_MIN) + random.below(50_000))
+  const texts = sizes.map((size) => random.bytes(251).toString('latin1').repeat(1_000).slice(0, size))
+  const bytes = Buffer.concat(texts.map(frameOf))
+  for (const pieceMax of [5_000, 60_000, 400_000]) {
+    const fixture = new Fixture({ frameBytesMax: 1_000_000 })
+    for (let at = 0; at < bytes.length; ) {
+      // A socket chooses its buffer after the previous read, so the stall may begin or end in between.
+      const target = random.below(4) === 0 ? null : fixture.assembler.readTarget
+      if (random.below(4) === 0) fixture.assembler.rest()
+      else if (random.below(2) === 0) fixture.assembler.ready()
+      at += fixture.read(bytes.subarray(at, at + 1 + random.below(pieceMax)), target)
+    }
+    fixture.assembler.ready()
+    assert.deepEqual(
+      fixture.frames.map((frame, index) => frame === texts[index]),
+      texts.map(() => true),
+    )
     assert.equal(fixture.share.usedBytes, 0)
   }
 })

@@ -2,10 +2,10 @@
  * Splits the bytes of one connection into frames. A frame consists of an int32 size, followed by that many bytes.
  *
  * A frame that is complete in one read is delivered in place, without a copy. Any other frame must reserve memory from the budget before
- * its body is read, and is assembled in a pooled buffer. While the frame waits for memory, or the connection cannot accept the next frame,
- * the assembler stalls. It then buffers at most one read, and the connection pauses its socket. Small high-priority frames, which other
- * requests may depend on, do not wait when the budget is exhausted. Delivered frames are views of the buffer, and are valid only during the
- * callback.
+ * its body is read, and is assembled in a pooled buffer. The socket reads the rest of a large frame directly into that buffer
+ * (`readTarget`). While the frame waits for memory, or the connection cannot accept the next frame, the assembler stalls. It then buffers at
+ * most one read, and the connection pauses its socket. Small high-priority frames, which other requests may depend on, do not wait when the
+ * budget is exhausted. Delivered frames are views of the buffer, and are valid only during the callback.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import type { FramePool } from './frame-pool.ts'
@@ -20,6 +20,8 @@ const NO_KEY = -1
 const URGENT_BYTES_MAX = 128 * 1024
 /** High-priority frames may use up to this multiple of the memory budget. */
 const URGENT_SHARE = 5 / 4
+/** The minimum size of a frame that is read directly into its buffer. Smaller frames cost less if one read fetches several of them. */
+export const DIRECT_READ_BYTES_MIN = 128 * 1024
 
 export interface FrameAssemblerOptions {
   readonly frameBytesMax: number
@@ -128,6 +130,15 @@ export class FrameAssembler {
   }
 
   /**
+   * The missing part of a large frame, which the socket may fill from its start and pass to `push`. Null if there is no such frame, or if
+   * buffered bytes must be copied into it first.
+   */
+  get readTarget(): Buffer | null {
+    if (this.#body === null || this.#bodySize < DIRECT_READ_BYTES_MIN || this.#buffered !== null) return null
+    return this.#bodyFilled < this.#bodySize ? this.#body.subarray(this.#bodyFilled, this.#bodySize) : null
+  }
+
+  /**
    * Whether a frame with reserved memory is arriving too slowly: less than 1% of its size since the last call, although the client could
    * have sent more. This prevents a client from holding memory by sending one byte at a time.
    */
@@ -150,8 +161,11 @@ export class FrameAssembler {
   push(bytes: Buffer): void {
     if (this.#closed) return
     const isStalled = this.#isStalled()
-    const end = isStalled ? 0 : this.#split(bytes, 0)
-    if (end < bytes.length && !this.#closed) this.#keep(bytes.subarray(end))
+    if (this.#body !== null && bytes.buffer === this.#body.buffer) this.#filledDirectly(this.#body, bytes)
+    else {
+      const end = isStalled ? 0 : this.#split(bytes, 0)
+      if (end < bytes.length && !this.#closed) this.#keep(bytes.subarray(end))
+    }
     if (isStalled) this.#options.stalled(true)
   }
 
@@ -184,6 +198,7 @@ export class FrameAssembler {
   #processBuffered(): void {
     const from = this.#bufferedFrom
     const buffered = this.#takeBuffered()
+    this.#deliverIfComplete()
     if (buffered !== null) {
       const end = this.#split(buffered, from)
       if (end < buffered.length && !this.#closed) this.#holdBuffered(buffered, end)
@@ -290,11 +305,22 @@ export class FrameAssembler {
     assert(body !== null, 'The frame buffer must be allocated before the body is read')
     const copied = bytes.copy(body, this.#bodyFilled, at, at + this.#bodySize - this.#bodyFilled)
     this.#bodyFilled += copied
-    if (this.#bodyFilled === this.#bodySize) {
-      this.#emitFrame(body, 0, this.#bodySize)
-      this.#dropBody()
-    }
+    this.#deliverIfComplete()
     return at + copied
+  }
+
+  /** Counts bytes that were read into `readTarget`. If they complete the frame during a stall, it is delivered when the stall ends. */
+  #filledDirectly(body: Buffer, bytes: Buffer): void {
+    const isNext = this.#buffered === null && bytes.byteOffset === body.byteOffset + this.#bodyFilled
+    assert(isNext, 'A direct read must continue the frame')
+    this.#bodyFilled += bytes.length
+    if (!this.#isStalled()) this.#deliverIfComplete()
+  }
+
+  #deliverIfComplete(): void {
+    if (this.#body === null || this.#bodyFilled < this.#bodySize) return
+    this.#emitFrame(this.#body, 0, this.#bodySize)
+    this.#dropBody()
   }
 
   #dropBody(): void {
