@@ -298,11 +298,11 @@ test('the batches of one turn share one callback and one write', async () => {
   assert.deepEqual([fixture.time.callbacks - callbacks, fixture.disk.operations - operations], [1, 1])
 })
 
-test('more than 8 MiB are written before the turn ends', async () => {
+test('more than 512 KiB are written before the turn ends', async () => {
   const fixture = new JournalFixture()
   await fixture.start()
   const bench = new Bench(fixture, {})
-  const overheadBytes = testBatch({ valueBytes: 100_000 }).length - 100_000
+  const overheadBytes = testBatch({ valueBytes: 16_000 }).length - 16_000
   const batch = testBatch({ valueBytes: UNWRITTEN_BYTES_MAX / 32 - overheadBytes })
   for (let count = 0; count < 32; count++) bench.append(batch)
   assert.equal(bench.writer.writtenOffset, 10)

@@ -28,8 +28,9 @@ import type { TailChunk } from './tail/tail-budget.ts'
 
 /**
  * If more than this many bytes are appended in one event loop iteration, the writer writes them without waiting for the iteration to end.
+ * They are then still in the CPU's cache, and a larger write would cost no less for each byte.
  */
-export const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
+export const UNWRITTEN_BYTES_MAX = 512 * 1024
 /** The longest delay that a timer supports. A larger `flush.ms` disables time-based flushes. */
 const FLUSH_MS_MAX = 0x7fff_ffff
 

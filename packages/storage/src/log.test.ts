@@ -524,12 +524,12 @@ test('a read returns only complete batches', async () => {
 test('appends are written immediately once the buffered bytes exceed the limit', async () => {
   const fixture = new LogFixture()
   const log = await fixture.finished(fixture.open())
-  const batch = testBatch({ valueBytes: 1024 * 1024 })
+  const batch = testBatch({ valueBytes: UNWRITTEN_BYTES_MAX / 8 })
   for (let bytes = 0; bytes <= UNWRITTEN_BYTES_MAX - batch.length; bytes += batch.length) {
     log.append(batch, 0, { leaderEpoch: 0, appendTimeMs: NOW_MS })
   }
   assert.equal(log.writtenOffset, 0, 'the write is deferred while the limit is not exceeded')
-  fixture.append(log, { valueBytes: 2 * 1024 * 1024 })
+  fixture.append(log, { valueBytes: UNWRITTEN_BYTES_MAX / 4 })
   assert.equal(log.writtenOffset, log.logEndOffset)
 })
 

@@ -399,6 +399,7 @@ export class Log {
       offset >= this.logStartOffset && offset <= this.logEndOffset,
       'A read must begin between the log start offset and the log end offset',
     )
+    this.#tail.noteReader()
     if (offset >= request.maxOffset || offset === this.logEndOffset) return noRecords('end')
     if (offset >= this.#tail.startOffset) {
       const lease = this.#tail.read(request)

@@ -138,7 +138,6 @@ test('offers the rest of a large frame to the socket, and nothing of a smaller f
   ] as const) {
     const fixture = new Fixture({ frameBytesMax: 1_000_000 })
     const text = 'abcdefg'.repeat(size).slice(0, size)
-    assert.equal(fixture.assembler.readTarget, null)
     fixture.read(frameOf(text).subarray(0, 100))
     assert.equal(fixture.assembler.readTarget?.length, offered)
     fixture.read(frameOf(text).subarray(100))

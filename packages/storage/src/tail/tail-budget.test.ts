@@ -46,6 +46,23 @@ test('cache chunks that are in use by a reader or not yet written are not evicte
   assert.ok(log.read({ offset: 0, maxOffset: 1, maxBytes: 100, minOneBatch: true }) instanceof Promise)
 })
 
+test('a log that has outgrown the budget without a read keeps two chunks, until it is read again', async () => {
+  const fixture = new LogFixture({ tailBytesMax: 6 * CHUNK_BYTES_MAX })
+  const log = await fixture.open()
+  const chunksAfterAppends = (count: number): number[] =>
+    Array.from({ length: count }, () => {
+      fixture.append(log, { valueBytes: 1_000_000 })
+      log.verify()
+      return fixture.tail.liveBytes / CHUNK_BYTES_MAX
+    })
+  assert.deepEqual(chunksAfterAppends(9), [1, 2, 3, 4, 5, 6, 6, 2, 2])
+  const reading = log.read({ offset: 0, maxOffset: 1, maxBytes: 1, minOneBatch: true })
+  assert.ok(reading instanceof Promise, 'a reader of the files counts too')
+  const lease = await fixture.finished(reading)
+  lease.release()
+  assert.deepEqual(chunksAfterAppends(9), [3, 4, 5, 6, 6, 6, 6, 2, 2])
+})
+
 test('a stalled reader pins only the memory of its own response', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()

@@ -106,6 +106,9 @@ export class TailBudget {
     this.#bytesMax = bytesMax
   }
 
+  get bytesMax(): number {
+    return this.#bytesMax
+  }
   /** The bytes held by tails and readers. */
   get liveBytes(): number {
     return this.#liveBytes

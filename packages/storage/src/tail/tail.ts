@@ -5,6 +5,9 @@
  * The chunks hold one contiguous run of batches, up to the end of the log. Batches that compaction has replaced in the files are no longer
  * served: `startOffset` is the first offset that is read from here. A tail without chunks uses almost no memory. The first chunk is small,
  * and each further chunk is twice as large as its predecessor.
+ *
+ * Once a log has grown by more than the whole budget without a read, it keeps only two chunks. Its appends then reuse memory that is still
+ * in the CPU's cache, and do not evict the tails that have readers.
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
@@ -23,6 +26,8 @@ export class Tail implements BudgetedTail {
    * this offset.
    */
   #compactedBelow = 0
+  /** The size of the chunks that were added since the log was last read. */
+  #unreadBytes = 0
 
   constructor(budget: TailBudget) {
     this.#budget = budget
@@ -40,13 +45,26 @@ export class Tail implements BudgetedTail {
     this.recent = true
     const last = this.#chunks.at(-1)
     if (last !== undefined && last.buffer.length - last.usedBytes >= bytes) return last
+    if (last !== undefined && last.buffer.length >= CHUNK_BYTES_MAX) this.#evictIfUnread()
     this.#budget.touch(this)
     const chunk = this.#budget.take(Math.max(bytes, this.#nextChunkBytes))
     // Touch the tail again, because `take` may have evicted its last chunk and removed it from the LRU list.
     this.#budget.touch(this)
     this.#nextChunkBytes = Math.min(this.#nextChunkBytes * 2, CHUNK_BYTES_MAX)
     this.#chunks.push(chunk)
+    this.#unreadBytes += chunk.buffer.length
     return chunk
+  }
+
+  /** Records that the log has a reader, whether or not the tail holds the records that it reads. */
+  noteReader(): void {
+    this.#unreadBytes = 0
+  }
+
+  /** A reader that has missed more than the whole budget would have to read from the files even if the tail kept all it could. */
+  #evictIfUnread(): void {
+    let mayEvict = this.#unreadBytes > this.#budget.bytesMax
+    while (mayEvict && this.#chunks.length > 1) mayEvict = this.evictOldest()
   }
 
   /**
