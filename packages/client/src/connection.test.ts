@@ -177,7 +177,7 @@ test('times out after connectTimeoutMs if a broker accepts the connection but do
 })
 
 /** A token function whose identity provider never responds. */
-async function hungTokenFixture() {
+async function hungTokenFixture(options: { tokenTimeoutMs?: number } = {}) {
   const { time, broker, open } = await fixture()
   broker.on(SaslHandshake, () => ({ errorCode: 0, mechanisms: ['OAUTHBEARER'] }))
   const called = deferred<void>()
@@ -187,20 +187,21 @@ async function hungTokenFixture() {
   }
   await import('./sasl.ts')
   const caller = new AbortController()
-  const opening = open({ sasl: { mechanism: 'oauthbearer', token }, signal: caller.signal })
+  const opening = open({ sasl: { mechanism: 'oauthbearer', token, ...options }, signal: caller.signal })
   await settled(time, called.promise)
   return { time, caller, opening }
 }
 
-test('a token function that never settles fails the connection with a retriable error', async () => {
-  const { time, opening } = await hungTokenFixture()
+test('a token function that exceeds tokenTimeoutMs fails the connection with a retriable error', async () => {
+  const { time, opening } = await hungTokenFixture({ tokenTimeoutMs: 30_000 })
   const failure = assert.rejects(opening, { name: 'RequestTimeoutError', message: /token function timed out/ })
   await time.run(30_000)
   await failure
 })
 
-test('a connection that waits for its token function can be aborted', async () => {
-  const { caller, opening } = await hungTokenFixture()
+test('by default, a connection waits for its token function until it is aborted', async () => {
+  const { time, caller, opening } = await hungTokenFixture()
+  await time.run(600_000)
   caller.abort(new Error('The client is closing'))
   await assert.rejects(opening, /The client is closing/)
 })

@@ -32,6 +32,7 @@ const SASL = {
   password: true,
   tokenauth: true,
   token: true,
+  tokenTimeoutMs: true,
   extensions: true,
 }
 

@@ -22,6 +22,8 @@ export interface SaslTokenOptions {
   readonly mechanism: 'oauthbearer' | 'OAUTHBEARER'
   /** Called for each authentication and re-authentication, so cache the token while it is valid. Use it only with `ssl`. */
   readonly token: () => string | Promise<string>
+  /** How long to wait for `token` before the connection fails with a retriable error. Default: no limit. */
+  readonly tokenTimeoutMs?: number
   /** SASL extensions to send with the token. Most brokers require none. */
   readonly extensions?: Readonly<Record<string, string>>
 }
@@ -61,7 +63,10 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
   try {
     if ('token' in sasl)
       await authenticateOAuthBearer(
-        { token: await tokenFrom(sasl.token, timers), extensions: sasl.extensions ?? {} },
+        {
+          token: await tokenFrom(sasl.token, { timers, timeoutMs: sasl.tokenTimeoutMs }),
+          extensions: sasl.extensions ?? {},
+        },
         sendToken,
       )
     else if (isScram(mechanism)) await authenticateScram(mechanism, sasl, sendToken)

@@ -9,6 +9,9 @@ import type { ClientTls } from '@ottla/base/tls'
 import { SchemaRegistryError } from '../errors.ts'
 import { tokenFrom } from '../token-function.ts'
 
+/** Records share one schema lookup, so a token function that never settles would otherwise block all later records. */
+const TOKEN_TIMEOUT_MS = 30_000
+
 export interface RegistryAddress {
   /** The http or https URLs of one registry, optionally with a path. */
   readonly urls: readonly string[]
@@ -126,7 +129,7 @@ async function headersOf(
 async function tokenOf(token: string | (() => string | Promise<string>), timers: Timers): Promise<string> {
   if (typeof token === 'string') return token
   try {
-    return await tokenFrom(token, timers)
+    return await tokenFrom(token, { timers, timeoutMs: TOKEN_TIMEOUT_MS })
   } catch (cause) {
     const reason = errorMessageOf(cause)
     throw new SchemaRegistryError(`Cannot get a token for the registry: ${reason}`, 'away', { cause })
