@@ -94,10 +94,14 @@ describe('NodeDisk.space', () => {
   const VIRTIOFS = { bsize: 2 ** 20, blocks: 100 * 2 ** 18, bavail: 2 ** 18 }
   const skip = process.platform !== 'linux'
 
-  /** Replaces the results of statfs and of `df`, and returns the mock of `df`. */
-  function reporting(t: TestContext, { statfs, df }: { statfs: object; df: () => string }) {
+  /** Replaces the results of statfs and of `df`, and returns the mock of `df`, which fails if it has no output. */
+  function reporting(t: TestContext, { statfs, df }: { statfs: object; df: () => string | null }) {
     t.mock.method(fs, 'statfsSync', () => statfs)
-    return t.mock.method(childProcess, 'execFileSync', df).mock
+    const execFile = (...args: unknown[]) => {
+      const [output, onEnd] = [df(), args.at(-1) as (error: Error | null, output: string) => void]
+      queueMicrotask(() => onEnd(output === null ? new Error('df is not installed') : null, output ?? ''))
+    }
+    return t.mock.method(childProcess, 'execFile', execFile).mock
   }
 
   for (const [what, statfs] of [
@@ -110,24 +114,32 @@ describe('NodeDisk.space', () => {
     })
   }
 
-  test('derives the unit from this system’s df if Node omits frsize', { skip }, (t) => {
+  test('derives the unit from this system’s df if Node omits frsize, without waiting for it', { skip }, async (t) => {
     const { blocks, bavail, bsize } = fs.statfsSync(base)
     const blockBytes = new NodeDisk().space(base).totalBytes / blocks
     t.mock.method(fs, 'statfsSync', () => ({ blocks, bavail, bsize: 256 * bsize }))
-    assert.equal(Math.round(new NodeDisk().space(base).totalBytes / blocks / blockBytes), 1)
+    const [disk, df] = [new NodeDisk(), t.mock.method(childProcess, 'execFile').mock]
+    const units = () => Math.round(disk.space(base).totalBytes / blocks / blockBytes)
+    assert.equal(units(), 256)
+    await once(df.calls[0]!.result!, 'close')
+    assert.equal(units(), 1)
   })
 
-  test('runs df once for each file system, and tolerates a size that has changed since', { skip }, (t) => {
+  test('runs df once for each file system, and tolerates a size that has changed since', { skip }, async (t) => {
     const output = 'Filesystem 1024-blocks Used Available Capacity Mounted on\nshare 2 104000000 5 7 99% /my data\n'
     const df = reporting(t, { statfs: VIRTIOFS, df: () => output })
     const disk = new NodeDisk()
+    disk.space(base)
+    await Promise.resolve()
     const sizes = [base, newRoot()].map((path) => disk.space(path).totalBytes)
     assert.deepEqual([sizes, df.callCount()], [[100 * GIB, 100 * GIB], 1])
   })
 
-  test('falls back to bsize if df fails, and does not run it again', { skip }, (t) => {
-    const df = reporting(t, { statfs: VIRTIOFS, df: () => assert.fail('df is not installed') })
+  test('falls back to bsize if df fails, and does not run it again', { skip }, async (t) => {
+    const df = reporting(t, { statfs: VIRTIOFS, df: () => null })
     const disk = new NodeDisk()
+    disk.space(base)
+    await Promise.resolve()
     const sizes = [base, base].map((path) => disk.space(path).usableBytes)
     assert.deepEqual([sizes, df.callCount()], [[256 * GIB, 256 * GIB], 1])
   })
