@@ -8,7 +8,7 @@ import { JavaPatternError, javaPattern } from '@ottla/base'
 interface Rule {
   readonly whole: RegExp
   readonly every: RegExp
-  /** Whether the pattern has all capture groups that the replacement refers to. If not, the rule yields no name, as in Kafka. */
+  /** Whether the replacement is valid. If not, the rule yields no name. As in Kafka, an unknown `$2` is text if the pattern has any group. */
   readonly isComplete: boolean
   readonly replacement: string
   readonly letters: string
@@ -56,7 +56,7 @@ export class PrincipalRules {
 function ruleOf(pattern: string, rest: Pick<Rule, 'replacement' | 'letters'>): Rule {
   try {
     const every = javaPattern(pattern, { flags: 'g' })
-    const isComplete = hasEveryGroup(every, rest.replacement)
+    const isComplete = isValidReplacement(every, rest.replacement)
     return { whole: javaPattern(pattern, { isWhole: true }), every, isComplete, ...rest }
   } catch (error) {
     if (!(error instanceof JavaPatternError)) throw error
@@ -64,10 +64,12 @@ function ruleOf(pattern: string, rest: Pick<Rule, 'replacement' | 'letters'>): R
   }
 }
 
-function hasEveryGroup(pattern: RegExp, replacement: string): boolean {
+function isValidReplacement(pattern: RegExp, replacement: string): boolean {
   const found = new RegExp(`${pattern.source}|`, pattern.flags).exec('')!
   const isKnown = ([, digit, name]: readonly string[]): boolean =>
-    name === undefined ? Number(digit) < found.length : Object.hasOwn(found.groups ?? {}, name)
+    name === undefined
+      ? digit === '0' || (digit !== undefined && found.length > 1)
+      : Object.hasOwn(found.groups ?? {}, name)
   return replacement
     .replace(/\\./g, '-')
     .matchAll(/\$(?:(\d)|\{(\w+)\})?/g)
