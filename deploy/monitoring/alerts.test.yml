@@ -38,7 +38,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: "5 partitions are offline: they have no leader"
-              action: Start the brokers that host their replicas. The console lists the partitions.
+              action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
   - name: a group that stands still is stuck, and one that works is not
     interval: 15s
     input_series:
@@ -71,7 +71,7 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
-              action: Start all brokers, and run "ottla cluster recover".
+              action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
   - name: a background task that keeps failing fires an alert, and a brief failure does not
     interval: 15s
     input_series:
@@ -161,7 +161,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page, instance: a, task: clock }
             exp_annotations:
-              summary: a doubts its clock, which has jumped forward or disagrees with the other brokers
+              summary: a doubts its clock, which has jumped or disagrees with the other brokers
               action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
       - eval_time: 10m
         alertname: OttlaBackgroundTaskFailing

@@ -49,6 +49,8 @@ export interface ProblemValues {
   readonly percent?: number
   readonly partitions?: number
   readonly topics?: number
+  /** Set if all brokers with a replica of the leaderless partitions are running. */
+  readonly running?: true
   /** A background task of a broker, and its error. */
   readonly task?: string
   readonly reason?: string

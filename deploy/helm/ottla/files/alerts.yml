@@ -15,14 +15,14 @@ groups:
         labels: { severity: page }
         annotations:
           summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
-          action: Start all brokers, and run "ottla cluster recover".
+          action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
       - alert: OttlaLeaderless
         expr: max(ottla_leaderless_partitions) > 0
         for: 1m
         labels: { severity: page }
         annotations:
           summary: "{{ $value }} partitions are offline: they have no leader"
-          action: Start the brokers that host their replicas. The console lists the partitions.
+          action: Start the brokers that host their replicas. If they are running, check their logs for stale or missing data. The console lists the partitions.
       - alert: OttlaUnderMinIsr
         expr: ottla_under_min_isr_partitions > 0
         for: 1m
@@ -67,7 +67,7 @@ groups:
         for: 1m
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} doubts its clock, which has jumped forward or disagrees with the other brokers"
+          summary: "{{ $labels.instance }} doubts its clock, which has jumped or disagrees with the other brokers"
           action: Correct a wrong clock within an hour. After a long downtime, there is nothing to do. See "Wrong clocks" in docs/operate/storage.md.
       - alert: OttlaUnderReplicated
         expr: ottla_under_replicated_partitions > 0

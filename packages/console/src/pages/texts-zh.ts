@@ -2,6 +2,9 @@
 import { CHINESE_SETTINGS } from './settings-zh.ts'
 import type { Texts } from './texts-en.ts'
 
+const ALL_RUNNING =
+  '保存其副本的 broker 都在运行，但数据可能过时或缺失。请查看它们的日志，并确认挂载的是当前的磁盘。如要接受数据丢失，请参见 ottla cluster elect-leaders --unclean。'
+
 export const chinese: Texts = {
   // Page layout
   menu: '菜单',
@@ -76,7 +79,7 @@ export const chinese: Texts = {
     }),
     'brokers-silent': ({ broker }) => ({
       message: `Broker ${broker} 没有响应。`,
-      advice: '请检查它的机器、网络和日志。其他 broker 稍后会接管它的分区。',
+      advice: '请检查它的机器、网络、advertised.listeners 和日志。其他 broker 稍后会接管它的分区。',
     }),
     'task-failing': ({ broker, task, reason }) => ({
       message: `Broker ${broker} 的后台任务 ${task} 失败：${reason}`,
@@ -84,15 +87,15 @@ export const chinese: Texts = {
     }),
     'on-hold': () => ({
       message: '集群已暂停：etcd 中的元数据丢失或已过时，或者运维人员请求了恢复。broker 不读写记录，也不删除任何数据。',
-      advice: '请启动所有 broker，然后运行 ottla cluster recover。',
+      advice: '请先检查 metadata.store 是否写错。如果没有，请启动所有 broker，然后运行 ottla cluster recover。',
     }),
-    'no-leader': ({ topic, partitions }) => ({
+    'no-leader': ({ topic, partitions, running }) => ({
       message: `主题“${topic}”有 ${partitions} 个分区没有 leader，无法读写。`,
-      advice: '请启动保存其副本的 broker。',
+      advice: running ? ALL_RUNNING : '请启动保存其副本的 broker。',
     }),
-    'topics-without-leader': ({ topics, partitions }) => ({
+    'topics-without-leader': ({ topics, partitions, running }) => ({
       message: `${topics} 个主题的 ${partitions} 个分区没有 leader，无法读写。`,
-      advice: '请启动保存其副本的 broker。',
+      advice: running ? ALL_RUNNING : '请启动保存其副本的 broker。',
     }),
     'directory-failed': ({ broker, path }) => ({
       message: `Broker ${broker} 无法使用日志目录 ${path}。`,

@@ -2,15 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { problemsOf } from './cluster-problems.ts'
 
-function withoutLeader(count: number) {
+function withoutLeader(count: number, brokers: Parameters<typeof problemsOf>[0]['brokers'] = []) {
   const state = { leader: -1, leaderEpoch: 0, isr: [], offlineReplicas: [1], error: 'LEADER_NOT_AVAILABLE' } as const
   const partition = { partition: 0, replicas: [1], ...state }
   const topics = Array.from({ length: count }, (_, i) => {
     return { name: `t${i}`, topicId: '', isInternal: false, error: null, partitions: [partition, partition] }
   })
-  return problemsOf({ topics, brokers: [], directories: [], silent: [] }).filter(
-    ({ code }) => code !== 'brokers-missing',
-  )
+  return problemsOf({ topics, brokers, directories: [], silent: [] }).filter(({ code }) => code !== 'brokers-missing')
 }
 
 test('lists leaderless topics by name if there are few, and summarizes them if there are thousands', () => {
@@ -23,6 +21,14 @@ test('lists leaderless topics by name if there are few, and summarizes them if t
   )
   const [problem, ...others] = withoutLeader(10_000)
   assert.deepEqual([problem!.values, others], [{ partitions: 20_000, topics: 10_000 }, []])
+})
+
+test('advises starting brokers only if a replica of a leaderless partition is on a broker that is down', () => {
+  const running = [{ id: 1, disks: [] }] as unknown as Parameters<typeof withoutLeader>[1]
+  for (const count of [1, 10]) {
+    assert.match(withoutLeader(count)[0]!.advice!, /^Start the brokers/)
+    assert.match(withoutLeader(count, running)[0]!.advice!, /are running, but their data may be stale/)
+  }
 })
 
 test('a hold is the only problem that is shown, because the remedies for its symptoms do not apply', () => {

@@ -15,6 +15,8 @@ const DISK_SHARE_LOW = 0.15
 const DISK_SHARE_EMPTY = 0.05
 /** The maximum number of affected topics that are reported individually. Above this limit, one message summarizes them all. */
 const TOPICS_NAMED_MAX = 5
+const ALL_RUNNING =
+  'All brokers with a replica are running, but their data may be stale or missing. Check their logs, and that each has its current disk. To accept a loss, see: ottla cluster elect-leaders --unclean'
 
 /** Returns the problems of the cluster, the most severe first. */
 export function problemsOf(state: Found): Problem[] {
@@ -38,7 +40,8 @@ function onHold({ message }: TaskFailure): Problem {
   return {
     severity: 'error',
     message: `${reason}.`,
-    advice: 'Brokers serve no records and delete nothing. Start all brokers, and run: ottla cluster recover',
+    advice:
+      'Brokers serve no records and delete nothing. Check metadata.store for a typo. If there is none, start all brokers, and run: ottla cluster recover',
     page: null,
     code: 'on-hold',
     values: { reason },
@@ -66,35 +69,47 @@ function* unresponsiveBrokers({ silent }: Found): Generator<Problem> {
   yield {
     severity: 'error',
     message: `${silent.length === 1 ? 'Broker' : 'Brokers'} ${broker} ${silent.length === 1 ? 'is' : 'are'} not responding.`,
-    advice: 'Check its host, network and log. The other brokers will take over its partitions shortly.',
+    advice:
+      'Check its host, network, advertised.listeners and log. The other brokers will take over its partitions shortly.',
     page: '/brokers',
     code: 'brokers-silent',
     values: { broker },
   }
 }
 
-function* leaderless({ topics }: Found): Generator<Problem> {
+function* leaderless({ topics, brokers }: Found): Generator<Problem> {
+  const alive = new Set(brokers.map(({ id }) => id))
+  /** Starting brokers helps only if one of them is down. */
+  const remedy = (whose: string, name?: string) => {
+    const partitions = topics.flatMap((topic) => (name === undefined || topic.name === name ? topic.partitions : []))
+    const isAnyDown = partitions.some(({ leader, replicas }) => leader < 0 && replicas.some((id) => !alive.has(id)))
+    return isAnyDown
+      ? { advice: `Start the brokers that host ${whose} replicas.`, values: {} }
+      : { advice: ALL_RUNNING, values: { running: true as const } }
+  }
   const found = affected(topics, ({ leader }) => leader < 0)
   if (found.length > TOPICS_NAMED_MAX) {
     const partitions = found.reduce((sum, [, one]) => sum + one, 0)
+    const { advice, values } = remedy('their')
     yield {
       severity: 'error',
       message: `${partitions} partitions of ${found.length} topics have no leader: produce and fetch requests fail.`,
-      advice: 'Start the brokers that host their replicas.',
+      advice,
       page: '/topics',
       code: 'topics-without-leader',
-      values: { partitions, topics: found.length },
+      values: { partitions, topics: found.length, ...values },
     }
     return
   }
   for (const [topic, count] of found) {
+    const { advice, values } = remedy('its', topic)
     yield {
       severity: 'error',
       message: `${partitionsOf(topic, count)} ${count === 1 ? 'has' : 'have'} no leader: produce and fetch requests fail.`,
-      advice: 'Start the brokers that host its replicas.',
+      advice,
       page: `/topics/${encodeURIComponent(topic)}?tab=partitions`,
       code: 'no-leader',
-      values: { topic, partitions: count },
+      values: { topic, partitions: count, ...values },
     }
   }
 }
