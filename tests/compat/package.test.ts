@@ -302,14 +302,15 @@ test('the installed command prints its help, starts a broker, and runs as one pr
   assert.match(help.output.toString(), /^Usage: ottla/)
   const ottla = user.of('node_modules/.bin/ottla')
   await using broker = await BrokerProcess.start({ dataDir: user.of('signalled'), ottla })
-  const [logged] = await broker.logLinesFrom(0, 1)
+  const [, logged] = await broker.logLinesFrom(0, 2)
   const console = /http:\/\/127\.0\.0\.1:\d+/.exec(logged!)![0]
   for (const path of ['/', '/assets/main.mjs', '/assets/style.css', '/api/v1/cluster']) {
     assert.equal((await fetch(`${console}${path}`)).status, 200, path)
   }
   assert.deepEqual(await broker.stop(), { exitCode: 0, signal: null })
   // The output contains only the broker's own log, and no Node warnings.
-  assert.match(broker.logLines.join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
+  assert.match(broker.logLines[0]!, /^\{.*Created a new, empty cluster/)
+  assert.match(broker.logLines.slice(1).join('\n'), /^\{[^\n]*web console[^\n]*\n\{[^\n]*Stopping: SIGTERM[^\n]*$/)
 })
 
 test('startup loads a bounded number of ASCII-only files, and no unused Node modules', async () => {

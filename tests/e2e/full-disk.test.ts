@@ -43,7 +43,8 @@ for (const brokers of [1, 3]) {
       await using disks = new AsyncDisposableStack()
       const dataDir = await dataDirectoryOn(disks, brokers)
       const args = ['--set', 'group.initial.rebalance.delay.ms=0', ...(brokers > 1 ? ['--brokers', `${brokers}`] : [])]
-      const alarms = ({ logLines }: BrokerProcess) => logLines.filter((line) => /\b(warn|error)\b/i.test(line))
+      const alarms = ({ logLines }: BrokerProcess) =>
+        logLines.filter((line) => /\b(warn|error)\b/i.test(line) && !line.includes('cluster.created'))
       {
         await using broker = await BrokerProcess.start({ dataDir, args })
         await using client = await openClient({ bootstrap: broker.bootstrap })

@@ -88,9 +88,10 @@ async function produce(producer: Producer, sent: string[], more: () => boolean |
 
 /** Returns a broker's pid from the log. */
 async function pidOf(cluster: BrokerProcess, id: number): Promise<number> {
-  const lines = await cluster.logLinesFrom(0, BROKERS.length)
-  const logged = lines
-    .map((line) => JSON.parse(line))
-    .findLast((line) => line.process === `broker-${id}` && line.pid !== undefined)
-  return logged.pid
+  for (let count = BROKERS.length; ; count++) {
+    const logged = (await cluster.logLinesFrom(0, count))
+      .map((line) => JSON.parse(line))
+      .findLast((line) => line.process === `broker-${id}` && line.pid !== undefined)
+    if (logged !== undefined) return logged.pid
+  }
 }

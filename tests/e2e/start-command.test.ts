@@ -182,14 +182,17 @@ test('a startup error includes a suggested fix and the absolute path of the data
   rmSync(data, { recursive: true })
 })
 
-test('warns if --listen replaces a TLS listener', { timeout: 60_000 }, async () => {
+test('warns of a new cluster, and if --listen replaces a TLS listener', { timeout: 60_000 }, async () => {
   const data = mkdtempSync(join(tmpdir(), 'ottla-'))
   const file = join(data, 'server.properties')
   writeFileSync(file, 'listeners=SSL://127.0.0.1:9093,PLAINTEXT://127.0.0.1:9092\nnum.io.threads=3\n')
   const args = [file, '--data', join(data, 'data'), '--listen', '127.0.0.1:0', '--no-console', '--log-level', 'warn']
   const broker = spawn(OTTLA, ['start', ...args, '--end-with-stdin'], { stdio: ['pipe', 'pipe', 'pipe'] })
   broker.stdout.once('data', () => broker.stdin.end())
-  assert.match(await text(broker.stderr), /^\{[^\n]*"warn"[^\n]*setting listeners has no effect[^\n]*\}\n$/)
+  assert.match(
+    await text(broker.stderr),
+    /^\{.*"warn".*Created a new, empty cluster in .*\}\n\{.*"warn".*setting listeners has no effect.*\}\n$/,
+  )
   rmSync(data, { recursive: true })
 })
 

@@ -63,6 +63,8 @@ export interface StartOptions {
    * user is left unchanged, and a removed user is not recreated.
    */
   readonly addScram?: readonly string[]
+  /** Whether the creation of a cluster is logged as a warning, as `ottla start` does. @internal */
+  readonly warnsOfNewCluster?: boolean
   /** Aborts the startup, which then rejects with the signal's reason. It has no effect once the broker is serving. */
   readonly signal?: AbortSignal
   /**

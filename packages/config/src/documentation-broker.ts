@@ -21,6 +21,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'broker.rack': 'The rack or availability zone of this broker. Replicas are spread across racks.',
   'broker.session.timeout.ms':
     'A broker is fenced when it has not renewed its lease for this time, or earlier if its address refuses connections.',
+  'cluster.id.file':
+    'A file outside the log directories, in which the broker records its cluster at the first start. It then refuses to create or join another cluster, as it would with a mistyped or unmounted log directory.',
   'config.providers':
     'The names of the config providers that resolve placeholders in values, such as secrets in files or environment variables.',
   'connection.failed.authentication.delay.ms':
@@ -158,7 +160,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'offsets.topic.segment.bytes': 'The segment size of __consumer_offsets.',
   'principal.builder.class': 'A custom class is rejected when ACLs are enabled; use ssl.principal.mapping.rules.',
   'process.roles': 'If set, it must be broker,controller: every broker can become the controller.',
-  'producer.id.expiration.ms': 'The state of an idempotent producer expires after this time without a write.',
+  'producer.id.expiration.ms':
+    'The state of an idempotent producer expires at the first retention check after this time without a write.',
   'queued.max.request.bytes':
     'The size of the memory pool for requests, at least socket.request.max.bytes. With -1 it is 128 MiB, or less in a process with little memory.',
   'quota.window.num': 'The number of sample windows for client quotas.',

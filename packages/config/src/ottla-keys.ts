@@ -5,6 +5,7 @@ const TIME_BASES = ['timestamp', 'append']
 
 export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   boolean('allow.everyone.if.no.acl.found', 'false'),
+  string('cluster.id.file', null, { valid: { nonEmpty: true } }),
   // These settings configure the console of `ottla start`.
   boolean('console.allow.anonymous', 'false'),
   list('console.masked.fields', '', { valid: anyItems }),

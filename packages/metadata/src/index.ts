@@ -99,6 +99,7 @@ export {
   configuredNames,
   controlsAccess,
   createdRevisionOf,
+  type DisplacedData,
   dynamicConfig,
   emptyImage,
   endpointOf,

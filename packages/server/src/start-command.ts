@@ -61,7 +61,7 @@ type Started = Broker | LocalCluster | Supervisor
 
 async function run(given: StartOptions, { start, endsWithInput, announcement, services }: RunOptions): Promise<void> {
   await using host = new ServiceHost(given, services)
-  const options = host.added(given)
+  const options = { ...host.added(given), warnsOfNewCluster: given.storage !== 'memory' }
   const stopped = Promise.withResolvers<string>()
   const stopping = new AbortController()
   const stop = (why: string): void => {

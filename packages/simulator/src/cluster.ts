@@ -238,7 +238,7 @@ export class SimulatedCluster implements AsyncDisposable {
       storage: 'memory',
       host,
       port: PORT,
-      dataDirectory: logDirectories.join(','),
+      dataDirectory: this.#overrides.get(id)?.settings?.['log.dirs'] ?? logDirectories.join(','),
       settings: { ...this.#settingsOf(machine), 'node.id': String(id) },
       ports: {
         clock: timers,

@@ -236,7 +236,7 @@ test('a standalone broker whose logs are older than its metadata waits for the o
   assert.equal(w.state().leader, -1)
 })
 
-test('a sole replica leads again when its current disk returns after a start on a backup', async (t) => {
+test('a sole replica leads again when its current disk returns after a start on a backup', async () => {
   await using w = await fixture({ replicas: [1] })
   const { cluster } = w
   const current = await restoreOne(w)
@@ -245,10 +245,21 @@ test('a sole replica leads again when its current disk returns after a start on 
   restore(cluster.disk(1), current)
   await cluster.startBroker(1)
   await cluster.time.run(5000)
-  const { leader } = w.state()
+  assert.equal(w.state().leader, 1)
+  await w.put(1)
+  assert.deepEqual([w.ends(1), eventsOf(cluster).includes('election.unclean')], [[6], false])
+})
+
+test('the disk that a backup has displaced is stale once the backup has accepted records', async () => {
+  await using w = await fixture({ replicas: [1] })
+  const { cluster } = w
+  const displaced = await restoreOne(w)
   await cluster.time.until(electLeaders(w.client, 'unclean', { partitions: [TOPIC_PARTITION] }))
   await w.put(1)
-  assert.deepEqual(w.ends(1), [6], 'the workaround loses nothing')
-  t.todo('The current disk counts as stale after a start on an old copy')
-  assert.equal(leader, 1)
+  await cluster.stopBroker(1)
+  cluster.replaceDisk(1)
+  restore(cluster.disk(1), displaced)
+  await cluster.startBroker(1)
+  await cluster.time.run(5000)
+  assert.equal(w.state().leader, -1)
 })

@@ -1,4 +1,4 @@
-/** Tests that a clock that is ahead deletes nothing, and that deletion by age resumes without an operator. */
+/** Tests that a wrong clock deletes nothing, and that deletion by age resumes without an operator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
@@ -133,16 +133,33 @@ test('a sole broker keeps everything for an hour after a jump, also across a res
   for (const producer of [plain, transactional]) await time.until(producer.close())
 })
 
-test('a leader that is eight days behind for a moment loses no LogAppendTime records', async (t) => {
-  const configs = { ...UNTIERED, 'message.timestamp.type': 'LogAppendTime' }
-  await using w = await tieredFixture({ checksClocks: true, replicas: [3, 1, 2], configs })
-  const { cluster } = w
-  await cluster.time.run(11_000)
-  cluster.jumpClock(3, -8 * DAY_MS)
-  await w.put(RECORDS)
-  cluster.jumpClock(3, 8 * DAY_MS)
-  await cluster.time.run(15_000)
-  const starts = cluster.ids.map((id) => w.held(id).logStartOffset)
-  t.todo('A leader whose clock is behind makes LogAppendTime records expire early')
-  assert.deepEqual(starts, [0, 0, 0])
-})
+const STAMPED = { ...UNTIERED, 'message.timestamp.type': 'LogAppendTime' }
+
+for (const [what, configs] of [
+  ['LogAppendTime records', STAMPED],
+  ['records that age by their append time', { ...UNTIERED, 'retention.time.basis': 'append' }],
+] as const) {
+  for (const replicas of [[3, 1, 2], [1]]) {
+    test(`a leader among ${replicas.length} that is eight days behind, also across a restart, loses no ${what} or offsets`, async () => {
+      const settings = { 'offsets.retention.check.interval.ms': '1000', 'offsets.topic.num.partitions': '3' }
+      await using w = await tieredFixture({ checksClocks: true, brokers: replicas.length, replicas, configs, settings })
+      const { cluster, client } = w
+      const [id, groups] = [replicas[0]!, ['a', 'b', 'c']]
+      const offsets = [{ ...TOPIC_PARTITION, offset: 1 }]
+      await cluster.time.run(11_000)
+      cluster.jumpClock(id, -8 * DAY_MS)
+      await w.put(RECORDS)
+      for (const group of groups) await cluster.time.until(alterGroupOffsets(client, group, { offsets }))
+      for (const byMs of [0, 8 * DAY_MS]) {
+        await cluster.stopBroker(id)
+        cluster.jumpClock(id, byMs)
+        await cluster.startBroker(id)
+        await w.put(1)
+      }
+      cluster.time.stall(2 * HOUR_MS)
+      await cluster.time.run(15_000)
+      for (const one of cluster.ids) assert.equal(w.held(one).logStartOffset, 0)
+      for (const group of groups) assert.equal((await cluster.time.until(listGroupOffsets(client, group))).length, 1)
+    })
+  }
+}

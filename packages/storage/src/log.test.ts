@@ -350,7 +350,7 @@ test('a cleanly closed log reopens without a scan, and its indexes and producer 
   const again = await fixture.finished(fixture.open({ cleanShutdown: true, recoveryPoint: 10 }))
   assert.equal(again.logEndOffset, 10)
   const retry = testBatch({ producerId: 5, producerEpoch: 0, baseSequence: 9, baseOffset: 9 })
-  assert.equal(again.producers.check(retry, 0, NOW_MS).kind, 'duplicate')
+  assert.equal(again.producers.check(retry, 0).kind, 'duplicate')
   again.verify()
 })
 
@@ -361,17 +361,14 @@ test('the state of a producer with old timestamps is restored after a crash and 
   fixture.append(log, batch)
   await fixture.finished(log.whenSynced())
   const again = await fixture.finished(fixture.open())
-  assert.equal(again.producers.check(testBatch(batch), 0, NOW_MS).kind, 'duplicate')
+  assert.equal(again.producers.check(testBatch(batch), 0).kind, 'duplicate')
   await fixture.finished(again[Symbol.asyncDispose]())
   const { summary } = again
   for (const options of [{ cleanShutdown: true, recoveryPoint: 1 }, { remembered: summary }]) {
     const after = await fixture.finished(fixture.open(options))
-    assert.equal(after.producers.check(testBatch(batch), 0, NOW_MS).kind, 'duplicate')
-    assert.equal(
-      after.producers.check(testBatch(batch), 0, NOW_MS + 86_400_000).kind,
-      'append',
-      'the producer has expired a day later',
-    )
+    assert.equal(after.producers.check(testBatch(batch), 0).kind, 'duplicate')
+    after.producers.removeExpired(NOW_MS + 86_400_000)
+    assert.equal(after.producers.check(testBatch(batch), 0).kind, 'append', 'the producer has expired a day later')
   }
 })
 

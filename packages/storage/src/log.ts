@@ -147,10 +147,10 @@ export class Log {
     }
   }
   /** See `ProducerStates.check`. Loads the producer state only if the batch has a producer id. Throws like `producers`. */
-  checkSequence(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
+  checkSequence(buffer: Buffer, at: number): SequenceCheck {
     return batchProducerId(buffer, at) < 0 || batchBaseSequence(buffer, at) < 0
       ? APPEND
-      : this.producers.check(buffer, at, nowMs)
+      : this.producers.check(buffer, at)
   }
 
   /** The summary for the next startup. Null before the log is closed, and after a failed close. */

@@ -136,7 +136,9 @@ async function servedByOttla(
   await producer.send(connection, BATCHES)
   await passForeignIds(connection, PRODUCERS_MAX)
   await perf(session.at(broker, dataDir), ['compression.type=zstd'])
-  const warnings = broker.logLines.filter((line) => /"level":"(warn|error)"/.test(line))
+  const warnings = broker.logLines.filter(
+    (line) => /"level":"(warn|error)"/.test(line) && !line.includes('cluster.created'),
+  )
   session.note("warnings and errors of Ottla's log", warnings.join('\n'))
   assert.deepEqual(warnings, [], 'Ottla logs no warning or error about the files')
   await broker.stop()

@@ -7,8 +7,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${CLOCK}/deletion-time.ts`,
     decides: ['deleted'],
-    functions: ['decideDeletionTime', 'resumeJump', 'ownTime'],
-    equivalent: [['offsetMs === undefined → false', 'The time is then NaN, which fails the comparison.']],
+    functions: ['decideDeletionTime', 'resumeJump', 'laterTime', 'ownTime'],
   },
-  { path: `${CLOCK}/deletion-clock.ts`, decides: ['deleted'], functions: ['deletionMs', '#round', 'storedTimeIn'] },
+  {
+    path: `${CLOCK}/deletion-clock.ts`,
+    decides: ['deleted'],
+    functions: ['wallMs', 'deletionMs', '#round', '#timeToStore', 'storedTimeIn'],
+  },
 ]

@@ -136,6 +136,11 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
     ],
   },
   {
+    path: `${FOLDER}/displaced-logs.ts`,
+    decides: ['elected'],
+    functions: ['awaitedData', 'displacedBy', 'returnedLogs', 'returnCheck'],
+  },
+  {
     path: `${FOLDER}/broker-plans.ts`,
     decides: ['elected', 'fenced'],
     functions: ['planRegisterBroker', 'hasStaleData', 'intactLogsOf', 'outdatedDirectories', 'planProducerIds'],

@@ -14,6 +14,7 @@ const UNTIL_RECOVERY = Number.POSITIVE_INFINITY
  * A failure expires this many ms after it was last reported, so a task that logs each failed retry need not report its recovery.
  */
 const SHOWN_MS = {
+  'advertised-address': UNTIL_RECOVERY,
   'certificate-reload': UNTIL_RECOVERY,
   clock: UNTIL_RECOVERY,
   'coordinator-load': 15 * MINUTE_MS,

@@ -14,6 +14,8 @@ export interface Clock {
   readonly mayBeWrong?: boolean
   /** Only a clock that is checked has this method. Call the function `deletionMs` instead. */
   deletionMs?(): number
+  /** Whether the last `wallMs` was later than the machine's clock, which is behind. The file system then dates files too early. */
+  readonly isCorrected?: boolean
 }
 
 /**

@@ -97,14 +97,12 @@ test('sequence numbers wrap around to 0, even inside a batch, and duplicates are
   assert.equal((await fetchOne(client)).highWatermark, 5)
 })
 
-test('a batch that is retried across a jump of the wall clock is not stored again', async (t) => {
+test('a batch that is retried across a jump of the wall clock is not stored again', async () => {
   await using opened = await open()
   const { fixture, send } = opened
   assert.equal(await send(0), 'NONE 0')
   fixture.time.jumpWall(8 * 86_400_000)
-  const retried = await send(0)
-  t.todo('A leader whose clock jumps ahead can store a retried batch twice')
-  assert.equal(retried, 'NONE 0')
+  assert.equal(await send(0), 'NONE 0')
 })
 
 test('the response to a duplicate batch has the log append time of the original batch', async () => {
@@ -140,7 +138,9 @@ test('a broker restores the last batch of each producer after a restart', async 
 })
 
 test('a producer expires after being idle for producer.id.expiration.ms', async () => {
-  await using opened = await open({ settings: { 'producer.id.expiration.ms': '60000' } })
+  await using opened = await open({
+    settings: { 'producer.id.expiration.ms': '60000', 'log.retention.check.interval.ms': '1000' },
+  })
   assert.equal(await opened.send(0), 'NONE 0')
   await opened.fixture.time.run(59_000)
   assert.equal(await opened.send(7), 'OUT_OF_ORDER_SEQUENCE_NUMBER -1')

@@ -4,7 +4,7 @@ import { describeClock } from './10021-describe-clock.ts'
 import type { RequestContext } from './request/handler.ts'
 
 test('DescribeClock needs ClusterAction on the cluster', () => {
-  const { handle } = describeClock({ ownMs: () => 1_700_000_000_000 })
+  const { handle } = describeClock(() => 1_700_000_000_000)
   const allowing = (allowed: string) =>
     ({ authorize: (operation: string) => operation === allowed }) as unknown as RequestContext
   assert.deepEqual(handle(allowing('clusterAction'), {}), { errorCode: 0, timeMs: 1_700_000_000_000 })

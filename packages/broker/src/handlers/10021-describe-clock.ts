@@ -1,14 +1,13 @@
 /** DescribeClock (10021), an Ottla extension: sent by each other broker, to check its own clock. */
 
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
-import type { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import { type Handler, type ServedApi, serve } from './request/handler.ts'
 import { requireOnCluster } from './request/permissions.ts'
 
-export function describeClock(clock: Pick<DeletionClock, 'ownMs'>): ServedApi<typeof DescribeClock> {
+export function describeClock(reportTime: () => number): ServedApi<typeof DescribeClock> {
   const handle: Handler<typeof DescribeClock> = (context) => {
     requireOnCluster(context, 'clusterAction')
-    return { errorCode: 0, timeMs: clock.ownMs() }
+    return { errorCode: 0, timeMs: reportTime() }
   }
   return serve(DescribeClock, handle, (_, { code }) => ({ errorCode: code, timeMs: -1 }))
 }

@@ -562,7 +562,7 @@ test('a timestamp search fails instead of skipping a segment whose deletion has 
   assert.deepEqual([errorName(errorCode), offset], ['KAFKA_STORAGE_ERROR', -1])
 })
 
-test('a broker that hosts a tiered topic without an object store is not in sync', async (t) => {
+test('a broker that hosts a tiered topic without an object store is not in sync', async () => {
   const { fixture } = await open()
   await fixture[Symbol.asyncDispose]()
   const { disk, time, content } = fixture
@@ -570,7 +570,7 @@ test('a broker that hosts a tiered topic without an object store is not in sync'
   await time.run(10_000)
   const get = (path: string) => httpGet(without.broker.httpPort!, path)
   assert.equal((await get('/ready')).status, 200)
-  const { status } = await get('/in-sync')
-  t.todo('A broker without tiering settings passes the gate of a rolling restart')
+  const { status, body } = await get('/in-sync')
   assert.equal(status, 503)
+  assert.match(`${body}`, /tiered topic "t", but has no object store/)
 })

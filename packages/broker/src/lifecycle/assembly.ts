@@ -11,6 +11,7 @@ import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
 import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
+import { ClockExchange } from '../cluster/clock/clock-exchange.ts'
 import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
@@ -65,8 +66,8 @@ interface CommonParts {
   /** Replaces the APIs of a broker that is on hold. */
   readonly restrict?: ((served: ServedApis) => ServedApis) | undefined
   readonly ports: BrokerPorts
-  /** The clock of `ports`, or null if the given clock needs no check. */
-  readonly deletionClock: DeletionClock | null
+  /** The clock of `ports` and its exchange with the other brokers, or null if the given clock needs no check. */
+  readonly checked: { readonly clock: DeletionClock; readonly exchange: ClockExchange } | null
   readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
@@ -130,7 +131,7 @@ export async function assemble(
   { ports: given, lifetime, schemaIds, restrict }: Pick<CommonParts, 'ports' | 'lifetime' | 'schemaIds' | 'restrict'>,
 ): Promise<Assembly> {
   const { store } = storage
-  const { ports, deletionClock } = withCheckedClock(given, {
+  const { ports, checked } = withCheckedClock(given, {
     storage,
     image: () => image(),
     lines: () => handling.lines,
@@ -141,7 +142,7 @@ export async function assemble(
   const { nodeId: brokerId } = storage.config
   const basis: CommonParts = {
     ports,
-    deletionClock,
+    checked,
     lifetime,
     schemaIds,
     restrict,
@@ -156,7 +157,8 @@ export async function assemble(
   const quotas = new ClientQuotas({ windows: () => current.config.clientQuotaWindows })
   const acls = AclAuthorizer.for(storage.config, logger)
   const authorizer = acls ?? allowAll
-  const listeners = new BrokerListeners({ ports, limits, authorizer, isAlone: storage.isAlone, config, image })
+  // Certificates and tokens expire by the machine's clock, which no other broker can move.
+  const listeners = new BrokerListeners({ ports: given, limits, authorizer, isAlone: storage.isAlone, config, image })
   const network = new PeerNetwork({
     ...ports,
     image,
@@ -266,25 +268,29 @@ export async function assemble(
 function withCheckedClock(
   ports: BrokerPorts,
   { storage, image, lines }: Pick<CommonParts, 'storage' | 'image'> & { lines: () => BrokerConnections },
-): Pick<CommonParts, 'ports' | 'deletionClock'> {
-  if (ports.clock.mayBeWrong !== true) return { ports, deletionClock: null }
+): Pick<CommonParts, 'ports' | 'checked'> {
+  if (ports.clock.mayBeWrong !== true) return { ports, checked: null }
   const { directories, syncs, config } = storage
-  const deletionClock = new DeletionClock({
+  const exchange = new ClockExchange({
     ...ports,
-    syncs,
-    directories: directories.map(({ path }) => path),
-    peers: () => {
-      const { brokers, sessions } = image()
-      return [...brokers.keys()].filter((id) => id !== config.nodeId).map((id) => ({ id, isLive: sessions.has(id) }))
-    },
-    timeOf: async (id) => {
+    brokerId: config.nodeId,
+    listener: config.interBrokerListenerName,
+    image,
+    ask: async (id) => {
       const response = await lines()
         .send(id, DescribeClock, {})
         .catch(() => null)
       return response?.errorCode === 0 ? response.timeMs : null
     },
   })
-  return { ports: { ...ports, clock: deletionClock }, deletionClock }
+  const clock = new DeletionClock({
+    ...ports,
+    syncs,
+    directories: directories.map(({ path }) => path),
+    peers: () => exchange.peers(),
+    timeOf: (id) => exchange.timeOf(id),
+  })
+  return { ports: { ...ports, clock }, checked: { clock, exchange } }
 }
 
 function makeLogs(
@@ -444,7 +450,7 @@ function makeForwarding(
 }
 
 function makeHandling(
-  { ports, deletionClock, lifetime, schemaIds, restrict, brokerId, config, image }: CommonParts,
+  { ports, checked, lifetime, schemaIds, restrict, brokerId, config, image }: CommonParts,
   parts: Logs &
     Pick<Assembly, 'listeners' | 'controller'> &
     Peers & { forwarding: ForwardingClient; quotas: ClientQuotas; authorizer: Authorizer },
@@ -493,7 +499,12 @@ function makeHandling(
   const served = servedApis({
     ...shared,
     late,
-    deletionClock,
+    reportTime:
+      checked &&
+      (() => {
+        checked.exchange.reached()
+        return checked.clock.ownMs()
+      }),
     inspector: lifetime.parts.use(new BatchInspector({ ...ports, schemaIds, threads: ports.openThreads(ports) })),
     replyBytes,
     fetchSessions,

@@ -8,12 +8,16 @@ import { BROKER_KEYS, type BrokerConfig, items } from '@ottla/config'
 import { newUuid, supportsJournal } from '@ottla/metadata'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
+import { returnedLogs } from '../cluster/controller/displaced-logs.ts'
 import { DataGenerations } from '../cluster/membership/data-generations.ts'
 import { DiskWatch } from '../cluster/membership/disk-watch.ts'
 import { Registration } from '../cluster/membership/registration.ts'
+import { hostedTieredTopic } from '../partition/hosted-tiered-topic.ts'
 import { type LogDirectory, stoppedEpochOf } from '../partition/storage/log-directories.ts'
 import { directoryName } from '../partition/storage/partition-directories.ts'
+import type { StartOptions } from '../start-options.ts'
 import type { Assembly } from './assembly.ts'
+import { checkClusterIdFile, logNewCluster, writeClusterIdFile } from './cluster-id-file.ts'
 import { checkOwners, etcdPrefixOf } from './directory-owners.ts'
 import { endUse } from './open-storage.ts'
 
@@ -22,15 +26,21 @@ const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
 const OF_TOKENS = ['expected.audience', 'expected.issuer', 'sub.claim.name'].map((name) => `sasl.oauthbearer.${name}`)
 
 /** Registers the broker. It stays fenced until `Registration.serve` starts its session. */
-export async function register(parts: Assembly): Promise<Registration> {
+export async function register(parts: Assembly, { warnsOfNewCluster }: StartOptions): Promise<Registration> {
   const { ports, lifetime, storage, brokerId, partitions, session, watcher, afterClients, config, image } = parts
   const { random, logger } = ports
   const { directories, store } = storage
   const { clusterId } = image()
-  checkOwners(directories, { clusterId, nodeId: brokerId, etcdPrefix: etcdPrefixOf(storage.config), disk: ports.disk })
+  const place = { directories, etcdPrefix: etcdPrefixOf(storage.config), disk: ports.disk }
+  checkOwners(directories, { ...place, clusterId, nodeId: brokerId })
+  const idFile = storage.config.text('cluster.id.file')
+  if (idFile !== null) checkClusterIdFile(idFile, { ...place, clusterId })
   const broker = registrationOf(parts)
+  const returned = returnedLogs(image(), broker).length
   const missing = missingDirectories(image(), broker)
   partitions.missing.are(missing)
+  // Brokers that start together each propose a cluster id, and one of them wins.
+  let proposedId = ''
   const registration = await Registration.register({
     ...ports,
     store,
@@ -38,7 +48,10 @@ export async function register(parts: Assembly): Promise<Registration> {
     broker,
     interBrokerListener: config().interBrokerListenerName,
     sessionMs: config().int('broker.session.timeout.ms'),
-    newClusterId: () => newUuid(random),
+    newClusterId: () => {
+      proposedId = newUuid(random)
+      return proposedId
+    },
     session,
     // When the session starts, update all partitions, so that a leader that is the only ISR member commits its pending records.
     onSession: () => {
@@ -51,11 +64,14 @@ export async function register(parts: Assembly): Promise<Registration> {
       ),
   })
   afterClients.use(registration)
+  const joined = { ...place, clusterId: image().clusterId }
+  if (idFile !== null) writeClusterIdFile(idFile, joined)
+  if (joined.clusterId === proposedId && warnsOfNewCluster === true) logNewCluster(joined, logger)
   const outdated = outdatedDirectories(image(), broker)
   const paths = directories.filter(({ id }) => outdated.includes(id)).map(({ path }) => path)
   const registered = image().brokers.get(brokerId)
   const intactLogs = [...(registered?.intactLogs?.values() ?? [])].reduce((sum, { size }) => sum + size, 0)
-  logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs }, logger)
+  logReturnedData({ missing: [...missing.values()], outdated: paths, intactLogs, returned }, logger)
   if (broker.stoppedEpoch === null && directories.some(({ nodeId }) => nodeId !== null) && image().brokers.size > 1) {
     logger.info(
       'The last shutdown was unclean. The replicas on this broker become eligible for leadership once they have caught up, or once the controller has compared the replica logs',
@@ -170,8 +186,10 @@ export async function beginGeneration(parts: Assembly): Promise<void> {
 }
 
 /** Lets other brokers take over while this one cannot write. A standalone broker has no one to hand over to. */
-export function watchDisks({ ports, lifetime, storage, partitions }: Assembly, registration: Registration): void {
+export function watchDisks(parts: Assembly, registration: Registration): void {
+  const { ports, lifetime, storage, partitions } = parts
   if (storage.isAlone) return
+  const lacksStore = storeCheck(parts)
   const watch = new DiskWatch({
     ...ports,
     directories: storage.directories.map((directory) => ({
@@ -180,9 +198,20 @@ export function watchDisks({ ports, lifetime, storage, partitions }: Assembly, r
       syncs: storage.syncs.progressOf(directory.path),
     })),
     metadataWrites: storage.copy?.progress ?? null,
-    onState: (state) => registration.setDiskState(state),
+    onState: (state) => registration.setDiskState(state === 'writable' && lacksStore() ? 'impaired' : state),
   })
   lifetime.parts.use(watch).start()
+}
+
+/** Returns a function that checks whether the broker hosts a tiered topic without a usable object store. */
+function storeCheck({ remoteStorage, brokerId, image }: Assembly): () => boolean {
+  let known: { topics: unknown; needsStore: boolean } | null = null
+  return () => {
+    if (remoteStorage?.location.isUnusable === false) return false
+    const topics = image().topicsById
+    if (known?.topics !== topics) known = { topics, needsStore: hostedTieredTopic(image(), brokerId) !== null }
+    return known.needsStore
+  }
 }
 
 interface ReturnedData {
@@ -192,18 +221,25 @@ interface ReturnedData {
   readonly outdated: readonly string[]
   /** The number of logs in the remaining directories that are still eligible for leader election. */
   readonly intactLogs: number
+  /** The number of sole replicas that are back after a start on an older copy. */
+  readonly returned: number
 }
 
 /** Logs a message that the broker started with missing or stale data, and explains the consequences. */
-function logReturnedData({ missing, outdated, intactLogs }: ReturnedData, logger: Logger): void {
+function logReturnedData({ missing, outdated, intactLogs, returned }: ReturnedData, logger: Logger): void {
   if (missing.length > 0)
     logger.warn(
       'Log directories of this broker are missing or were replaced. Their replicas are re-replicated from other brokers, and partitions without other replicas stay offline until the directories return',
       { event: 'log-directory.missing', missing, intactLogs },
     )
-  if (outdated.length > 0)
+  if (returned > 0)
+    logger.info(
+      'This broker has its data back after a start on an older copy. Its partitions without other replicas get their leader back, and the others catch up',
+      { event: 'log-directory.returned', partitions: returned },
+    )
+  else if (outdated.length > 0)
     logger.warn(
-      'This broker\'s data is stale, possibly because it was restored from a backup, or copied without its hidden files. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, start a broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
+      'This broker\'s data is stale, possibly because it was restored from a backup, or copied without its hidden files. The broker fetches the missing records from other brokers, and leads those partitions only after catching up. If a partition has no leader, restart this broker on its current disk, start another broker that has all its records, or see "ottla cluster elect-leaders --unclean"',
       { event: 'log-directory.stale', directories: outdated, intactLogs },
     )
   if (intactLogs === INTACT_LOGS_MAX)

@@ -14,6 +14,7 @@ import {
   scramKey,
   scramUserKey,
 } from '@ottla/metadata'
+import { missingStoreProblem } from '../partition/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import { beginGeneration, openLogs, register, watchDisks } from './join-cluster.ts'
@@ -62,7 +63,7 @@ export async function startServing(
   if (users.length > 0)
     await lifetime.step(addFirstUsers(users, { ...ports, store: storage.store, watcher: parts.watcher }))
   const serving = await bind(parts, { options, previous })
-  const registration = await lifetime.step(register(parts))
+  const registration = await lifetime.step(register(parts, options))
   if (parts.remoteStorage !== null) await lifetime.step(parts.remoteStorage.start())
   await openLogs(parts)
   await beginGeneration(parts)
@@ -79,7 +80,7 @@ export async function startServing(
   parts.links.publish(parts.current.image)
   lifetime.parts.use(parts.links)
   lifetime.parts.use(parts.transactions.hanging).start()
-  if (parts.deletionClock !== null) lifetime.parts.use(parts.deletionClock).start()
+  if (parts.checked !== null) lifetime.parts.use(parts.checked.clock).start()
   return serving
 }
 
@@ -139,7 +140,7 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
     ...(tls === true && { certificates: await listeners.httpCertificates() }),
     isReady: () => lifetime.isServing,
     replicas: () => ({ brokerId: parts.brokerId, topics: current.image.topicsById.values() }),
-    objectStoreProblem: () => parts.remoteStorage?.locationProblem ?? null,
+    settingsProblem: () => settingsProblem(parts),
     byPartition: () => current.config.boolean('metrics.partitions'),
     sources: {
       requests: parts.requests,
@@ -161,6 +162,11 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
     },
   })
   return lifetime.parts.use(server).port
+}
+
+function settingsProblem({ remoteStorage, checked, current, brokerId }: Assembly): string | null {
+  const ofStore = remoteStorage === null ? missingStoreProblem(current.image, brokerId) : remoteStorage.location.problem
+  return ofStore ?? checked?.exchange.problem(checked.clock) ?? null
 }
 
 interface FirstUsersOptions {

@@ -27,8 +27,8 @@ export interface AdminOptions {
   readonly otherMetrics?: () => Promise<string>
   readonly isReady: () => boolean
   readonly replicas: () => LocalReplicas
-  /** Why `object.store` may not be the cluster's store, or null. */
-  readonly objectStoreProblem: () => string | null
+  /** Why the object store or the advertised address may be wrong, or null. */
+  readonly settingsProblem: () => string | null
   readonly sources: Omit<MetricSources, 'loopDelay' | 'longestTurnMs' | 'process'>
   /** Whether the metrics have a series for each partition. */
   readonly byPartition: () => boolean
@@ -41,7 +41,7 @@ interface AdminRoute {
   readonly respond: (broker: {
     isReady: () => boolean
     replicas: () => LocalReplicas
-    objectStoreProblem: () => string | null
+    settingsProblem: () => string | null
     holdMessage: () => string | undefined
     metrics: () => AsyncIterable<string>
   }) => HttpResponse
@@ -63,14 +63,13 @@ export const ADMIN_ROUTES: readonly AdminRoute[] = [
   {
     path: '/in-sync',
     summary:
-      "Gate for a rolling restart: 200 while the broker is ready, its replicas are in their partitions' ISRs, and its object store is the cluster's, otherwise 503",
-    respond: ({ isReady, holdMessage, replicas, objectStoreProblem }) => {
+      "Gate for a rolling restart: 200 while the broker is ready, its replicas are in their partitions' ISRs, another broker has reached it, and it has the cluster's object store if it needs one, otherwise 503",
+    respond: ({ isReady, holdMessage, replicas, settingsProblem }) => {
       if (!isReady()) return text(503, `${holdMessage() ?? 'not ready'}\n`)
-      const problem = objectStoreProblem()
-      if (problem !== null) return text(503, `${problem}\n`)
       const behind = outOfSyncReplicas(replicas())
-      if (behind.length === 0) return text(200, 'in sync\n')
-      return text(503, `replicas out of sync: ${behind.length}, such as ${behind[0]}\n`)
+      const lag = behind.length === 0 ? null : `replicas out of sync: ${behind.length}, such as ${behind[0]}`
+      const reasons = [settingsProblem(), lag].filter((reason) => reason !== null)
+      return reasons.length === 0 ? text(200, 'in sync\n') : text(503, `${reasons.join('\n')}\n`)
     },
   },
   {
@@ -101,16 +100,14 @@ export class AdminServer implements AsyncDisposable {
       yield* texts.read(allMetrics(shown, topics, byPartition()))
       if (options.otherMetrics !== undefined) yield await options.otherMetrics()
     }
-    const { host, port, isReady, replicas, objectStoreProblem, certificates, otherPaths = onlyPages } = options
+    const { host, port, isReady, replicas, settingsProblem, certificates, otherPaths = onlyPages } = options
     const holdMessage = () => sources.health.failures().find(({ task }) => task === 'metadata-hold')?.message
     const handler: HttpHandler = (request) => {
       const path = request.url.split('?', 1)[0]
       const route = ADMIN_ROUTES.find((one) => one.path === path)
       if (route === undefined) return otherPaths(request)
       const isRead = request.method === 'GET' || request.method === 'HEAD'
-      return isRead
-        ? route.respond({ isReady, replicas, objectStoreProblem, holdMessage, metrics })
-        : METHOD_NOT_ALLOWED
+      return isRead ? route.respond({ isReady, replicas, settingsProblem, holdMessage, metrics }) : METHOD_NOT_ALLOWED
     }
     const server = stack.use(
       await HttpServer.listen({ host, port, respond: handler, ...(certificates && { tls: certificates }) }),

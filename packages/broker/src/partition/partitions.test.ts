@@ -63,13 +63,17 @@ test('applies changed broker settings to every partition, including a partition 
 test('applies a changed producer.id.expiration.ms to open logs, whether their producer state is in memory or on disk', async () => {
   const one = new PartitionsFixture()
   const batch = { producerId: 5, producerEpoch: 0, baseSequence: 0 }
-  const isKnown = (afterMs: number): boolean =>
-    one.find('T').log.checkSequence(testBatch(batch), 0, one.time.wallMs() + afterMs).kind === 'duplicate'
+  const isKnown = (afterMs: number): boolean => {
+    const { log } = one.find('T')
+    log.producers.removeExpired(one.time.wallMs() + afterMs)
+    return log.checkSequence(testBatch(batch), 0).kind === 'duplicate'
+  }
   await one.open([{ id: 'T' }])
   await one.append(one.find('T'), batch)
   one.config = brokerConfig({ 'producer.id.expiration.ms': '5000' })
   one.publish([{ id: 'T' }], new Map())
   assert.deepEqual([isKnown(4000), isKnown(6000)], [true, false])
+  await one.append(one.find('T'), batch)
   await one.stop()
   for (const directory of one.directories) directory.endUse(1)
   await one.open([{ id: 'T' }])

@@ -130,9 +130,8 @@ export class ObjectRemoteStorage implements RemoteStorage, AsyncDisposable {
     this.#track(location.assertRight().catch(() => undefined))
   }
 
-  /** See `StoreLocation.problem`. */
-  get locationProblem(): string | null {
-    return this.#store.location.problem
+  get location(): Pick<StoreLocation, 'problem' | 'isUnusable'> {
+    return this.#store.location
   }
 
   open(partition: TieredPartition): { readonly remote: RemoteLog; readonly diskless: DisklessLog | null } {

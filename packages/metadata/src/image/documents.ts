@@ -19,7 +19,8 @@
  *                                                                  earlier versions write registrations without new fields;
  *                                                                  controlsAccess: the broker has an authorizer;
  *                                                                  machine: the same for all brokers of one machine
- *   data/<id>                  { v, generation, directories: { id: path }, missing?: { id: path } }
+ *   data/<id>                  { v, generation, directories: { id: path }, missing?: { id: path },
+ *                                displaced?: { directories: [id], generationMin, generationMax, logs: [[topic id, index, leaderEpoch]] } }
  *                                                                  the generation of the broker's data: `data-generations.ts`
  *   alive/<id>                 { v, incarnation, stopping }        the broker's session key, from when it is ready to serve;
  *                                                                  attached to the broker's lease
@@ -97,6 +98,7 @@ import {
   type BrokerListener,
   type BrokerRegistration,
   type ConfigResourceType,
+  type DisplacedData,
   isReassigned,
   NO_LEADER,
   type ObjectStoreImage,
@@ -297,15 +299,41 @@ export function decodeSupports(key: string, text: string): SupportsImage {
 }
 
 export function encodeBrokerData(data: Omit<BrokerDataImage, 'revision'>): string {
-  const { generation, directories, missing = new Map() } = data
+  const { generation, directories, missing = new Map(), displaced } = data
   const absent = missing.size > 0 && { missing: Object.fromEntries(missing) }
-  return encode({ generation, directories: Object.fromEntries(directories), ...absent })
+  const logs = displaced?.logs.map(({ topicId, index, leaderEpoch }) => [topicId, index, leaderEpoch])
+  return encode({
+    generation,
+    directories: Object.fromEntries(directories),
+    ...absent,
+    ...(displaced && { displaced: { ...displaced, logs } }),
+  })
 }
 
 export function decodeBrokerData(key: string, text: string): Omit<BrokerDataImage, 'revision'> {
-  const { generation, directories, missing } = decode(key, text)
-  const known = { generation: numberOf(generation), directories: textMap(directories) }
-  return missing === undefined ? known : { ...known, missing: textMap(missing) }
+  const { generation, directories, missing, displaced } = decode(key, text)
+  return {
+    generation: numberOf(generation),
+    directories: textMap(directories),
+    ...(missing !== undefined && { missing: textMap(missing) }),
+    ...(displaced !== undefined && { displaced: decodeDisplaced(displaced) }),
+  }
+}
+
+function decodeDisplaced(value: unknown): DisplacedData {
+  const { directories, generationMin, generationMax, logs } = objectOf(value)
+  return {
+    directories: arrayOf(directories).map(stringOf),
+    generationMin: numberOf(generationMin),
+    generationMax: numberOf(generationMax),
+    logs: arrayOf(logs)
+      .map(arrayOf)
+      .map(([topicId, index, epoch]) => ({
+        topicId: stringOf(topicId),
+        index: numberOf(index),
+        leaderEpoch: numberOf(epoch),
+      })),
+  }
 }
 
 export function encodeSession({ incarnation, stopping, cannotWrite }: SessionDocument): string {

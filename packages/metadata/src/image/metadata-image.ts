@@ -70,6 +70,17 @@ export interface SupportsImage {
   readonly cordoned?: readonly string[]
 }
 
+/** The data that a broker had before it started on a stale copy (`displaced-logs.ts`). */
+export interface DisplacedData {
+  /** The ids of the directories that were stale. */
+  readonly directories: readonly Uuid[]
+  /** The displaced directories have a generation in this range. The stale copy has one outside it. */
+  readonly generationMin: number
+  readonly generationMax: number
+  /** The partitions whose only replica the broker had, each with its leader epoch once it has no leader. */
+  readonly logs: readonly { readonly topicId: Uuid; readonly index: number; readonly leaderEpoch: number }[]
+}
+
 /** A broker's latest report of its log directories (`data-generations.ts`). */
 export interface BrokerDataImage {
   /** The minimum data generation that these directories had at the time of the report. */
@@ -78,6 +89,8 @@ export interface BrokerDataImage {
   readonly directories: ReadonlyMap<Uuid, string>
   /** Directories that were missing when the broker started, and that partitions are waiting for. Absent means none. */
   readonly missing?: ReadonlyMap<Uuid, string>
+  /** Present while sole replicas wait for the data that a stale copy has displaced. */
+  readonly displaced?: DisplacedData
   /** The document's revision, which each update uses for compare-and-swap. */
   readonly revision: number
 }

@@ -30,7 +30,7 @@ const CONFIGS = {
 const TOPIC_PARTITIONS: readonly TopicPartition[] = Object.keys(CONFIGS).flatMap((topic) =>
   [0, 1].map((partition) => ({ topic, partition })),
 )
-/** Groups that commit once, before the mistake. Consecutive names belong to different partitions of the offsets topic. */
+/** Groups that commit only before the mistake, or once during it. Consecutive names belong to different partitions of the offsets topic. */
 const IDLE_GROUPS = ['idle-1', 'idle-2']
 const IDLE_OFFSET = 1
 
@@ -45,14 +45,20 @@ const STEP_MS = 20
 /** The deadline for quiescence after the correction. Clients may need their timeouts after the cluster has recovered. */
 const REST_MS_MAX = 3 * RECOVERY_MS_MAX
 
+export async function commitIdleGroups(client: Client): Promise<void> {
+  const offsets = [{ ...TOPIC_PARTITIONS[0]!, offset: IDLE_OFFSET }]
+  for (const group of IDLE_GROUPS) await alterGroupOffsets(client, group, { offsets })
+}
+
 export class MistakeRun {
   readonly trial: Trial
   readonly cluster: SimulatedCluster
   /** The broker that the mistake affects. It is the preferred leader of each topic's first partition. */
   readonly id: number
+  /** A client that no fault affects. */
+  readonly client: Client
   readonly #traffic: ProduceAndRead
   readonly #rest: Rest
-  readonly #client: Client
   readonly #register: OffsetRegister
   readonly #watch: ClusterWatch
   readonly #created: MetadataImage
@@ -65,7 +71,7 @@ export class MistakeRun {
     this.trial = trial
     this.cluster = cluster
     this.id = id
-    this.#client = steady
+    this.client = steady
     this.#created = cluster.image
     this.#watch = new ClusterWatch(cluster, { events: trial, log: trial.log, strictTopics: [LOCAL] })
     this.#traffic = new ProduceAndRead({
@@ -83,7 +89,10 @@ export class MistakeRun {
     this.#register = new OffsetRegister({ trial, time, first: client, steady, brokers, topicPartition, leaderOf })
   }
 
-  static async start(trial: Trial, { isStandalone }: { isStandalone: boolean }): Promise<MistakeRun> {
+  static async start(
+    trial: Trial,
+    { isStandalone, configs: common }: { isStandalone: boolean; configs: { readonly [name: string]: string } },
+  ): Promise<MistakeRun> {
     const ids = isStandalone ? [1] : [1, 2, 3]
     const hasJournal = trial.has('journal')
     const cluster = await SimulatedCluster.start({
@@ -105,10 +114,13 @@ export class MistakeRun {
     const id = ids[trial.random('mistaken broker').below(ids.length)]!
     const replicas = [id, ...ids.filter((other) => other !== id)]
     const assignments = [replicas, replicas.toReversed()]
-    const topics = Object.entries(CONFIGS).map(([name, configs]) => ({ name, configs, assignments }))
+    const topics = Object.entries(CONFIGS).map(([name, configs]) => ({
+      name,
+      configs: { ...configs, ...common },
+      assignments,
+    }))
     await cluster.time.until(createTopics(steady, topics))
-    const offsets = [{ ...TOPIC_PARTITIONS[0]!, offset: IDLE_OFFSET }]
-    for (const group of IDLE_GROUPS) await cluster.time.until(alterGroupOffsets(steady, group, { offsets }))
+    await cluster.time.until(commitIdleGroups(steady))
     return new MistakeRun(trial, { cluster, id, client, steady })
   }
 
@@ -132,6 +144,14 @@ export class MistakeRun {
     this.#linesSeen = this.lines.length
     const acknowledged = this.#traffic.sent.filter(({ offset }) => offset !== null).length
     this.trial.log(`${acknowledged} of ${this.#traffic.sent.length} records are acknowledged`)
+  }
+
+  /** Lets the load run until the condition holds, for at most the time that a recovery may take. Resolves to whether it holds. */
+  async passUntil(condition: () => boolean): Promise<boolean> {
+    const { time } = this.cluster
+    const endMs = time.monotonicMs() + RECOVERY_MS_MAX
+    await this.#stepWhile(() => !condition() && time.monotonicMs() < endMs)
+    return condition() || this.anomalies.length > 0
   }
 
   /** Stops the affected broker, unless it has exited. A broker that has not finished its startup is killed. */
@@ -163,7 +183,7 @@ export class MistakeRun {
     this.#traffic.endProducing()
     this.#register.calmDown()
     // The first reader may have read its records from a cache, before they were lost.
-    this.#traffic.read(this.#client, { name: 'late reader', topicPartitions: TOPIC_PARTITIONS })
+    this.#traffic.read(this.client, { name: 'late reader', topicPartitions: TOPIC_PARTITIONS })
     await this.#stepWhile(() => this.#rest.unrest() !== null && time.monotonicMs() < endMs)
     this.#watch.end()
     if (this.anomalies.length > 0) return this.anomalies
@@ -203,7 +223,7 @@ export class MistakeRun {
 
   async #lostOffsets(): Promise<string[]> {
     const listing = IDLE_GROUPS.map(async (group) => {
-      const [committed] = await listGroupOffsets(this.#client, group)
+      const [committed] = await listGroupOffsets(this.client, group)
       return committed?.offset === IDLE_OFFSET ? [] : [`lost offset: group ${group} has ${committed?.offset ?? 'none'}`]
     })
     return (await this.cluster.time.until(Promise.all(listing))).flat()

@@ -5,39 +5,53 @@
 import type { LogLine } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import type { Client } from '@ottla/client'
-import { describeCluster } from '@ottla/client/admin'
+import { createTopics, describeCluster } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
 import { CLUSTER_KEY, encodeCluster, newUuid } from '@ottla/metadata'
 import { MemoryStore, memoryContent } from '@ottla/metadata/memory'
 import { DeleteTopics } from '@ottla/protocol/apis/20-delete-topics.ts'
 import { mistakeIn } from '../checkers/log-lines.ts'
+import { copyOf, type DiskCopy, restore } from '../disk-copy.ts'
+import { DATA_DIRECTORY, SECOND_DIRECTORY } from '../machine.ts'
 import type { Scenario } from '../search/scenario.ts'
-import { LOCAL, MistakeRun, TIERED } from './mistake-run.ts'
+import { commitIdleGroups, DISKLESS, LOCAL, MistakeRun, TIERED } from './mistake-run.ts'
+
+type Configs = { readonly [name: string]: string }
 
 interface Mistake {
   /** Makes the mistake and corrects it. Resolves with the anomalies that are particular to this mistake. */
   readonly make: (run: MistakeRun) => Promise<string[]>
   readonly canBeStandalone: boolean
+  /** Alternative settings for all topics. */
+  readonly configs?: readonly [Configs, ...Configs[]]
 }
 
+const BY_BROKER_TIME = [{ 'message.timestamp.type': 'LogAppendTime' }, { 'retention.time.basis': 'append' }] as const
+
+/** The seed selects the mistake by its position, so a change of this list must keep the mistakes of the regression seeds. */
 const MISTAKES: readonly Mistake[] = [
   { make: mistypeMetadataStore, canBeStandalone: false },
+  { make: setClockBehind, canBeStandalone: true, configs: BY_BROKER_TIME },
   { make: setClockAhead, canBeStandalone: true },
-  { make: mistypeObjectStore, canBeStandalone: true },
   { make: startClone, canBeStandalone: false },
   { make: reorderDirectories, canBeStandalone: true },
+  { make: startOnOldCopy, canBeStandalone: false },
+  { make: omitTieringSettings, canBeStandalone: false },
+  { make: mistypeObjectStore, canBeStandalone: true },
+  { make: mistypeDirectory, canBeStandalone: true },
 ]
 
 /** The load before the mistake lasts long enough for the first segments to be uploaded, in most runs. */
 const BEFORE_MS = [2_000, 2_500, 300] as const
 const HOUR_MS = 3_600_000
 /** Both exceed the retention of records and offsets. */
-const AHEAD_DAYS = [8, 3650] as const
+const WRONG_DAYS = [8, 3650] as const
 /** The interval at which brokers ask each other for the time. */
 const CLOCK_ROUND_MS = 10_000
 const AT_FIRST_USE = 'before-store-is-recorded'
 /** The last version of DeleteTopics with a list of names. */
 const BY_NAME_VERSION_MAX = 5
+const SOLE = 'sole'
 const CLONE_ATTEMPTS = 3
 const CLONE_TIMEOUT_MS = 1_000
 
@@ -48,8 +62,11 @@ export const MISTAKES_SCENARIO: Scenario = {
   expected: [],
   knownFaults: [],
   run: async (trial) => {
-    const { make, canBeStandalone } = MISTAKES[trial.seed % MISTAKES.length]!
-    const run = await MistakeRun.start(trial, { isStandalone: canBeStandalone && trial.has('standalone', 3) })
+    const { make, canBeStandalone, configs } = MISTAKES[trial.seed % MISTAKES.length]!
+    const run = await MistakeRun.start(trial, {
+      isStandalone: canBeStandalone && trial.has('standalone', 3),
+      configs: configs ? trial.pick('append-basis', configs) : {},
+    })
     await run.pass(trial.pick('load-before-mistake', BEFORE_MS))
     trial.log(`${make.name} on broker ${run.id} of ${run.cluster.ids.length}`)
     trial.count(make.name)
@@ -70,14 +87,98 @@ async function mistypeObjectStore(run: MistakeRun): Promise<string[]> {
   cluster.override(id, { settings: { 'object.store': 'file:///ojbects' }, objects })
   await run.restart()
   await run.pass(trial.faultsMs)
+  const kept = await keptLeadership(run)
   await run.stop()
   cluster.override(id, {})
   await run.restart()
   const [stray] = await objects.list('')
   return [
+    ...kept,
     ...(stray === undefined ? [] : [`foreign write: the mistyped location has the object ${stray.key}`]),
     ...unexplained(run.lines, /^object\.store is "file:\/\/\/ojbects"/),
   ]
+}
+
+/** A broker restarts without the settings of tiered storage. */
+async function omitTieringSettings(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  await run.stop()
+  cluster.override(id, { settings: { 'remote.log.storage.system.enable': 'false' } })
+  await run.restart()
+  await run.pass(trial.faultsMs)
+  const kept = await keptLeadership(run)
+  await run.stop()
+  cluster.override(id, {})
+  await run.restart()
+  return [...kept, ...unexplained(run.lines, /has no object store configured/)]
+}
+
+/** A broker without its object store must not lead, even when it is in the ISR again and is the preferred leader. */
+async function keptLeadership(run: MistakeRun): Promise<string[]> {
+  const { cluster, id } = run
+  if (cluster.ids.length === 1) return []
+  const leads = (): boolean =>
+    [TIERED, DISKLESS].some((name) =>
+      cluster.image.topicsByName.get(name)!.partitions.some(({ leader }) => leader === id),
+    )
+  return (await run.passUntil(() => !leads())) ? [] : [`no handover: broker ${id} leads without its object store`]
+}
+
+/** A broker with `cluster.id.file` finds neither data nor metadata, as a standalone broker does if its disk is not mounted. */
+async function mistypeDirectory(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id } = run
+  const settings = { 'cluster.id.file': '/cluster.id' }
+  const restart = async (): Promise<void> => {
+    await run.stop()
+    cluster.override(id, { settings })
+    await run.restart()
+  }
+  await restart()
+  await run.stop()
+  cluster.override(id, {
+    settings: { ...settings, 'log.dirs': '/dtaa' },
+    store: new MemoryStore({ content: memoryContent() }),
+  })
+  launchInVain(run)
+  await run.pass(trial.faultsMs)
+  await restart()
+  return unexplained(run.lines, /there is no cluster in/)
+}
+
+/** A broker starts on a backup of its disk, and later on its current disk again. A partition that only it has must get its leader back. */
+async function startOnOldCopy(run: MistakeRun): Promise<string[]> {
+  const { cluster, trial, id, client } = run
+  const copy = (): DiskCopy =>
+    new Map([DATA_DIRECTORY, SECOND_DIRECTORY].flatMap((path) => [...copyOf(cluster.disk(id), path)]))
+  const startOn = async (files: DiskCopy): Promise<void> => {
+    cluster.replaceDisk(id)
+    restore(cluster.disk(id), files)
+    cluster.disk(id).syncAll()
+    await run.restart()
+  }
+  await cluster.time.until(createTopics(client, [{ name: SOLE, assignments: [[id]] }]))
+  await run.stop()
+  const backup = copy()
+  await run.restart()
+  await run.pass(trial.faultsMs / 2)
+  await run.stop()
+  const current = copy()
+  await startOn(backup)
+  await run.pass(trial.faultsMs / 2)
+  const leads = (): boolean => cluster.image.topicsByName.get(SOLE)!.partitions[0]!.leader === id
+  if (leads()) return [`stale leader: broker ${id} leads "${SOLE}" on a backup`]
+  await run.stop()
+  await startOn(current)
+  const stranded = (await run.passUntil(leads)) ? [] : [`no leader: "${SOLE}" waits although its disk has returned`]
+  return [...stranded, ...unexplained(run.lines, /data is stale/)]
+}
+
+/** Starts the affected broker, which must not serve. An error of its startup is added to its log. */
+function launchInVain({ cluster, id, anomalies }: MistakeRun): void {
+  cluster.launchBroker(id).then(
+    () => anomalies.push(`split: broker ${id} serves as another cluster`),
+    (error: Error) => cluster.logger(id).error(error.message, { error }),
+  )
 }
 
 /** The prefix in `metadata.store` is empty, or belongs to another cluster, whose metadata must not change. */
@@ -91,10 +192,7 @@ async function mistypeMetadataStore(run: MistakeRun): Promise<string[]> {
   const { revision } = content
   await run.stop()
   cluster.override(id, { settings: { 'metadata.store': 'etcd://etcd/otla' }, store })
-  cluster.launchBroker(id).then(
-    () => run.anomalies.push(`split: broker ${id} serves its data as another cluster`),
-    (error: Error) => cluster.logger(id).error(error.message, { error }),
-  )
+  launchInVain(run)
   await run.pass(trial.faultsMs)
   await run.stop()
   cluster.override(id, {})
@@ -105,13 +203,23 @@ async function mistypeMetadataStore(run: MistakeRun): Promise<string[]> {
   ]
 }
 
+async function setClockAhead(run: MistakeRun): Promise<string[]> {
+  await setClock(run, 1)
+  return unexplained(run.lines, /ignores this machine's clock/)
+}
+
+async function setClockBehind(run: MistakeRun): Promise<string[]> {
+  await setClock(run, -1)
+  return unexplained(run.lines, /clock (is more than an hour behind|has jumped back)/)
+}
+
 /**
- * The wall clock is set days ahead, and later back, each time while the broker runs or while it is stopped. A standalone broker follows its
+ * The wall clock is set days ahead or behind, and later right, each time while the broker runs or while it is stopped. A standalone broker follows its
  * clock after an hour by design, so the mistake lasts that long only in a cluster.
  */
-async function setClockAhead(run: MistakeRun): Promise<string[]> {
+async function setClock(run: MistakeRun, direction: 1 | -1): Promise<void> {
   const { cluster, trial, id } = run
-  const aheadMs = trial.pick('years-ahead', AHEAD_DAYS) * 24 * HOUR_MS
+  const aheadMs = direction * trial.pick('years-ahead', WRONG_DAYS) * 24 * HOUR_MS
   const lastsHours = cluster.ids.length > 1 && trial.has('wrong-for-hours')
   const jump = async (byMs: number, restartFeature: string): Promise<void> => {
     const restarts = trial.has(restartFeature)
@@ -125,10 +233,10 @@ async function setClockAhead(run: MistakeRun): Promise<string[]> {
   await run.pass(100)
   await jump(aheadMs, 'wrong-clock-at-start')
   await run.pass(trial.faultsMs / 2)
+  if (direction < 0) await cluster.time.until(commitIdleGroups(run.client))
   if (lastsHours) cluster.time.stall(2 * HOUR_MS)
   await run.pass(trial.faultsMs / 2)
   await jump(-aheadMs, 'right-clock-at-start')
-  return unexplained(run.lines, /ignores this machine's clock/)
 }
 
 /** A snapshot of a broker's disk starts against an empty metadata store. Its users believe that they cannot harm the original. */

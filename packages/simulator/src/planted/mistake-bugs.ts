@@ -45,6 +45,49 @@ export const MISTAKE_BUGS: readonly PlantedBug[] = [
     from: 'peerOffsetsMs.toSorted(',
     to: '[].toSorted(',
   }),
+  bug('stamps-by-machine-clock', 'A broker whose clock is behind stamps records and offsets with it', {
+    file: 'broker/src/cluster/clock/deletion-clock.ts',
+    from: 'this.isCorrected = laterMs !== null',
+    to: 'this.isCorrected = false',
+  }),
+  bug('step-back-is-trusted', 'A broker vouches for a step back of its clock at once', {
+    file: DELETION_TIME,
+    from: 'Math.abs(offsetMs - before.offsetMs)',
+    to: 'offsetMs - before.offsetMs',
+  }),
+  bug(
+    'files-dated-by-machine-clock',
+    'Segments that are written while the clock is behind keep that modification time',
+    {
+      file: 'storage/src/segment/log-files.ts',
+      from: 'this.#clock?.isCorrected === true',
+      to: 'false',
+    },
+  ),
+  bug('producers-age-by-wall-clock', 'A leader expires producers by its unchecked clock before it checks a sequence', {
+    file: 'broker/src/partition/leader/leader-appends.ts',
+    from: 'log.checkSequence(batch, at)',
+    to: '(log.producers.removeExpired(nowMs), log.checkSequence(batch, at))',
+  }),
+  bug(
+    'returned-disk-is-stale',
+    'A sole replica stays without a leader when its disk returns after a start on a backup',
+    {
+      file: 'broker/src/cluster/controller/broker-plans.ts',
+      from: '...displacementOf(image, command),',
+      to: '',
+    },
+  ),
+  bug('leads-without-store', 'A broker without its object store leads tiered partitions', {
+    file: 'broker/src/lifecycle/join-cluster.ts',
+    from: "state === 'writable' && lacksStore()",
+    to: 'false',
+  }),
+  bug('empty-directory-is-a-first-start', 'A broker creates a new cluster although cluster.id.file names another', {
+    file: 'broker/src/lifecycle/cluster-id-file.ts',
+    from: 'if (!disk.exists(path)) return',
+    to: 'return',
+  }),
   bug('segments-age-by-wall-clock', 'Retention of local segments uses the unchecked clock', {
     file: 'broker/src/partition/maintenance/log-retention.ts',
     from: 'deletionMs(this.#options.clock)',

@@ -234,9 +234,9 @@ test('retains a producer’s last batch as an empty batch to preserve its sequen
   assert.deepEqual(await batchLines(log, fixture), ['1-2: 0', '3-4: 2'])
   const again = await fixture.finished(reopened(log, fixture))
   const next = keyedBatch([record('c=1')], { ...producer, baseSequence: 3 })
-  assert.equal(again.producers.check(next, 0, NOW_MS).kind, 'append')
+  assert.equal(again.producers.check(next, 0).kind, 'append')
   const retry = keyedBatch([record('a=2'), record('b=1')], { ...producer, baseSequence: 1 })
-  assert.equal(again.producers.check(retry, 0, NOW_MS).kind, 'duplicate')
+  assert.equal(again.producers.check(retry, 0).kind, 'duplicate')
 })
 
 async function reopened(log: Log, fixture: LogFixture): Promise<Log> {

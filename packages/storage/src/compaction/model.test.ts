@@ -29,7 +29,7 @@ import {
   keyedBatch,
   TEST_LIMITS,
 } from '../testing/compaction-fixture.ts'
-import { DIRECTORY, type LogFixture, NOW_MS, readBatches } from '../testing/log-fixture.ts'
+import { DIRECTORY, type LogFixture, readBatches } from '../testing/log-fixture.ts'
 import { compactLog } from './compact-log.ts'
 
 const SEEDS = IS_LONG_RUN ? 40 : 20
@@ -382,7 +382,7 @@ async function opened(model: Model, fixture: LogFixture, journal: Journal): Prom
   for (const batch of model.lastBatch.values()) {
     if (batchBaseOffset(batch, 0) < log.logStartOffset) continue
     assert.equal(
-      log.producers.check(batch, 0, NOW_MS).kind,
+      log.producers.check(batch, 0).kind,
       'duplicate',
       'a retry of a producer’s last batch is detected as a duplicate',
     )

@@ -5,6 +5,7 @@
 import type { Random } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
+import type { Clock } from '@ottla/base/time'
 import { DAMAGED_SUFFIX } from '../files/file-names.ts'
 import { incarnationPath } from '../files/incarnation-file.ts'
 import { isDiskFull } from '../log-errors.ts'
@@ -24,6 +25,8 @@ export interface JournalFilesOptions {
   readonly syncs: SyncQueue
   readonly random: Random
   readonly logger: Logger
+  /** Dates the replayed segments while the machine's clock is behind. */
+  readonly clock?: Clock
   /** The log directory. */
   readonly directory: string
   /** The other log directories of the broker. An operator may have moved a log to one of them after a crash. Default: none. */

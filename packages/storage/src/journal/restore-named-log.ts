@@ -47,9 +47,12 @@ export class LogReplay {
 
   /** Makes all written entries durable. */
   async finish(): Promise<void> {
-    const { disk, syncs, logger } = this.#options
+    const { disk, syncs, logger, clock } = this.#options
+    const nowMs = clock?.wallMs() ?? 0
     for (const offset of this.#segments) {
       await this.#using(offset, async (file, directory) => {
+        // See `LogFiles.changed`.
+        if (clock?.isCorrected === true) disk.setModified(file.path, nowMs)
         await syncOrNote(file, { disk, syncs, directory, offset })
         if (this.copies.get(directory)?.mismatch !== 'gap') return
         disk.open(`${directory}/${RECORDS_LOST_NAME}`, { create: true }).close()

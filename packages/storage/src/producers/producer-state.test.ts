@@ -19,7 +19,12 @@ function statesAfter(...batches: Buffer[]): ProducerStates {
   return states
 }
 
-const check = (states: ProducerStates, each: Buffer, nowMs = NOW_MS) => states.check(each, 0, nowMs)
+/** Checks a batch, after the periodic expiry has run at `nowMs`, if that is given. */
+function check(states: ProducerStates, each: Buffer, nowMs?: number) {
+  if (nowMs !== undefined) states.removeExpired(nowMs)
+  return states.check(each, 0)
+}
+
 const OUT_OF_ORDER = { kind: 'error', error: 'OUT_OF_ORDER_SEQUENCE_NUMBER' }
 
 test('an unknown producer may start with any sequence number, and a batch without a producer id is always accepted', () => {

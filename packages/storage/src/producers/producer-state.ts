@@ -253,10 +253,10 @@ export class ProducerStates {
     }))
   }
 
-  /** Decides whether a client's batch is appended, is a duplicate, or is rejected. Does not modify the state. */
-  check(buffer: Buffer, at: number, nowMs: number): SequenceCheck {
+  /** Decides whether a client's batch is appended, is a duplicate, or is rejected. Does not modify the state, and ignores its age. */
+  check(buffer: Buffer, at: number): SequenceCheck {
     const state = this.#states.get(batchProducerId(buffer, at))
-    if (state === undefined || isIdle(state, nowMs, this.expirationMs)) return APPEND
+    if (state === undefined) return APPEND
     const baseSequence = batchBaseSequence(buffer, at)
     assert(baseSequence >= 0, 'A batch with a producer id must have a sequence number')
     const epoch = batchProducerEpoch(buffer, at)

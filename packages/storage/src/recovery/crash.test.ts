@@ -254,7 +254,7 @@ function checkProducers(log: Log, batches: Buffer[]): void {
   for (const batch of batches) lastOfProducer.set(batchProducerId(batch, 0), batch)
   for (const [producerId, batch] of lastOfProducer) {
     if (producerId < 0) continue
-    const result = log.producers.check(batch, 0, NOW_MS)
+    const result = log.producers.check(batch, 0)
     assert.equal(result.kind, 'duplicate', 'a retry of a producer’s last batch is detected as a duplicate')
     assert.equal(result.kind === 'duplicate' && result.baseOffset, batchBaseOffset(batch, 0))
   }

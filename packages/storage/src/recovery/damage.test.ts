@@ -348,7 +348,7 @@ test('if all snapshots are lost, the producer state is rebuilt from the batches'
     for (const { name } of snapshots) disk.remove(`${DIRECTORY}/${name}`)
     const log = await one.open({ cleanShutdown, recoveryPoint: 10 })
     const retry = testBatch({ producerId: 7, producerEpoch: 0, baseSequence: 9 })
-    assert.equal(log.producers.check(retry, 0, one.fixture.time.wallMs()).kind, 'duplicate')
+    assert.equal(log.producers.check(retry, 0).kind, 'duplicate')
   }
 })
 

@@ -22,7 +22,7 @@ const replicate = (log: Log, fields: Parameters<typeof testBatch>[0]): void => {
 
 /** The result of the sequence check for the producer's batch with this sequence. */
 const checkResult = (log: Log, baseSequence: number): string => {
-  return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0, NOW_MS).kind
+  return log.checkSequence(testBatch({ ...PRODUCER, baseSequence }), 0).kind
 }
 
 test('a reopened follower log accepts batches from a producer whose state has not been loaded from the snapshot yet', async () => {

@@ -52,7 +52,7 @@ async function recover(fixture: LogFixture, { recoveryPoint = 10, end = BATCHES 
   const latest = await fixture.finished(log.maxTimestampOffset())
   assert.deepEqual(latest, { offset: end - 1, timestamp: NOW_MS + end - 1 })
   const [last] = await fixture.finished(readBatches(log, end - 1))
-  assert.equal(log.checkSequence(last!, 0, NOW_MS).kind, 'duplicate')
+  assert.equal(log.checkSequence(last!, 0).kind, 'duplicate')
   assert.equal(log.leaderEpochs.epochAt(end - 1), last!.readInt32BE(12))
   return checked
 }

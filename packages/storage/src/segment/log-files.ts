@@ -1,5 +1,6 @@
 /** Opens and fsyncs the files of one log. The log's segments share one instance, so that a segment needs little memory. */
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
+import type { Clock } from '@ottla/base/time'
 import type { OpenSegments } from './open-segments.ts'
 
 export class LogFiles {
@@ -11,8 +12,10 @@ export class LogFiles {
   isClosed = false
   /** See `LogSettings`. */
   agesByAppend = false
+  readonly #clock: Clock | undefined
 
-  constructor(options: { disk: Disk; directory: string; openSegments: OpenSegments; syncs: SyncQueue }) {
+  constructor(options: { disk: Disk; directory: string; openSegments: OpenSegments; syncs: SyncQueue; clock?: Clock }) {
+    this.#clock = options.clock
     this.disk = options.disk
     this.directory = options.directory
     this.openSegments = options.openSegments
@@ -32,6 +35,11 @@ export class LogFiles {
   async syncNames(): Promise<void> {
     await this.syncs.syncNames(this.directory)
     this.#assertOpen('sync', this.directory)
+  }
+
+  /** Called after a change of a segment's file, because retention may measure its age by the modification time. Throws DiskError. */
+  changed(segment: { readonly logPath: string }): void {
+    if (this.#clock?.isCorrected === true) this.disk.setModified(segment.logPath, this.#clock.wallMs())
   }
 
   #assertOpen(operation: string, path: string): void {

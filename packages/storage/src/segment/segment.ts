@@ -291,6 +291,7 @@ export class Segment {
     this.recent = true
     const file = this.#file ?? this.#open()
     file.write(bytes, this.writtenBytes)
+    this.#logFiles.changed(this)
     this.writtenBytes += bytes.length
     this.#lastChangeMs = null
     assert(this.writtenBytes <= this.bytes, 'The written size must not exceed the appended size')
@@ -313,6 +314,10 @@ export class Segment {
   /** Writes the new entries of the indexes. The caller closes the returned files. */
   flushIndexes(): DiskFile[] {
     return this.activeIndexes.flush(this.#logFiles, this.#indexPaths)
+  }
+
+  get logPath(): string {
+    return this.path(LOG_SUFFIX)
   }
 
   get #indexPaths() {
@@ -419,7 +424,10 @@ export class Segment {
   endAt(position: number): void {
     const file = this.open()
     assert(position <= this.bytes || position <= file.size(), 'Truncation must not extend a segment')
-    if (position < file.size()) file.truncate(position)
+    if (position < file.size()) {
+      file.truncate(position)
+      this.#logFiles.changed(this)
+    }
     this.readEnds = null
     this.bytes = position
     this.writtenBytes = position

@@ -47,7 +47,8 @@ function fixture(peers: { id: number; isLive: boolean; aheadMs: number | null }[
     },
     store: (path: string, text: string) => disk.replaceFile(`${path}/.ottla_clock`, Buffer.from(text)),
     stored: (path: string): number => JSON.parse(`${disk.readFile(`${path}/.ottla_clock`)}`).timeMs - START_MS,
-    lines: () => logger.lines.map(({ level, message }) => `${level} ${/jumped|ahead|behind|again/.exec(message)}`),
+    lines: () =>
+      logger.lines.map(({ level, message }) => `${level} ${/jumped back|jumped|ahead|behind|again/.exec(message)}`),
   }
 }
 
@@ -166,7 +167,7 @@ test('a clock that is behind the others is reported with both times, until it is
   const { time, started, lines, logger } = fixture([peer(2), peer(3)])
   const clock = await started()
   time.jumpWall(-DAY)
-  assert.equal(clock.deletionMs(), time.wallMs())
+  assert.deepEqual([clock.wallMs(), clock.deletionMs()], [time.wallMs() + DAY, time.wallMs()])
   const reason = 'the clock says 2023-11-13T22:13:20.001Z, and the other brokers say 2023-11-14T22:13:20.001Z'
   assert.deepEqual(logger.lines[0]!.fields, { event: 'clock.doubted', task: 'clock', reason })
   await time.run(2 * ROUND_MS)
@@ -174,6 +175,44 @@ test('a clock that is behind the others is reported with both times, until it is
   await time.run(ROUND_MS + 1)
   assert.deepEqual(lines(), ['warn behind', 'info again'])
   assert.match(logger.lines[1]!.message, /agrees with the other brokers/)
+})
+
+test('a sole broker whose clock is set back keeps its time for an hour of one run', async () => {
+  const { time, started, trueMs, lines } = fixture()
+  const first = await started()
+  time.jumpWall(-8 * DAY)
+  assert.deepEqual([first.wallMs(), first.ownMs(), first.isCorrected], [trueMs(), trueMs(), true])
+  await time.run(30 * MINUTE)
+  await time.until(first[Symbol.asyncDispose]())
+  const second = await started()
+  await time.run(HOUR - 2 * ROUND_MS)
+  assert.ok(trueMs() - second.wallMs() <= 5 * MINUTE)
+  await time.run(3 * ROUND_MS)
+  assert.deepEqual([second.wallMs(), second.isCorrected], [time.wallMs(), false])
+  assert.deepEqual(lines(), ['warn jumped back', 'warn jumped back', 'info again'])
+})
+
+test('timestamps follow a corrected clock at once, also one that is set right from ahead', async () => {
+  for (const wrongMs of [-DAY, DAY]) {
+    const { time, started, trueMs } = fixture()
+    const clock = await started()
+    time.jumpWall(wrongMs)
+    await time.run(MINUTE)
+    time.jumpWall(-wrongMs)
+    assert.deepEqual([clock.wallMs(), clock.deletionMs(), clock.isCorrected], [trueMs(), trueMs(), false])
+  }
+})
+
+test('a clock that has always been behind takes the time of the others, but stores it only if two of them agree', async () => {
+  for (const [peers, storedMs] of [
+    [[peer(2, DAY)], 1],
+    [[peer(2, DAY), peer(3, DAY)], DAY + 1],
+  ] as const) {
+    const { time, started, trueMs, stored } = fixture([...peers])
+    const clock = await started()
+    await time.run(1)
+    assert.deepEqual([clock.wallMs(), clock.deletionMs(), stored('/one')], [trueMs() + DAY, trueMs(), storedMs])
+  }
 })
 
 test('the others confirm a long downtime without a warning', async () => {

@@ -1,20 +1,23 @@
 /**
- * The clock of a broker's components: the machine's clock, and the checked time for deletion by age (README.md). This file collects the
- * inputs of deletion-time.ts, stores its result, and logs a doubt.
+ * The clock of a broker's components: the machine's clock unless that is behind, and the checked time for deletion by age (README.md). This
+ * file collects the inputs of deletion-time.ts, stores its result, and logs a doubt.
  *
- * `.ottla_clock` in each log directory is JSON, {"timeMs":N}: a recent deletion time. It is replaced atomically. If a write fails or is
- * lost, the next start finds an earlier time, which can only delay deletion. While the broker waits after a jump, the file is
+ * `.ottla_clock` in each log directory is JSON, {"timeMs":N}: a recent deletion time or, while the clock is behind, a recent
+ * corrected time. It is replaced atomically. If a write fails or is lost, the next start finds an earlier time, which can only delay
+ * deletion. While the broker waits after a forward jump, the file is
  * {"jumpMs":N,"lastedMs":N,"timeMs":N}, with the time according to that jump, and the running time for which the jump has lasted.
  */
 import { assert } from '@ottla/base'
 import { type Disk, DiskError, type SyncQueue } from '@ottla/base/disk'
 import { type Logger, taskFields } from '@ottla/base/logging'
 import { type Clock, formatIsoTime, type Timer, type Timers } from '@ottla/base/time'
-import { decideDeletionTime, type Jump, laterTimeOfOthers, type OwnTime, resumeJump } from './deletion-time.ts'
+import { decideDeletionTime, type Jump, laterTime, type OwnTime, resumeJump } from './deletion-time.ts'
 
 const FILE_NAME = '.ottla_clock'
 const ROUND_INTERVAL_MS = 10_000
 const SAVE_INTERVAL_MS = 300_000
+/** A smaller step back of the clock is noticed only in the next round. */
+const STEP_BACK_MS_MAX = 60_000
 
 const WARNINGS = {
   jumped:
@@ -22,10 +25,19 @@ const WARNINGS = {
   contradicted:
     "Deletion by age ignores this machine's clock, because it is more than an hour ahead of the other brokers. Correct the clocks that are wrong, and synchronize all machines with NTP",
   behind:
-    "This machine's clock is more than an hour behind the other brokers. If it is wrong, this broker may reject current records as being from the future, and its LogAppendTime records and offset commits expire early. Correct the clocks that are wrong, and synchronize all machines with NTP",
+    "This machine's clock is more than an hour behind the other brokers, so this broker takes its timestamps from their time. Correct the clocks that are wrong, and synchronize all machines with NTP",
+  setBack:
+    "This machine's clock has jumped back by more than an hour, so this broker's timestamps continue from its earlier time. If the clock is wrong, correct it within an hour. If it is right, the broker follows it after it has run for an hour",
 }
 
 type Problem = keyof typeof WARNINGS
+
+const RECOVERIES: Readonly<Record<Problem, string>> = {
+  jumped: "Deletion by age follows this machine's clock again",
+  contradicted: "Deletion by age follows this machine's clock again",
+  behind: "This machine's clock agrees with the other brokers again",
+  setBack: "Timestamps follow this machine's clock again",
+}
 
 interface StoredTime {
   readonly timeMs: number
@@ -47,6 +59,7 @@ export interface DeletionClockOptions {
 }
 
 export class DeletionClock implements Clock, AsyncDisposable {
+  isCorrected = false
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
@@ -54,6 +67,10 @@ export class DeletionClock implements Clock, AsyncDisposable {
   #resumed: Jump | null
   /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
   readonly #peerOffsetsMs = new Map<number, number>()
+  /** While `isCorrected`, the time for timestamps minus the monotonic time. */
+  #correctedOffsetMs = 0
+  /** An earlier reading of the machine's clock needs a new decision. The comparison spares most timestamps that work. */
+  #decidesBelowMs = Number.POSITIVE_INFINITY
   #hasAsked = false
   #logged: Problem | null = null
   #savedAtMs = Number.NEGATIVE_INFINITY
@@ -67,14 +84,16 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const stored = options.directories.flatMap((path) => storedTimeIn(options.disk, path) ?? [])
     this.#hasStoredTime = stored.length > 0
     const latest = stored.toSorted((a, b) => b.timeMs - a.timeMs)[0]
-    const { timeMs, jump }: StoredTime = this.#hasStoredTime ? latest! : { timeMs: this.wallMs() }
+    const { timeMs, jump }: StoredTime = this.#hasStoredTime ? latest! : { timeMs: options.clock.wallMs() }
     const nowMs = this.monotonicMs()
     this.#own = { offsetMs: timeMs - nowMs, jump: null }
     this.#resumed = jump ? { offsetMs: jump.jumpMs - nowMs, sinceMs: nowMs - jump.lastedMs } : null
   }
 
   wallMs(): number {
-    return this.#options.clock.wallMs()
+    const machineMs = this.#options.clock.wallMs()
+    if (machineMs < this.#decidesBelowMs) this.#decide()
+    return this.isCorrected ? Math.floor(this.monotonicMs() + this.#correctedOffsetMs) : machineMs
   }
 
   monotonicMs(): number {
@@ -91,6 +110,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
   ownMs(): number {
     this.#decide()
     return Math.round(this.monotonicMs() + this.#own.offsetMs)
+  }
+
+  /** Whether the first round of questions has ended. */
+  get hasAsked(): boolean {
+    return this.#hasAsked
   }
 
   /** Asks the other brokers and stores the time periodically, until disposal. */
@@ -112,12 +136,19 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const registered = new Set(peers().map(({ id }) => id))
     for (const id of this.#peerOffsetsMs.keys()) if (!registered.has(id)) this.#peerOffsetsMs.delete(id)
     this.#hasAsked = true
-    const timeMs = this.#decide()
+    const timeMs = this.#timeToStore()
     if (this.monotonicMs() - this.#savedAtMs >= SAVE_INTERVAL_MS) {
       this.#savedAtMs = this.monotonicMs()
       for (const path of directories) if (!this.#saving.has(path)) this.#saving.set(path, this.#save(path, timeMs))
     }
     this.#timer = timers.after(ROUND_INTERVAL_MS, () => this.start())
+  }
+
+  /** The next run vouches for the stored time, so it is never taken from a single other broker, which may be the one that is wrong. */
+  #timeToStore(): number {
+    const deletionMs = this.#decide()
+    if (!this.isCorrected) return deletionMs
+    return this.#peerOffsetsMs.size > 1 ? this.wallMs() : this.ownMs()
   }
 
   async #ask(brokerId: number): Promise<void> {
@@ -127,7 +158,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
 
   async #save(directory: string, timeMs: number): Promise<void> {
     const [jump, nowMs] = [this.#resumed ?? this.#own.jump, this.monotonicMs()]
-    const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
+    const wait = jump &&
+      jump.offsetMs > this.#own.offsetMs && {
+        jumpMs: Math.floor(nowMs + jump.offsetMs),
+        lastedMs: Math.floor(nowMs - jump.sinceMs),
+      }
     const bytes = Buffer.from(JSON.stringify({ ...wait, timeMs }))
     // The checkpoints report a directory that cannot be written.
     await this.#options.syncs.replaceFile(`${directory}/${FILE_NAME}`, bytes).catch(rethrowUnlessDiskError)
@@ -135,15 +170,20 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   #decide(): number {
-    const wallMs = this.wallMs()
+    const wallMs = this.#options.clock.wallMs()
     const readings = { wallMs, monotonicMs: this.monotonicMs(), peerOffsetsMs: [...this.#peerOffsetsMs.values()] }
     const before = resumeJump(this.#own, this.#resumed, readings)
     this.#resumed = before.resumed
     const { timeMs, doubt, own } = decideDeletionTime(before.own, readings)
     assert(doubt === null ? timeMs === wallMs : timeMs < wallMs, 'A doubt must only delay deletion')
     this.#own = own
-    const laterMs = laterTimeOfOthers(readings)
-    const problem = laterMs === null ? doubt : 'behind'
+    const laterMs = laterTime(own, readings)
+    const stampMs = laterMs ?? wallMs
+    assert(timeMs <= stampMs, 'A new timestamp must not be older than the deletion time')
+    this.isCorrected = laterMs !== null
+    this.#correctedOffsetMs = stampMs - readings.monotonicMs
+    this.#decidesBelowMs = wallMs - STEP_BACK_MS_MAX
+    const problem = laterMs === null ? doubt : this.#peerOffsetsMs.size > 0 ? 'behind' : 'setBack'
     // The other brokers usually dispel the doubt of a broker that has just started.
     if (this.#hasAsked && problem !== this.#logged) this.#log(problem, { wallMs, otherMs: laterMs ?? timeMs })
     return timeMs
@@ -151,16 +191,18 @@ export class DeletionClock implements Clock, AsyncDisposable {
 
   #log(problem: Problem | null, { wallMs, otherMs }: { wallMs: number; otherMs: number }): void {
     const { logger } = this.#options
-    const wasBehind = this.#logged === 'behind'
+    const before = this.#logged
     this.#logged = problem
     if (problem === null) {
-      const message = wasBehind
-        ? "This machine's clock agrees with the other brokers again"
-        : "Deletion by age follows this machine's clock again"
-      logger.info(message, { event: 'clock.trusted', ...taskFields('clock') })
+      logger.info(RECOVERIES[before!], { event: 'clock.trusted', ...taskFields('clock') })
       return
     }
-    const other = problem === 'behind' ? 'the other brokers say' : 'deletion uses'
+    const other = {
+      behind: 'the other brokers say',
+      setBack: 'timestamps use',
+      jumped: 'deletion uses',
+      contradicted: 'deletion uses',
+    }[problem]
     logger.warn(WARNINGS[problem], {
       event: 'clock.doubted',
       ...taskFields('clock'),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type DeletionTime, decideDeletionTime, laterTimeOfOthers, type OwnTime, resumeJump } from './deletion-time.ts'
+import { type DeletionTime, decideDeletionTime, laterTime, type OwnTime, resumeJump } from './deletion-time.ts'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
@@ -24,7 +24,11 @@ const CASES: [name: string, before: Own, wall: number, peers: number[], time: nu
   ['a steady clock is followed', [0], 0, [], 0, null, [0]],
   ['a step of an hour is followed', [0], HOUR, [], HOUR, null, [HOUR]],
   ['a larger step is not', [0], HOUR + 1, [], 0, 'jumped', [0, [HOUR + 1, 0]]],
-  ['a step back is followed', [0], -DAY, [], -DAY, null, [-DAY]],
+  ['a step back is followed, but not vouched for', [0], -HOUR - 1, [], -HOUR - 1, null, [0, [-HOUR - 1, 0]]],
+  ['a step back of an hour is vouched for', [0], -HOUR, [], -HOUR, null, [-HOUR]],
+  ['so is one that has lasted an hour', [0, [-DAY, HOUR]], -DAY, [], -DAY, null, [-DAY]],
+  ['so is one that the others confirm', [DAY], 0, [0, 0], 0, null, [0]],
+  ['a step back that the others contradict waits', [0], -DAY, [0, 0], -DAY, null, [0, [-DAY, 0]]],
   ['a corrected jump is forgotten', [0, [DAY, 5000]], 0, [], 0, null, [0]],
   ['a jump waits for an hour', [0, [DAY, HOUR - 1]], DAY, [], 0, 'jumped', [0, [DAY, HOUR - 1]]],
   ['a jump that has lasted an hour is followed', [0, [DAY, HOUR]], DAY, [], DAY, null, [DAY]],
@@ -64,9 +68,14 @@ const BEHIND: [name: string, wall: number, peers: number[], later: number | null
 for (const [name, wall, peers, later] of BEHIND) {
   test(name, () => {
     const readings = { wallMs: TRUE_MS + wall, monotonicMs: MONOTONIC_MS, peerOffsetsMs: peers.map(offsetOf) }
-    assert.equal(laterTimeOfOthers(readings), later === null ? null : TRUE_MS + later)
+    assert.equal(laterTime(ownOf([wall]), readings), later === null ? null : TRUE_MS + later)
   })
 }
+
+test('a sole broker whose clock is set back continues from the time that it vouches for', () => {
+  const readings = { wallMs: TRUE_MS - DAY, monotonicMs: MONOTONIC_MS, peerOffsetsMs: [] }
+  assert.equal(laterTime(ownOf([0, [-DAY, 5]]), readings), TRUE_MS)
+})
 
 // biome-ignore format: a table
 const RESUMED: [name: string, vouched: number, jump: Own[1], wall: number, after: number, isWaiting: boolean][] = [

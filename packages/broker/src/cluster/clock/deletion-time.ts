@@ -1,8 +1,8 @@
-/** Decides which time deletion by age uses, from this broker's two clocks and the times of the other brokers. Pure. */
+/** Decides which times deletion by age and timestamps use, from this broker's two clocks and the times of the other brokers. Pure. */
 
-/** A clock that is ahead by at most this much is followed. Brokers also accept records that are this far ahead, by default. */
+/** A clock that is ahead or behind by at most this much is followed. Brokers also accept records that are this far ahead, by default. */
 export const AHEAD_MS_MAX = 3_600_000
-/** A broker vouches for a forward jump once the jump has lasted this long. */
+/** A broker vouches for a jump once the jump has lasted this long. */
 export const JUMP_WAIT_MS = 3_600_000
 
 /** What a broker concludes from its own clocks. An offset is a wall-clock time minus the monotonic time, so it is constant until a jump. */
@@ -12,7 +12,7 @@ export interface OwnTime {
   readonly jump: Jump | null
 }
 
-/** A later offset that the wall clock has had since the monotonic time `sinceMs`. */
+/** Another offset that the wall clock has had since the monotonic time `sinceMs`. */
 export interface Jump {
   readonly offsetMs: number
   readonly sinceMs: number
@@ -33,12 +33,14 @@ export interface DeletionTime {
   readonly own: OwnTime
 }
 
-export function decideDeletionTime(before: OwnTime, { wallMs, monotonicMs, peerOffsetsMs }: Readings): DeletionTime {
+export function decideDeletionTime(before: OwnTime, readings: Readings): DeletionTime {
+  const { wallMs, monotonicMs, peerOffsetsMs } = readings
   const offsetMs = wallMs - monotonicMs
   const own = ownTime(before, { offsetMs, monotonicMs })
   // At least half of the other brokers have reached this time. With this broker, they are a majority.
   const trustedMs = peerOffsetsMs.toSorted((a, b) => b - a)[Math.ceil(peerOffsetsMs.length / 2) - 1] ?? own.offsetMs
-  if (offsetMs - trustedMs <= AHEAD_MS_MAX) return { timeMs: wallMs, doubt: null, own: { offsetMs, jump: null } }
+  if (offsetMs - trustedMs <= AHEAD_MS_MAX)
+    return { timeMs: wallMs, doubt: null, own: laterTime(own, readings) === null ? { offsetMs, jump: null } : own }
   return { timeMs: Math.floor(monotonicMs + trustedMs), doubt: own.jump === null ? 'contradicted' : 'jumped', own }
 }
 
@@ -56,10 +58,12 @@ export function resumeJump(
   return { own: { ...own, offsetMs: Math.max(own.offsetMs, resumed.offsetMs) }, resumed: null }
 }
 
-/** Returns the time that most other brokers have reached, if this clock is more than an hour behind it. Otherwise returns null. */
-export function laterTimeOfOthers({ wallMs, monotonicMs, peerOffsetsMs: others }: Readings): number | null {
-  const offsetMs = others.toSorted((a, b) => b - a)[Math.floor(others.length / 2)]
-  if (offsetMs === undefined) return null
+/**
+ * Returns the time for timestamps if the wall clock is more than an hour behind it, and otherwise null. It is the time that most other
+ * brokers have reached or, if none reports, the time that this broker vouches for.
+ */
+export function laterTime(own: OwnTime, { wallMs, monotonicMs, peerOffsetsMs: others }: Readings): number | null {
+  const offsetMs = others.toSorted((a, b) => b - a)[Math.floor(others.length / 2)] ?? own.offsetMs
   const timeMs = Math.floor(monotonicMs + offsetMs)
   return timeMs - wallMs > AHEAD_MS_MAX ? timeMs : null
 }
@@ -67,6 +71,6 @@ export function laterTimeOfOthers({ wallMs, monotonicMs, peerOffsetsMs: others }
 function ownTime(before: OwnTime, { offsetMs, monotonicMs }: { offsetMs: number; monotonicMs: number }): OwnTime {
   const isSameJump = before.jump !== null && Math.abs(offsetMs - before.jump.offsetMs) <= AHEAD_MS_MAX
   const jump = isSameJump ? before.jump : { offsetMs, sinceMs: monotonicMs }
-  const isSteady = offsetMs - before.offsetMs <= AHEAD_MS_MAX || monotonicMs - jump.sinceMs >= JUMP_WAIT_MS
+  const isSteady = Math.abs(offsetMs - before.offsetMs) <= AHEAD_MS_MAX || monotonicMs - jump.sinceMs >= JUMP_WAIT_MS
   return isSteady ? { offsetMs, jump: null } : { offsetMs: before.offsetMs, jump }
 }

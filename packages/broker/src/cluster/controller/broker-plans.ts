@@ -1,10 +1,12 @@
 /** Pure functions that plan broker registrations and the allocation of producer id blocks. */
 
 import {
+  brokerDataKey,
   brokerKey,
   type ChangeSet,
   CLUSTER_KEY,
   encodeBroker,
+  encodeBrokerData,
   encodeCluster,
   encodeFeatures,
   encodeProducerIds,
@@ -20,6 +22,7 @@ import {
   type Uuid,
 } from '@ottla/metadata'
 import type { ProducerIdBlock, RegisterBroker } from '../commands/controller-client.ts'
+import { displacedBy, returnedLogs } from './displaced-logs.ts'
 import { possibleLeaders } from './partition-change.ts'
 import type { Plan } from './plan.ts'
 
@@ -57,7 +60,7 @@ export function planRegisterBroker(
   const isFirst = image.clusterId === ''
   const isAnyMissing = (before?.directories ?? []).some((one) => !directories.includes(one))
   const staleData = hasStaleData(image, command)
-  const lostData = before?.lostData === true || isAnyMissing || staleData
+  const lostData = before?.lostData === true || isAnyMissing || staleData || returnedLogs(image, command).length > 0
   const stoppedUncleanly = before?.stoppedUncleanly === true || command.stoppedEpoch !== before?.epoch
   const past = { lostData, staleData, ...(lostData && { intactLogs: intactLogsOf(image, command) }), stoppedUncleanly }
   const cache = hasLostPageCache(image, command) && { lostPageCache: true }
@@ -82,9 +85,18 @@ export function planRegisterBroker(
       ...(isFirst ? formattedCluster(newClusterId(), features) : []),
       { key: brokerKey(id), value: encodeBroker(broker) },
       { key: supportsKey(id), value: encodeSupports(supports) },
+      ...displacementOf(image, command),
     ],
     deletes: [],
   }
+}
+
+/** Returns the write that records the data that a stale copy displaces, if any. */
+function displacementOf(image: MetadataImage, command: RegisterBroker): { key: string; value: string }[] {
+  const { id } = command
+  const displaced = displacedBy(image, { id, outdated: outdatedDirectories(image, command) })
+  if (displaced === undefined) return []
+  return [{ key: brokerDataKey(id), value: encodeBrokerData({ ...image.brokerData.get(id)!, displaced }) }]
 }
 
 /** Whether a log directory is outdated, or was at an earlier, unfinished startup, which may have given it a new data generation. */
@@ -103,7 +115,8 @@ function hasLostPageCache(image: MetadataImage, { id, stoppedEpoch, machine }: R
 /**
  * Returns the intact logs of a broker that has lost data. A log is intact if the broker is a leader candidate for the partition and the log
  * is in a log directory of the current data generation. A log that an earlier, unfinished startup reported as lost remains lost, because
- * that startup may have recreated it as an empty log. Sole replicas are listed only if the broker has stale data.
+ * that startup may have recreated it as an empty log. Sole replicas are listed only if the broker has stale data, or if they have
+ * returned (displaced-logs.ts).
  */
 function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMap<Uuid, ReadonlySet<number>> {
   const { id, directories, hasLog = () => false } = command
@@ -113,7 +126,9 @@ function intactLogsOf(image: MetadataImage, command: RegisterBroker): ReadonlyMa
   const current = directories.filter((one) => used.includes(one) && !outdated.includes(one))
   const isStale = hasStaleData(image, command)
   const intact = new Map<Uuid, Set<number>>()
-  let count = 0
+  const returned = returnedLogs(image, command)
+  for (const { topicId, index } of returned) intact.set(topicId, (intact.get(topicId) ?? new Set<number>()).add(index))
+  let count = returned.length
   for (const { id: topicId, name: topicName, partitions } of image.topicsById.values()) {
     for (const partition of partitions) {
       const { index } = partition

@@ -25,6 +25,7 @@ import {
 } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
 import { isCordoned } from './cordoned-brokers.ts'
+import { returnCheck } from './displaced-logs.ts'
 import { wantedReplicas } from './internal-topics.ts'
 import { assignmentOf, changePartition, possibleLeaders } from './partition-change.ts'
 import { editPartitions, electionRules, type PartitionEdit } from './partition-writes.ts'
@@ -222,6 +223,7 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
   const withLosses = brokers.filter((broker) => broker.lostData)
   const doubted = brokers.filter((broker) => broker.stoppedUncleanly).map((broker) => broker.id)
   const rebooted = brokers.filter((broker) => broker.lostPageCache).map((broker) => broker.id)
+  const hasReturned = returnCheck(image)
   return (partition, topic) => {
     if (isLedByIsrAlone(partition) && partition.isr.every((id) => eligible.has(id))) {
       const cannotWrite = image.sessions.get(partition.leader)?.cannotWrite === true
@@ -230,6 +232,9 @@ function edit(image: MetadataImage, options: LivenessOptions): PartitionEdit {
     const isr = partition.isr.filter((id) => eligible.has(id))
     const lost = withLosses.filter(({ intactLogs }) => intactLogs?.get(topic.id)?.has(partition.index) !== true)
     if (partition.replicas.length === 1) {
+      const isStranded = possibleLeaders(partition).length === 0 && partition.damagedReplica === undefined
+      if (isStranded && hasReturned(partition.replicas[0]!, topic.id, partition.index))
+        return { ...partition, lastKnownElr: partition.replicas, partitionEpoch: partition.partitionEpoch + 1 }
       const isStale = lost.some(({ id, staleData }) => staleData && id === partition.replicas[0])
       if (isStale) return changePartition(partition, { lost: partition.replicas }, rulesOf(topic))
       // Otherwise a sole replica is elected. After a crash there is no log to compare it with, and its broker waits for a missing directory

@@ -23,6 +23,7 @@ import {
   type MetadataWatcher,
   type Uuid,
 } from '@ottla/metadata'
+import { awaitedData } from '../controller/displaced-logs.ts'
 import { settled } from './registration.ts'
 
 const INTERVAL_MS = 60_000
@@ -135,7 +136,9 @@ export class DataGenerations implements AsyncDisposable {
         { key: brokerKey(brokerId), revision: broker.revision },
         { key, revision: known?.revision ?? 0 },
       ]
-      const puts = [{ key, value: encodeBrokerData({ generation, directories, missing: this.#options.missing() }) }]
+      const displaced = awaitedData(watcher.image, brokerId)
+      const data = { generation, directories, missing: this.#options.missing(), ...(displaced && { displaced }) }
+      const puts = [{ key, value: encodeBrokerData(data) }]
       await settled({ ...this.#options, signal: this.#stop.signal }, { ifRevision, puts, deletes: [] })
     }
   }

@@ -14,7 +14,8 @@ export const HUNG_MS_MAX = 30_000
 const CHECK_INTERVAL_MS = 1000
 
 /**
- * - `impaired`: a log directory rejects or blocks producers, but the broker still follows the metadata.
+ * - `impaired`: a log directory rejects or blocks producers, but the broker still follows the metadata. A broker without the object store
+ *   that it needs reports the same state (`lifecycle/join-cluster.ts`).
  * - `hung`: the broker cannot store a change of the metadata, and so would not even learn that it was replaced as a leader.
  */
 export type DiskState = 'writable' | 'impaired' | 'hung'

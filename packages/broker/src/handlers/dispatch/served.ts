@@ -233,7 +233,7 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
     lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
   ]
-  if (parts.deletionClock) all.push(describeClock(parts.deletionClock))
+  if (parts.reportTime) all.push(describeClock(parts.reportTime))
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)
   return served
 }

@@ -4,7 +4,6 @@ import type { Logger, TaskHealth } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
 import type { BrokerConfig } from '@ottla/config'
 import type { DeletedTopics, MetadataImage, SupportedFeature } from '@ottla/metadata'
-import type { DeletionClock } from '../../cluster/clock/deletion-clock.ts'
 import type { ControllerClient } from '../../cluster/commands/controller-client.ts'
 import type { ProducerIds } from '../../cluster/commands/producer-ids.ts'
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts'
@@ -71,8 +70,8 @@ export interface BrokerParts {
   /** The memory budget for records that have been read but not yet sent. */
   readonly replyBytes: ByteBudget
   readonly clock: Clock
-  /** Null if the clock needs no check. */
-  readonly deletionClock: DeletionClock | null
+  /** Returns the time to report to another broker that asks. Null if the clock needs no check. */
+  readonly reportTime: (() => number) | null
   readonly timers: Timers
   readonly random: Random
   /** Resolves a host name to its first address. Rejects if the host is unknown. */

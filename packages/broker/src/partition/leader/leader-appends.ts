@@ -143,7 +143,7 @@ export class LeaderAppends {
     nowMs: number,
   ): AppendResult {
     const log = this.#log
-    const sequence = log.checkSequence(batch, at, nowMs)
+    const sequence = log.checkSequence(batch, at)
     if (sequence.kind === 'duplicate') return this.#alreadyAppended(request, sequence)
     const producerId = batchProducerId(batch, at)
     if (producerId >= 0) {

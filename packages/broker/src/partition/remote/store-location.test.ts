@@ -150,6 +150,24 @@ test('an unreadable store is not empty, and stops a rolling restart only if the 
   assert.deepEqual(problems, [unchecked, null, unchecked, `Cannot read object.store "${B}". The cluster uses "${A}"`])
 })
 
+test('a store that this process has never read is unusable, and stops a rolling restart if it denies access', async () => {
+  const start = cluster()
+  await start(1, A).initialize()
+  for (const [failure, problem] of [
+    ['unavailable', /^null$/],
+    ['denied', /access is denied. Check the credentials/],
+  ] as const) {
+    const { own, store } = start(2, A)
+    const states = [own.isUnusable]
+    store.get = () => Promise.reject(new ObjectStoreError('No', failure))
+    await assert.rejects(own.assertRight(), { failure })
+    assert.match(`${own.problem}`, problem)
+    states.push(own.isUnusable)
+    await own.recognize({ hasOwner: true })
+    assert.deepEqual([...states, own.isUnusable], [false, true, false])
+  }
+})
+
 test('a proposal is recorded as initialized once, and nothing is logged', async () => {
   const start = cluster({ 'remote.storage.enable': 'false' })
   const { own, initialize, commits, logger } = start(1, A)

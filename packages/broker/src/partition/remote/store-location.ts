@@ -7,6 +7,7 @@
  */
 import { assert } from '@ottla/base'
 import { type Logger, taskFields } from '@ottla/base/logging'
+import { hasFailed } from '@ottla/base/objects'
 import {
   type ChangeSet,
   encodeObjectStore,
@@ -54,7 +55,8 @@ export class StoreLocation {
   readonly #options: StoreLocationOptions
   /** Null until a check has succeeded. */
   #verdict: 'right' | 'wrong' | null = null
-  #hasFailed = false
+  /** How the last check has failed. */
+  #failure: 'denied' | 'other' | null = null
   #checking: Promise<void> | null = null
   #isRecorded = false
 
@@ -66,12 +68,19 @@ export class StoreLocation {
     return this.#verdict === 'right'
   }
 
+  /** Whether the store is wrong, or this process has tried in vain to read it. Other brokers should then lead. */
+  get isUnusable(): boolean {
+    return this.#verdict === null ? this.#failure !== null : !this.isRight
+  }
+
   /** Why a rolling restart must not proceed, or null. An outage of the store is no reason, unless the setting has changed. */
   get problem(): string | null {
     const { location, image } = this.#options
     if (this.#verdict === 'right') return null
     if (this.#verdict === 'wrong') return this.#wrongMessage
-    if (!this.#hasFailed) return 'object.store has not been checked yet'
+    if (this.#failure === null) return 'object.store has not been checked yet'
+    if (this.#failure === 'denied')
+      return `Cannot read object.store "${location}": access is denied. Check the credentials and the bucket's name`
     const used = image().objectStore?.location ?? location
     return used === location ? null : `Cannot read object.store "${location}". The cluster uses "${used}"`
   }
@@ -138,7 +147,7 @@ export class StoreLocation {
       // An owner object that was seen in the meantime is newer evidence.
       if (this.#verdict === before) this.#enter(isRight ? 'right' : 'wrong')
     } catch (error) {
-      this.#hasFailed = true
+      this.#failure = hasFailed(error, 'denied') ? 'denied' : 'other'
       throw error
     }
   }
@@ -160,7 +169,7 @@ export class StoreLocation {
     if (verdict === before) return
     if (verdict === 'wrong') {
       logger.error(
-        `${this.#wrongMessage}. This broker writes nothing to the store, so its tiered and diskless partitions do not work. Correct the setting, and restart the broker. Only if the cluster is meant to continue with an empty store, run the command in "remedy"`,
+        `${this.#wrongMessage}. This broker writes nothing to the store, and other in-sync replicas take over the partitions that it leads. Correct the setting, and restart the broker. Only if the cluster is meant to continue with an empty store, run the command in "remedy"`,
         {
           event: 'object-store.wrong-location',
           ...TASK,

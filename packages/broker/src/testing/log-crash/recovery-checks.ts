@@ -52,7 +52,7 @@ export async function checkRecovered(
   compareBatches(model, found, { start, end, where })
   const lostBatches = model.from(end).length
   model.settle(end, start)
-  checkProducers(model, partition, process.time.wallMs())
+  checkProducers(model, partition)
   checkEpochs(model, partition)
   // Startup continues if the files of deleted segments cannot be removed.
   const hasRemovalFailed = process.logger.lines.some(({ message }) =>
@@ -129,12 +129,12 @@ function compareBatches(
  * Checks the producer state. The log must detect a duplicate of each batch that a producer may retry, and must accept the producer's next
  * batch.
  */
-function checkProducers(model: LogModel, partition: Partition, nowMs: number): void {
+function checkProducers(model: LogModel, partition: Partition): void {
   const { log } = partition
   for (const [id, { recent }] of model.producers) {
     for (const batch of recent) {
       if (batch.lastOffset < log.logStartOffset) continue
-      const result = log.producers.check(batch.bytes, 0, nowMs)
+      const result = log.producers.check(batch.bytes, 0)
       assert.equal(
         result.kind,
         'duplicate',
