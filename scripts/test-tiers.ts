@@ -123,7 +123,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: [
         'tests/e2e/start-command',
         ...within('packages/base/src', 'disk/node-disk', 'network/node-network', 'process/end-process'),
-        ...within('packages/bench/src', 'child', 'run', 'start-budget'),
+        ...within('packages/bench/src', 'child', 'start-budget'),
         ...within('packages/cli/src', 'completion', 'run'),
         'packages/client/src/producer/missing-codec',
         'packages/ottla/src/code-cache',

@@ -49,10 +49,10 @@ const TOOLS = {
     package: 'librdkafka-dev gcc libc6-dev',
     works: async () => existsSync('/usr/include/librdkafka/rdkafka.h') && existsSync('/usr/bin/cc'),
   },
-  /** Needed by the benchmark's baseline programs and its TLS load generators. */
+  /** Needed by the benchmark's load generator for TLS. */
   'libssl-dev': {
-    package: 'libssl-dev liblz4-dev',
-    works: async () => existsSync('/usr/include/openssl/ssl.h') && existsSync('/usr/include/lz4frame.h'),
+    package: 'libssl-dev',
+    works: async () => existsSync('/usr/include/openssl/ssl.h'),
   },
 } as const satisfies Readonly<Record<string, Tool>>
 

@@ -1,5 +1,5 @@
-// Benchmarks one log of Ottla, NATS JetStream, Redis or RabbitMQ through its best Go client, and prints the result as a line
-// of JSON. src/peers/ starts the servers and runs this program.
+// Benchmarks one log of Ottla or NATS JetStream through its best Go client, and prints the result as a line
+// of JSON. src/rows/nats-rows.ts starts the servers and runs this program.
 //
 //	peers SYSTEM HOST:PORT write STREAM BYTES SECONDS    writes records as fast as possible
 //	peers SYSTEM HOST:PORT read STREAM RECORDS 0         reads from the beginning
@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -28,11 +27,11 @@ type stream interface {
 }
 
 // The maximum number of unacknowledged records, the same for all systems.
-const inFlightMax = 10_000
+const inFlightMax = 4000
 const perSecond = 1000
 
 var systems = map[string]func(address, name string) (stream, error){
-	"ottla": openKafka, "nats": openNats, "redis": openRedis, "rabbitmq": openRabbit,
+	"ottla": openKafka, "nats": openNats,
 }
 
 func main() {
@@ -41,9 +40,6 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	var used syscall.Rusage
-	syscall.Getrusage(syscall.RUSAGE_SELF, &used)
-	result["cpuSeconds"] = float64(used.Utime.Nano()+used.Stime.Nano()) / 1e9
 	json.NewEncoder(os.Stdout).Encode(result)
 }
 

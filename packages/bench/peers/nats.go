@@ -6,6 +6,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// How long a write may wait for an acknowledgement that frees its place. The default of 200 ms is too short with fsync.
+const stallMax = 30 * time.Second
+
 type natsStream struct {
 	jetStream nats.JetStreamContext
 	subject   string
@@ -28,7 +31,7 @@ func (s natsStream) write(value []byte, until time.Time) (int, error) {
 	count := 0
 	var last nats.PubAckFuture
 	for ; time.Now().Before(until); count++ {
-		future, err := s.jetStream.PublishAsync(s.subject, value)
+		future, err := s.jetStream.PublishAsync(s.subject, value, nats.StallWait(stallMax))
 		if err != nil {
 			return count, err
 		}

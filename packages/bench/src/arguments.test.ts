@@ -1,70 +1,29 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseBenchArguments, UsageError } from './arguments.ts'
+import { parseBenchArguments } from './arguments.ts'
 
-test('without arguments, runs every workload three times and writes no file', () => {
-  const places = { json: null, markdown: null, data: null }
-  const numbers = { repeat: 3, historyGigabytes: null, minutes: null, page: null }
-  const expected = { against: [], quick: false, only: null, ...numbers, ...places, list: false, modules: false }
-  assert.deepEqual(parseBenchArguments([]), expected)
+test('a quick run has one round, almost no warm-up, and its own file of samples', () => {
+  const [full, quick] = [parseBenchArguments([]), parseBenchArguments(['--quick'])]
+  assert.deepEqual([full.action, full.rounds, full.warmUpRoundsMax], ['measure', 5, { first: 40, row: 5 }])
+  assert.deepEqual([quick.action, quick.rounds, quick.warmUpRoundsMax], ['measure', 1, { first: 1, row: 0 }])
+  assert.notEqual(quick.samples, full.samples)
 })
 
-test('a quick run defaults to one repetition', () => {
-  assert.equal(parseBenchArguments(['--quick']).repeat, 1)
-  assert.equal(parseBenchArguments(['--quick', '--repeat', '4']).repeat, 4)
+test('options override the defaults, and patterns ignore case', () => {
+  const options = parseBenchArguments('--quick --rounds 3 --without kafka --samples a.json --list'.split(' '))
+  assert.deepEqual([options.action, options.rounds, options.samples], ['list', 3, 'a.json'])
+  assert.ok(options.without?.test('Kafka'))
+  assert.deepEqual(parseBenchArguments(['--warm-up', '9']).warmUpRoundsMax, { first: 9, row: 2 })
 })
 
-test('parses all command-line options', () => {
-  const places = ['--json', 'a.json', '--markdown', 'a.md', '--data', '/mnt', '--history-gb', '2.5']
-  const options = parseBenchArguments([
-    'page',
-    '--minutes',
-    '9',
-    '--against',
-    'earlier',
-    '--only',
-    '^raw',
-    ...places,
-    '--list',
-    '--modules',
-  ])
-  assert.deepEqual(options, {
-    page: 'measure',
-    minutes: 9,
-    against: ['kafka', 'earlier'],
-    quick: false,
-    only: /^raw/,
-    repeat: 3,
-    historyGigabytes: 2.5,
-    json: 'a.json',
-    markdown: 'a.md',
-    data: '/mnt',
-    list: true,
-    modules: true,
-  })
-})
-
-test('rejects an invalid option with an error message that includes the option name', () => {
-  const rejected: [string[], RegExp][] = [
-    [['--repeat', '0'], /--repeat "0"/],
-    [['--repeat', '101'], /--repeat "101"/],
-    [['--repeat', '2.5'], /--repeat "2.5"/],
-    [['--only', '('], /--only "\("/],
-    [['--history-gb', '0'], /--history-gb "0"/],
-    [['--history-gb', '31'], /--history-gb "31"/],
-    [['--history-gb', 'all'], /--history-gb "all"/],
-    [['--against', 'kafka,rabbit'], /--against "rabbit"/],
-    [['--against', 'ottla'], /--against "ottla"/],
-    [['--against', ''], /--against ""/],
-    [['--minutes', 'soon'], /--minutes "soon"/],
-    [['--render'], /--render/],
-    [['--fast'], /--fast/],
-    [['latency'], /latency/],
-  ]
-  for (const [argv, message] of rejected) {
-    assert.throws(
-      () => parseBenchArguments(argv),
-      (error) => error instanceof UsageError && message.test(error.message),
-    )
-  }
+test('invalid arguments are a usage error that names the option', () => {
+  const cases = [
+    ['--rounds 0', /--rounds "0"/],
+    ['--warm-up 1.5', /--warm-up "1.5"/],
+    ['--only (', /--only "\("/],
+    ['--list --page', /--list and --page/],
+    ['--against kafka', /--against/],
+  ] as const
+  for (const [line, message] of cases)
+    assert.throws(() => parseBenchArguments(line.split(' ')), { name: 'UsageError', message })
 })

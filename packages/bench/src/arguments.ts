@@ -1,35 +1,18 @@
 /** Parses the benchmark's command line, applies defaults, and reports invalid arguments. */
 import { parseArgs } from 'node:util'
-import { isPeer, PEERS } from './systems/all.ts'
-import type { SystemName } from './systems/system-under-test.ts'
 
 export interface BenchOptions {
-  /**
-   * How results.md is produced: `measure` runs the workloads, `render` only renders the saved samples, and `recorded` replaces only the
-   * measurements of `recorded/`. Null for any other run.
-   */
-  readonly page: 'measure' | 'render' | 'recorded' | null
-  /** The brokers to compare Ottla against. */
-  readonly against: readonly SystemName[]
-  /** Whether to do short runs without repetitions. A quick run also has fewer workloads, unless `only` selects them. */
-  readonly quick: boolean
-  /** Runs only the workloads with a matching name; null for all. */
+  readonly action: 'measure' | (typeof ACTIONS)[number]
   readonly only: RegExp | null
-  readonly repeat: number
-  /** The JSON output file for the samples, or null to write none. */
-  readonly json: string | null
-  /** The output file for the Markdown report, or null to use results.md. */
-  readonly markdown: string | null
-  /** The time budget in minutes, after which no further repetitions start. Null means no limit. */
-  readonly minutes: number | null
-  /** How much historical data a full run reads, in GB; null for the plan's default. */
-  readonly historyGigabytes: number | null
-  /** The directory for the brokers' data; null for the default. */
-  readonly data: string | null
-  /** Whether to print the workload names instead of running them. */
-  readonly list: boolean
-  /** Whether to print how much each module adds to a broker's startup instead of running workloads. */
-  readonly modules: boolean
+  readonly without: RegExp | null
+  readonly isQuick: boolean
+  readonly rounds: number
+  /** The bounds of a shared broker's first warm-up, and of each row's. */
+  readonly warmUpRoundsMax: { readonly first: number; readonly row: number }
+  /** The path of the file of samples. */
+  readonly samples: string
+  /** The parent of the directory for the servers' data. */
+  readonly data: string
 }
 
 /** An error in the command-line arguments, which results in exit code 2. */
@@ -37,119 +20,69 @@ export class UsageError extends Error {
   override readonly name = 'UsageError'
 }
 
-export const USAGE = `Usage: npm run bench -- [--against NAMES] [--quick] [--only REGEX] [--repeat N] [--json FILE]
-                        [--minutes N] [--data DIR] [--history-gb N] [--list] [--modules]
-       npm run bench:page -- [--render | --recorded] [--markdown FILE] [the options above]
-  --against NAMES  other brokers to measure as well, separated by commas: ${PEERS.join(', ')}
-  --quick          fewer rows and short runs, once each; the results are not exact
-  --only REGEX     runs only rows whose name matches (see --list)
-  --repeat N       how often each row runs, alternating with the others (default 3)
-  --json FILE      writes all samples to this file as they are measured
-  --minutes N      begins no more rows after this time
-  --data DIR       directory for the brokers' data; its disk is measured
-  --history-gb N   how much history a full run reads (default 10)
-  --list           prints the rows' names
-  --modules        prints how much each module adds to a broker's start, in ms and MB
-bench:page measures the rows of packages/bench/results.md and writes it. With --only, it replaces those rows in the saved samples.
-  --render         measures nothing, and writes the page from the saved samples
-  --recorded       measures nothing, and replaces only the page's tables of packages/bench/recorded
-  --markdown FILE  writes the page to this file instead`
+/** Unlike `/tmp`, which may be a tmpfs, this directory persists across reboots and is therefore on disk. */
+const DIRECTORY = '/var/tmp'
+const ACTIONS = ['list', 'install', 'page', 'modules'] as const
+const ROUNDS = 5
+const WARM_UP_ROUNDS = 40
+/** A row's warm-up has this share of the rounds of the first warm-up. */
+const ROW_WARM_UP_SHARE = 1 / 8
+const COUNT_MAX = 1000
 
-const REPEAT_DEFAULT = 3
-/** The maximum amount of historical data to read, in GB. A larger amount would make the workload time out. */
-const HISTORY_GIGABYTES_MAX = 30
-/** The maximum number of repetitions. Further repetitions would not make the results more accurate. */
-const REPEAT_MAX = 100
+export const USAGE = `Usage: npm run bench -- [OPTIONS] [--list | --install | --page | --modules]
+  --only REGEX     the rows whose names match (default: those of results.md)
+  --without REGEX  leaves out the contenders whose names match, such as kafka
+  --rounds N       how often each contender runs a row (default ${ROUNDS}; at most 3 for slow rows)
+  --warm-up N      the most rounds of a broker's first warm-up (default ${WARM_UP_ROUNDS}); a row gets an eighth of them
+  --quick          one round with small counts, which shows only that the rows work
+  --samples FILE   where the samples are kept (default ${DIRECTORY}/ottla-bench.json)
+  --data DIR       where the servers keep their data; its disk is measured (default ${DIRECTORY})
+  --list           prints the names of the rows
+  --install        builds and downloads what the rows need, and measures nothing
+  --page           writes the samples into the tables of results.md and the READMEs
+  --modules        prints how much each module adds to a broker's startup, in ms and MB`
 
-/** Parses the command-line arguments. Throws UsageError if they are invalid. */
+/** Throws UsageError if the arguments are invalid. */
 export function parseBenchArguments(argv: readonly string[]): BenchOptions {
-  const isPage = argv[0] === 'page'
-  const {
-    against,
-    only,
-    repeat,
-    minutes,
-    render,
-    recorded,
-    'history-gb': history,
-    ...flags
-  } = parseOptions(argv.slice(isPage ? 1 : 0))
-  const { quick = false, json = null, markdown = null, data = null, list = false, modules = false } = flags
-  if (!isPage && (render || recorded || markdown !== null))
-    throw new UsageError('--render, --recorded and --markdown are options of bench:page')
-  const unmeasured = recorded ? 'recorded' : 'render'
-  const peers = against === undefined ? [] : parsePeers(against)
+  const given = parseOptions(argv)
+  const [action = 'measure', other] = ACTIONS.filter((name) => given[name])
+  if (other !== undefined) throw new UsageError(`--${action} and --${other} exclude each other`)
+  const isQuick = given.quick ?? false
+  const first = parseCount('warm-up', given['warm-up']) ?? (isQuick ? 1 : WARM_UP_ROUNDS)
   return {
-    page: isPage ? (render || recorded ? unmeasured : 'measure') : null,
-    against: isPage ? [...new Set(['kafka' as const, ...peers])] : peers,
-    minutes: minutes === undefined ? null : parseMinutes(minutes),
-    quick,
-    only: only === undefined ? null : parseRegExp(only),
-    historyGigabytes: history === undefined ? null : parseHistory(history),
-    repeat: repeat === undefined ? (quick ? 1 : REPEAT_DEFAULT) : parseRepeat(repeat),
-    json,
-    markdown,
-    data,
-    list,
-    modules,
+    action,
+    only: parseRegExp('only', given.only),
+    without: parseRegExp('without', given.without),
+    isQuick,
+    rounds: parseCount('rounds', given.rounds) ?? (isQuick ? 1 : ROUNDS),
+    warmUpRoundsMax: { first, row: isQuick ? 0 : Math.ceil(first * ROW_WARM_UP_SHARE) },
+    samples: given.samples ?? `${DIRECTORY}/ottla-bench${isQuick ? '-quick' : ''}.json`,
+    data: given.data ?? DIRECTORY,
   }
 }
 
 function parseOptions(argv: readonly string[]) {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const
+  const texts = { only: text, without: text, rounds: text, 'warm-up': text, samples: text, data: text }
+  const flags = { quick: flag, list: flag, install: flag, page: flag, modules: flag }
   try {
-    const { values } = parseArgs({
-      args: [...argv],
-      options: {
-        against: { type: 'string' },
-        quick: { type: 'boolean' },
-        only: { type: 'string' },
-        repeat: { type: 'string' },
-        json: { type: 'string' },
-        markdown: { type: 'string' },
-        render: { type: 'boolean' },
-        recorded: { type: 'boolean' },
-        minutes: { type: 'string' },
-        data: { type: 'string' },
-        'history-gb': { type: 'string' },
-        list: { type: 'boolean' },
-        modules: { type: 'boolean' },
-      },
-    })
-    return values
+    return parseArgs({ args: [...argv], options: { ...texts, ...flags } }).values
   } catch (error) {
     throw new UsageError(error instanceof Error ? error.message : String(error), { cause: error })
   }
 }
 
-function parsePeers(text: string): SystemName[] {
-  const names = [...new Set(text.split(',').map((name) => name.trim()))]
-  for (const name of names) {
-    if (!isPeer(name)) throw new UsageError(`--against "${name}" is not one of ${PEERS.join(', ')}`)
-  }
-  return names.filter(isPeer)
-}
-
-function parseRegExp(text: string): RegExp {
+function parseRegExp(option: string, text: string | undefined): RegExp | null {
   try {
-    return new RegExp(text)
+    return text === undefined ? null : new RegExp(text, 'i')
   } catch (error) {
-    throw new UsageError(`--only "${text}" is not a regular expression`, { cause: error })
+    throw new UsageError(`--${option} "${text}" is not a regular expression`, { cause: error })
   }
 }
 
-function parseHistory(text: string): number {
-  const gigabytes = Number(text)
-  if (gigabytes > 0 && gigabytes <= HISTORY_GIGABYTES_MAX) return gigabytes
-  throw new UsageError(`--history-gb "${text}" is not a positive number and up to ${HISTORY_GIGABYTES_MAX}`)
-}
-
-function parseMinutes(text: string): number {
-  if (Number(text) > 0) return Number(text)
-  throw new UsageError(`--minutes "${text}" is not a positive number`)
-}
-
-function parseRepeat(text: string): number {
-  const repeat = Number(text)
-  if (Number.isInteger(repeat) && repeat >= 1 && repeat <= REPEAT_MAX) return repeat
-  throw new UsageError(`--repeat "${text}" is not a whole number from 1 to ${REPEAT_MAX}`)
+function parseCount(option: string, text: string | undefined): number | null {
+  if (text === undefined) return null
+  const count = Number(text)
+  if (Number.isInteger(count) && count >= 1 && count <= COUNT_MAX) return count
+  throw new UsageError(`--${option} "${text}" is not a whole number from 1 to ${COUNT_MAX}`)
 }

@@ -3,6 +3,8 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { interruption } from './interruption.ts'
 
+export type Argv = readonly (string | number)[]
+
 export interface CommandOptions {
   /** The timeout, after which the process is killed and the command fails. */
   readonly timeoutMs: number
@@ -19,12 +21,12 @@ const OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 export const COMPLAINT_LENGTH_MAX = 500
 
 /** Resolves with the command's standard output. Rejects with CommandError. */
-export async function runCommand(file: string, argv: readonly string[], options: CommandOptions): Promise<string> {
+export async function runCommand(file: string, argv: Argv, options: CommandOptions): Promise<string> {
   const { timeoutMs, environment = {} } = options
   const { signal } = interruption
   const settings = { timeout: timeoutMs, signal, maxBuffer: OUTPUT_BYTES_MAX, env: { ...process.env, ...environment } }
   try {
-    const { stdout } = await promisify(execFile)(file, [...argv], settings)
+    const { stdout } = await promisify(execFile)(file, argv.map(String), settings)
     return stdout
   } catch (error) {
     throw new CommandError(`${file} failed: ${complaintOf(error)}`, { cause: error })
@@ -32,11 +34,7 @@ export async function runCommand(file: string, argv: readonly string[], options:
 }
 
 /** Runs a load generator, and resolves with the JSON in its last output line, which contains numbers and objects of numbers. */
-export async function runGenerator(
-  file: string,
-  argv: readonly string[],
-  options: CommandOptions,
-): Promise<GeneratorResult> {
+export async function runGenerator(file: string, argv: Argv, options: CommandOptions): Promise<GeneratorResult> {
   const output = await runCommand(file, argv, options)
   return parseResult(file, output.trimEnd().split('\n').at(-1) ?? '')
 }

@@ -1,15 +1,25 @@
 /**
- * Builds the requests for the raw load generators, and finds the positions of the fields that the generators modify or read. This keeps the
- * protocol description in the message tables only, so the generators need no knowledge of the protocol.
+ * Builds the requests for the raw load generators, and finds the positions of the fields that the generators modify or read.
  *
  * A position is found by encoding a message twice, with 0 and with 1 in the field. The only byte that differs is the last
  * byte of the field.
  */
 import { assert } from '@ottla/base'
+import { systemClock } from '@ottla/base/time'
 import { encodeRequest, encodeResponse } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { BatchBuilder, type Codec } from '@ottla/protocol/records'
+import { valuesOf } from './load/values.ts'
+
+/** The content of a Produce request: one batch for each partition. */
+export interface Batches {
+  readonly partitions: number
+  /** The number of records in each batch. */
+  readonly records: number
+  readonly valueBytes: number
+  readonly codec?: Codec
+}
 
 export interface ProduceFrameOptions {
   readonly topic: string
@@ -35,23 +45,14 @@ export function produceFrame(options: ProduceFrameOptions): Buffer {
   return encodeProduce(topic, acks, [{ index: partition, records: batchOf(options) }])
 }
 
-/** Returns a Produce frame with acks=all and one record for each partition of the topic. */
-export function produceToEachFrame(options: {
-  topic: string
-  partitions: number
-  valueBytes: number
-  firstPartition?: number
-}): Buffer {
-  const { topic, partitions, valueBytes, firstPartition = 0 } = options
-  const records = Buffer.from(batchOf({ recordCount: 1, valueBytes, timestampMs: 0 }))
-  return encodeProduce(
-    topic,
-    -1,
-    Array.from({ length: partitions }, (_, index) => ({ index: firstPartition + index, records })),
-  )
+/** Returns a Produce frame with acks=all, and the same batch of JSON values for each partition. */
+export function batchesFrame(topic: string, { partitions, records, valueBytes, codec = 'none' }: Batches): Buffer {
+  const batch = batchOfValues(valuesOf(valueBytes).slice(0, records), { timestampMs: systemClock.wallMs(), codec })
+  const batches = Array.from({ length: partitions }, (_, index) => ({ index, records: batch }))
+  return encodeProduce(topic, -1, batches)
 }
 
-export function encodeProduce(name: string, acks: 1 | -1, partitionData: { index: number; records: Buffer }[]): Buffer {
+function encodeProduce(name: string, acks: 1 | -1, partitionData: { index: number; records: Buffer }[]): Buffer {
   const request = { acks, timeoutMs: REQUEST_TIMEOUT_MS, topicData: [{ name, partitionData }] }
   return Buffer.concat(encodeRequest(Produce, PRODUCE_VERSION, { correlationId: 0, clientId: 'bench' }, request))
 }
@@ -87,7 +88,7 @@ export function fetchRecordsAt(topic: string): number {
   return encodeFetched(topic, 0).length - INT32_BYTES
 }
 
-export function batchOfValues(
+function batchOfValues(
   values: readonly (Buffer | string)[],
   { timestampMs, codec }: { timestampMs: number; codec: Codec },
 ): Buffer {

@@ -1,6 +1,6 @@
 /**
- * Runs a load generator that keeps its connections or memory allocations across several measurements. It prints one line of JSON when
- * it is ready, and another for each line that it reads from standard input.
+ * Runs a load generator that keeps its state across several measurements. It prints one line of JSON when
+ * it is ready, and a line for each line that it reads from standard input.
  */
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -22,7 +22,7 @@ export class GeneratorSession implements AsyncDisposable {
   /** Resolves when the load generator is ready. Rejects with CommandError. */
   static async start(file: string, argv: readonly (string | number)[]): Promise<GeneratorSession> {
     const session = new GeneratorSession(file, argv.map(String))
-    session.#greeting = await session.#nextResult()
+    session.#greeting = parseResult(file, await session.#nextLine())
     return session
   }
 
@@ -45,10 +45,10 @@ export class GeneratorSession implements AsyncDisposable {
     return this.#greeting
   }
 
-  /** Writes the arguments as one line to the load generator's standard input, and resolves with its result. Rejects with CommandError. */
-  async request(...numbers: readonly number[]): Promise<GeneratorResult> {
-    this.#child.stdin.write(`${numbers.join(' ')}\n`)
-    return await this.#nextResult()
+  /** Writes a line to the load generator's standard input, and resolves with its next line. Rejects with CommandError. */
+  async request(line: string): Promise<string> {
+    this.#child.stdin.write(`${line}\n`)
+    return await this.#nextLine()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -56,14 +56,14 @@ export class GeneratorSession implements AsyncDisposable {
     await this.#closed.promise
   }
 
-  async #nextResult(): Promise<GeneratorResult> {
+  async #nextLine(): Promise<string> {
     const timeout = systemTimers.after(LINE_MS_MAX, () => {
       this.#note(`The generator printed nothing for ${LINE_MS_MAX} ms.`)
       this.#child.kill('SIGKILL')
     })
     try {
       const { done, value } = await this.#lines.next()
-      if (done !== true) return parseResult(this.#child.spawnfile, value)
+      if (done !== true) return value
       await this.#closed.promise
       throw new CommandError(`${this.#child.spawnfile} failed: ${this.#errors.trim()}`)
     } catch (error) {

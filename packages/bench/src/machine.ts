@@ -1,4 +1,4 @@
-/** Describes the machine and the versions for the report header. Results are meaningless without them. */
+/** Describes the machine for the report header. Results are meaningless without them. */
 import os from 'node:os'
 import type { Disk } from '@ottla/base/disk'
 
@@ -7,11 +7,8 @@ export interface Machine {
   readonly cores: number
   readonly memoryBytes: number
   readonly system: string
-  readonly node: string
   /** Type and device of the file system that held the data. */
   readonly fileSystem: string
-  /** Load averages over one, five and fifteen minutes, before the benchmark started. */
-  readonly load: readonly number[]
 }
 
 export function describeMachine(disk: Disk, dataDirectory: string): Machine {
@@ -21,11 +18,9 @@ export function describeMachine(disk: Disk, dataDirectory: string): Machine {
     cores: cpus.length,
     memoryBytes: os.totalmem(),
     system: `${os.type()} ${os.release()} ${os.arch()}`,
-    node: process.version,
     fileSystem: disk.exists('/proc/mounts')
       ? fileSystemOf(disk.readFile('/proc/mounts').toString(), dataDirectory)
       : 'unknown',
-    load: os.loadavg(),
   }
 }
 

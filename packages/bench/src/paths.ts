@@ -1,8 +1,10 @@
 /** The paths of the programs that the benchmark runs. */
+import { homedir } from 'node:os'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** The path of a generator binary or a client's package directory, or the reason why it is unavailable. */
-export type Built = { readonly path: string } | { readonly missing: string }
+/** Holds installations that outlast a run. */
+export const CACHE = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'ottla')
 
 export const loadDirectory = fileURLToPath(new URL('load/', import.meta.url))
 

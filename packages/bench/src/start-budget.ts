@@ -10,7 +10,7 @@ import type { Disk } from '@ottla/base/disk'
 import { NODE26 } from '../../../tests/support/processes.ts'
 import { runCommand } from './child.ts'
 import { sourceFile } from './paths.ts'
-import { numberText, renderTable } from './report.ts'
+import { numberText, renderTable } from './tables.ts'
 
 export interface ModuleCost {
   /** The name in the report: `storage/segment/segment.ts`, `node:sqlite`, or `Broker.start` for the start itself. */

@@ -49,7 +49,7 @@ export const DIMENSIONS: readonly Dimension[] = [
       await make(client, [{ name: 'growth', partitions, replicationFactor: 1 }]),
   },
   { name: 'topics', sizes: SIZES, create: makeTopics },
-  // Each consumer has its own group. The name omits the word "group" so that `--only group` does not select this workload.
+  // Each consumer has its own group.
   { name: 'lone consumers', sizes: SIZES, create: joinGroups },
   { name: 'connections', sizes: SIZES, create: connectAll },
   { name: 'MB in one partition', sizes: MEGABYTES, bytesEach: 1e6, create: fill },

@@ -5,15 +5,14 @@
  * that it delays.
  *
  *   latency -b HOST:PORT -p PRODUCE -e ERROR_AT -f FETCH -o OFFSET_AT -E FETCH_ERROR_AT -R RECORDS_AT
- *           [-r RATE] [-w WARM_UP_SECONDS] [-t SECONDS] [-O SAMPLES] [-s]
+ *           [-r RATE] [-w WARM_UP_SECONDS] [-t SECONDS]
  *
  * PRODUCE and FETCH are frame files (wire.h) with one request each: a single-record batch for an empty partition, and a
  * fetch of that partition. ERROR_AT and FETCH_ERROR_AT are the positions of the responses' int16 error codes, OFFSET_AT is
  * that of the fetch's int64 offset, and RECORDS_AT is that of the int32 records length in the fetch response. All are
  * relative to the start of the frame, including its prefix. Record n has offset n, so the record itself need not be parsed.
  *
- * SAMPLES is an output file with the latency of every record after the warm-up, one integer of nanoseconds per line.
- * Between records, the process sleeps in ppoll; with -s it spins instead, which takes a core from the broker.
+ * Between records, the process sleeps, because spinning would take a core from the broker.
  *
  * Prints one line for the records after the warm-up, with times in ms:
  * {"records":…,"fetched":{"p50":…,"p99":…,"p999":…,"max":…},"acknowledged":{…},"late":{…},"cpuSeconds":…}
@@ -62,8 +61,6 @@ struct bench {
   double rate;
   double warm_up_seconds;
   double seconds;
-  const char *samples_path;
-  int spins;
 
   size_t total;
   size_t warm_up;
@@ -84,7 +81,7 @@ static void read_frame(const char *path, struct frame *frame) {
 
 static void parse(int argc, char **argv, struct bench *bench) {
   int option;
-  while ((option = getopt(argc, argv, "b:p:e:f:o:E:R:r:w:t:O:s")) != -1) {
+  while ((option = getopt(argc, argv, "b:p:e:f:o:E:R:r:w:t:")) != -1) {
     if (option == 'b') bench->address = optarg;
     else if (option == 'p') read_frame(optarg, &bench->produce.request);
     else if (option == 'e') bench->produce.error_at = (size_t)number_argument('e', optarg, 8);
@@ -95,8 +92,6 @@ static void parse(int argc, char **argv, struct bench *bench) {
     else if (option == 'r') bench->rate = number_argument('r', optarg, 1);
     else if (option == 'w') bench->warm_up_seconds = number_argument('w', optarg, 0);
     else if (option == 't') bench->seconds = number_argument('t', optarg, 0);
-    else if (option == 'O') bench->samples_path = optarg;
-    else if (option == 's') bench->spins = 1;
     else fail("See the header comment of latency.c for the options");
   }
   int has_places = bench->produce.error_at > 0 && bench->offset_at > 0 && bench->fetch.error_at > 0 && bench->records_at > 0;
@@ -201,7 +196,7 @@ static void receive_acknowledgements(struct bench *bench) {
 /* Waits until the next record is due or a response arrives. */
 static void wait_for_next(struct bench *bench, struct pollfd polled[2]) {
   double left = bench->sent < bench->total ? due_at(bench, bench->sent) - monotonic_seconds() : 1;
-  if (left < 0 || bench->spins) left = 0;
+  if (left < 0) left = 0;
   struct timespec timeout = {.tv_sec = (time_t)left, .tv_nsec = (long)((left - (double)(time_t)left) * 1e9)};
   if (ppoll(polled, 2, &timeout, NULL) < 0 && errno != EINTR) fail("Cannot poll: %s", strerror(errno));
 }
@@ -240,7 +235,6 @@ int main(int argc, char **argv) {
   bench.start = monotonic_seconds();
   send_fetch(&bench);
   run(&bench);
-  if (bench.samples_path != NULL) write_times(bench.samples_path, &bench.fetched_ms);
   printf("{\"records\":%zu,", bench.fetched_ms.count);
   print_times("fetched", &bench.fetched_ms);
   printf(",");

@@ -2,7 +2,7 @@
  * Produces to an existing topic at a steady rate while consumers read it from the beginning, all with librdkafka.
  *
  *   mixed -b HOST:PORT -t TOPIC -p PARTITIONS -n MESSAGES [-m PRODUCED] [-s BYTES] [-r RATE] [-c CONSUMERS]
- *         [-T SECONDS] [-O SAMPLES] [-X name=value]...
+ *         [-T SECONDS] [-X name=value]...
  *
  * Each consumer is a separate librdkafka instance, and finishes after MESSAGES from all partitions together. The producer
  * sends RATE messages per second of BYTES each, round-robin over the partitions, until it has sent PRODUCED, or without -m
@@ -10,7 +10,7 @@
  * otherwise. One warm-up message is sent to each partition, which consumers also see; the producer starts once every
  * consumer has received something. The load is open-loop: each message is due on schedule, and is measured from its due
  * time. The run fails if it has not finished after SECONDS. -X sets properties of the producer. -c 0 runs no consumers, and
- * requires -m. SAMPLES is an output file with the acknowledgement latencies, one integer of nanoseconds per line.
+ * requires -m.
  *
  * Prints one line, times in ms: {"produced":…,"seconds":…,"consumed":…,"consumedBytes":…,"consumeSeconds":…,
  * "acknowledged":{"p50":…,"p99":…,"p999":…,"max":…},"late":{…},"cpuSeconds":…}. `produced` counts the acknowledged
@@ -36,7 +36,6 @@
 struct settings {
   char *address;
   const char *topic;
-  const char *samples_path;
   int32_t partitions;
   uint64_t consumed;
   uint64_t produced;
@@ -71,7 +70,7 @@ struct producer {
 static struct settings parse(int argc, char **argv, rd_kafka_conf_t *conf) {
   struct settings settings = {.bytes = 1024, .rate = 1000, .consumers = 1, .seconds = 60, .produced = UINT64_MAX};
   int option;
-  while ((option = getopt(argc, argv, "b:t:p:n:m:s:r:c:T:O:X:")) != -1) {
+  while ((option = getopt(argc, argv, "b:t:p:n:m:s:r:c:T:X:")) != -1) {
     if (option == 'b') settings.address = optarg;
     else if (option == 't') settings.topic = optarg;
     else if (option == 'p') settings.partitions = (int32_t)number_argument('p', optarg, 1);
@@ -81,7 +80,6 @@ static struct settings parse(int argc, char **argv, rd_kafka_conf_t *conf) {
     else if (option == 'r') settings.rate = number_argument('r', optarg, 1);
     else if (option == 'c') settings.consumers = (size_t)number_argument('c', optarg, 0);
     else if (option == 'T') settings.seconds = number_argument('T', optarg, 1);
-    else if (option == 'O') settings.samples_path = optarg;
     else if (option == 'X') set_pair(conf, optarg);
     else fail("See the header comment of mixed.c for the options");
   }
@@ -210,7 +208,6 @@ int main(int argc, char **argv) {
   double seconds = monotonic_seconds() - producer.start;
   struct consumed all = {0};
   double consume_seconds = join_consumers(consumers, settings.consumers, producer.start, &all);
-  if (settings.samples_path != NULL) write_times(settings.samples_path, &producer.acknowledged_ms);
   printf("{\"produced\":%llu,\"seconds\":%.6f,\"consumed\":%llu,\"consumedBytes\":%llu,\"consumeSeconds\":%.6f,",
          (unsigned long long)producer.reported, seconds, (unsigned long long)all.messages,
          (unsigned long long)all.bytes, consume_seconds);

@@ -8,13 +8,13 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { deferred } from '@ottla/base'
 import { systemClock } from '@ottla/base/time'
-import type { Racer } from '../race/racers.ts'
+import type { Racer } from '../systems/racers.ts'
 import { kafkaTs } from './race/kafka-ts.ts'
 import { confluent, kafkajs } from './race/kafkajs.ts'
 import { ottla } from './race/ottla.ts'
 import { platformatic } from './race/platformatic.ts'
 import type { RaceCodec, RaceTarget, RacingClient } from './race/racing-client.ts'
-import { valuesOf } from './race/values.ts'
+import { valuesOf } from './values.ts'
 
 const CLIENTS: Readonly<Record<Racer, RacingClient>> = { ottla, kafkajs, platformatic, 'kafka-ts': kafkaTs, confluent }
 

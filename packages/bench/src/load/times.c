@@ -1,9 +1,7 @@
 #include "times.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "wire.h"
 
@@ -34,11 +32,4 @@ void print_times(const char *name, struct times *times) {
   qsort(times->ms, times->count, sizeof(double), ascending);
   printf("\"%s\":{\"p50\":%.4f,\"p99\":%.4f,\"p999\":%.4f,\"max\":%.4f}", name, quantile(times, 0.5),
          quantile(times, 0.99), quantile(times, 0.999), quantile(times, 1));
-}
-
-void write_times(const char *path, const struct times *times) {
-  FILE *file = fopen(path, "w");
-  if (file == NULL) fail("Cannot open \"%s\": %s", path, strerror(errno));
-  for (size_t i = 0; i < times->count; i++) fprintf(file, "%.0f\n", times->ms[i] * 1e6);
-  if (fclose(file) != 0) fail("Cannot write \"%s\": %s", path, strerror(errno));
 }

@@ -15,9 +15,6 @@ struct times make_times(size_t count_max);
 /* Exits the process if the capacity is exceeded. */
 void add_time(struct times *times, double ms);
 
-/* Writes the samples to a file, one integer of nanoseconds per line. */
-void write_times(const char *path, const struct times *times);
-
 /* Prints "NAME":{"p50":…,"p99":…,"p999":…,"max":…} without a trailing comma. Sorts the samples in place. */
 void print_times(const char *name, struct times *times);
 

@@ -1,82 +1,93 @@
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { MemoryDisk } from '@ottla/base/disk'
-import { UsageError } from '../arguments.ts'
-import { allGroups } from '../plan.ts'
-import { type Report, reportData } from '../report.ts'
-import type { RowResult } from '../row.ts'
-import { BURSTS, metricNames, RESIDENT } from '../rows/production-row.ts'
-import { reportOf, sampleOf } from '../testing/samples.ts'
-import { renderPage } from './page.ts'
-import { pageGroups } from './page-rows.ts'
-import { checkSameSetup, mergeReports, readReport } from './saved-report.ts'
+import { REPOSITORY } from '../../../../tests/support/processes.ts'
+import { allRows, selectRows } from '../plan.ts'
+import type { Results } from '../results.ts'
+import { COMPILERS, groupOf, KAFKA, RELEASE } from '../row.ts'
+import { fieldOf } from '../systems/field.ts'
+import { Workbench } from '../workbench.ts'
+import { fillPage, PAGES } from './page.ts'
 
-const rows = pageGroups(allGroups(), { isTrial: false }).flatMap((group) => group.rows)
-const VALUES = { ottla: 3, kafka: 5, earlier: 777 }
+const WORDS_MAX = 1800
 
-/** Builds a report with one sample per workload and broker. `changes` overrides results by workload name prefix. */
-function reportWith(changes: Record<string, Partial<RowResult>> = {}): Report {
-  const names = ['ottla', 'kafka', 'earlier'] as const
-  const results = rows.map((row) => {
-    const samples = (row.systems ?? names).map((name) =>
-      sampleOf(name, Object.fromEntries(row.metrics.map((metric) => [metric.name, VALUES[name]]))),
-    )
-    const change = Object.entries(changes).find(([start]) => row.name.startsWith(start))?.[1]
-    return { row, samples, failures: [], skipped: null, ...change }
-  })
-  return reportOf(names, results)
+const ignore = (): void => {}
+const bench = new Workbench({ directory: 'unused', isQuick: false, noteVersion: ignore })
+const field = fieldOf(bench, { warmUpRoundsMax: 1, progress: ignore, noteWarmUp: ignore })
+const rows = selectRows(allRows(field), { only: null, without: null })
+const [page, ...readmes] = PAGES.map((path) => readFileSync(REPOSITORY + path, 'utf8')) as [string, ...string[]]
+
+/** Has two rounds of every row, in which each contender has other figures. */
+function completeResults(): Results {
+  const entriesOf = ({ contenders, shown }: (typeof rows)[number]) =>
+    contenders.map(({ name }, index) => {
+      const metrics = [...shown!, ...(name === KAFKA ? [COMPILERS] : [])]
+      const samples = [1, 2].map((round) => Object.fromEntries(metrics.map((one) => [one, 100 * index + round])))
+      return { name, samples, isWarm: true, failure: null }
+    })
+  return {
+    machine: { cpu: 'Some CPU @ 2 GHz', cores: 2, memoryBytes: 24e9, system: 'Linux 6 x64', fileSystem: 'ext4 on vda' },
+    isQuick: false,
+    versions: { Ottla: 'commit abc on Node 26', [RELEASE]: '1.0 on Node 26', Kafka: '4 on Java 25', NATS: '2' },
+    warmUps: { Ottla: { rounds: 3, isWarm: true }, Kafka: { rounds: 40, isWarm: false } },
+    rows: Object.fromEntries(rows.map((row) => [row.name, entriesOf(row)])),
+  }
 }
 
-test('results.md has a table in every section, and omits the results of the earlier Ottla version', () => {
-  const page = renderPage(reportWith())
-  const sections = page.split(/^## /m).slice(1)
+/** Table borders, comments and link targets are not words. */
+function wordsOf(text: string): number {
+  const visible = text.replaceAll(/<!--.*?-->|\]\(.*?\)/g, '')
+  return visible.split(/\s+/).filter((word) => /[\p{L}\p{N}]/u.test(word)).length
+}
+
+test(`results.md has at most ${WORDS_MAX} words, also when every table is complete`, () => {
+  for (const text of [page, fillPage(page, { results: completeResults(), rows }).text])
+    assert.ok(wordsOf(text) <= WORDS_MAX, `${wordsOf(text)} words`)
+})
+
+test('results.md begins with five conclusions', () => {
+  const [, first] = page.split(/^## /m)
+  assert.equal(first!.match(/^\d\. /gm)?.length, 5)
+})
+
+test('results.md has a table and a command for each group of rows, and no other table', () => {
+  for (const group of new Set(rows.map(groupOf))) {
+    assert.ok(page.includes(`<!-- bench ${group} -->`), group)
+    assert.ok(page.includes(`\`npm run bench -- --only ${group}:\``), group)
+  }
+  assert.doesNotMatch(page.replaceAll(/<!-- bench [\s\S]*?<!-- end -->/g, ''), /^\|/m)
+})
+
+test('complete samples fill every block of every page, and filling again changes nothing', () => {
+  const results = completeResults()
+  for (const original of [page, ...readmes]) {
+    const { text, unchanged } = fillPage(original, { results, rows })
+    assert.deepEqual(unchanged, [])
+    assert.notEqual(text, original)
+    assert.equal(fillPage(text, { results, rows }).text, text)
+  }
+  assert.match(fillPage(page, { results, rows }).text, /Ottla 3, Kafka 40 \(the bound was reached\)/)
+  assert.match(fillPage(readmes[0]!, { results, rows }).text, /^\| ready after \| 1.5 ms \| 202 ms \|$/m)
+})
+
+test('a block that lacks the samples of one row stays as it is, and so does the text around it', () => {
+  const results = completeResults()
+  delete results.rows['footprint: startup']
+  const text = 'Before\n<!-- bench footprint -->\nold\n<!-- end -->\n<!-- bench summary -->\n<!-- end -->\nAfter\n'
+  assert.deepEqual(fillPage(text, { results, rows }), { text, unchanged: ['footprint', 'summary'] })
+})
+
+test('rows have distinct names, and each comparison of brokers has the last release', () => {
+  const all = allRows(field)
+  assert.equal(new Set(all.map(({ name }) => name)).size, all.length)
+  const without = all.filter(({ contenders }) => !contenders.some(({ name }) => name === RELEASE))
+  assert.deepEqual([...new Set(without.map(groupOf))], ['checksum', 'race'])
+})
+
+test('a selection can leave out contenders, but never the first', () => {
+  const [row] = selectRows(allRows(field), { only: /^footprint: startup/, without: /a/ })
   assert.deepEqual(
-    sections.map((section) => section.includes('| --- |')),
-    [true, true, true, true, true],
+    row!.contenders.map(({ name }) => name),
+    ['Ottla'],
   )
-  assert.doesNotMatch(page, /777|earlier|undefined|NaN/)
-  assert.match(
-    page,
-    /^\| large batches with lz4.* \| s\/GB \| 3 \| 3 \| 3 \| \*\*3\.00\*\*, target 1\.5 \| 3\.00 \| 3 B\/request \|$/m,
-  )
-})
-
-test('the production table has no factor where the brokers differ less than two measurements of one broker', () => {
-  const metricsWith = (costs: readonly number[]) => ({
-    [RESIDENT]: 900,
-    ...Object.fromEntries(
-      BURSTS.flatMap(({ requests }, index) => {
-        const { cpu, floor, ratio, noise } = metricNames(requests)
-        return Object.entries({ [cpu]: costs[index]!, [floor]: 100, [ratio]: costs[index]! / 100, [noise]: 1.1 })
-      }),
-    ),
-  })
-  const samples = [sampleOf('ottla', metricsWith([150, 400, 100])), sampleOf('kafka', metricsWith([450, 420, 100]))]
-  const page = renderPage(reportWith({ production: { samples } }))
-  assert.match(page, /^\| bursts of 1 \| 150 \| 450 \| 3\.00 \| 100 \| 1\.50 \| 1\.1, 1\.1 \|$/m)
-  assert.match(page, /^\| bursts of 60 \| 400 \| 420 \| noisy \| 100 \| \*\*4\.00\*\*, target 3 \|/m)
-})
-
-test('results.md lists workloads that failed or did not run, without local file paths', () => {
-  const failures = [{ system: 'kafka' as const, repetition: 1, reason: '/var/tmp/x/production failed: no\nmore' }]
-  const page = renderPage(reportWith({ production: { samples: [], failures }, replicated: { samples: [] } }))
-  assert.match(page, /^- A run of kafka failed: production.*: `production failed: no`$/m)
-  assert.match(page, /^- Not measured: replicated/m)
-})
-
-test('a saved report renders identically after reloading, and merging replaces only the workloads that were rerun', () => {
-  const disk = new MemoryDisk()
-  disk.replaceFile('/samples.json', Buffer.from(JSON.stringify(reportData(reportWith()))))
-  const saved = readReport(disk, '/samples.json', rows)
-  assert.equal(renderPage(saved), renderPage(reportWith()))
-  const start = { samples: [sampleOf('ottla', { 'idle MB': 42 })] }
-  const fresh = reportWith({ start, '': { samples: [] } })
-  assert.equal(renderPage(mergeReports(saved, fresh)), renderPage(reportWith({ start })))
-  assert.throws(() => readReport(disk, '/missing.json', rows), UsageError)
-})
-
-test('rejects merging benchmark results from different machines', () => {
-  const saved = reportWith()
-  checkSameSetup(saved, reportOf(['ottla', 'kafka'], []))
-  assert.throws(() => checkSameSetup(saved, { ...saved, machine: { ...saved.machine, cores: 64 } }), /64 cores/)
 })

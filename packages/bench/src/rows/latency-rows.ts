@@ -1,102 +1,89 @@
 /**
- * Latency benchmarks: one 1 KB record per millisecond. Latency is measured from the record's scheduled send time until a long-poll fetch
- * receives it.
- *
- * The generator sleeps between records. Busy waiting would take a core from the broker, which would hurt multithreaded brokers more than
- * Ottla. But a sleeping generator wakes up late, by about as much as Ottla's response time. So the project's targets are measured with busy
- * waiting, and only for Ottla.
+ * A producer's latency at a steady rate: beside tailing consumers, beside a reader of the backlog, and alone. It lasts from the time at
+ * which a record was due until its acknowledgement, so a stall counts for every record that it delays.
  */
-import { numberOf, runGenerator } from '../child.ts'
-import { fetchErrorAt, fetchFrame, fetchOffsetAt, fetchRecordsAt, produceErrorAt, produceFrame } from '../frames.ts'
-import { programOf } from '../generators.ts'
-import { latencyMs, readLatencies } from '../latency-histogram.ts'
-import type { Group, Metric, Outcome, Row, RowRun } from '../row.ts'
-import type { Durability } from '../systems/system-under-test.ts'
+import { numberOf } from '../child.ts'
+import { latenciesOf, producePaced, secondsOf } from '../loads/paced.ts'
+import { cacheBacklog, readBacklog, VALUE_BYTES } from '../loads/replay.ts'
+import type { Row, Sample } from '../row.ts'
+import type { Field } from '../systems/field.ts'
+import { takeLongestTurnMs } from '../systems/ottla.ts'
+import type { LiveBroker } from '../systems/system.ts'
+import { type TopicOptions, temporaryTopic } from '../systems/topics.ts'
+import type { Work, Workbench } from '../workbench.ts'
 
-const RATE = 1000
-const VALUE_BYTES = 1024
-const SECONDS = { full: { warmUp: 5, run: 20 }, quick: { warmUp: 2, run: 5 } }
-const RUN_MS_MAX = 60_000
-const PERCENTILES = { 'p50 ms': 50, 'p90 ms': 90, 'p99 ms': 99, 'p99.9 ms': 99.9, 'max ms': 100 }
-/** The factor by which Ottla's p99 latency must be lower than that of other brokers. */
-const P99_REQUIRED = 2
-
-export function latencyGroup(): Group {
-  const promised: Metric[] = [
-    { name: 'p99 ms', target: { atMost: 1.5 } },
-    { name: 'p50 ms', target: { atMost: 0.2 } },
-  ]
-  const measured: Metric[] = [{ name: 'p99 ms', required: P99_REQUIRED }, { name: 'p50 ms' }]
-  const rows = [
-    latencyRow({ acks: 1, durability: 'cached', spins: false }, measured),
-    latencyRow({ acks: -1, durability: 'cached', spins: false }, measured),
-    latencyRow({ acks: -1, durability: 'synced', spins: false }, measured),
-    latencyRow({ acks: 1, durability: 'cached', spins: true }, promised),
-  ]
-  return { name: 'latency', hasBroker: true, rows }
+interface Workload extends TopicOptions {
+  readonly shown: readonly string[]
+  /** Runs before the measurement. What it returns is disposed afterwards. */
+  readonly prepare?: (broker: LiveBroker) => Promise<AsyncDisposable | null>
+  readonly load: (broker: LiveBroker, topic: string) => Promise<Work>
 }
 
-interface Load {
-  readonly acks: 1 | -1
-  readonly durability: Durability
-  readonly spins: boolean
+const LONGEST_TURN = 'longest turn ms'
+const LOW_RATE = { perSecond: 1000, records: 1500 }
+const TAIL = { partitions: 6, consumers: 4, rate: Math.round(100e6 / VALUE_BYTES), records: 150_000 }
+
+export function latencyRows(field: Field): Row[] {
+  const { bench } = field
+  const beside = ['p99 ms', LONGEST_TURN, 'MB/s', 'CPU s/GB']
+  return [
+    rowOf(field, 'latency: 100 MB/s beside four tailing consumers, acks=1', {
+      partitions: TAIL.partitions,
+      durability: 'cached',
+      shown: beside,
+      prepare: () => bench.warmPages(bench.count(TAIL.records) * VALUE_BYTES),
+      load: (broker, topic) => tail(bench, broker, topic),
+    }),
+    rowOf(field, 'latency: 1,000 records/s beside a backlog read, cached', {
+      partitions: 1,
+      durability: 'cached',
+      shown: beside,
+      prepare: (broker) => cacheBacklog(broker).then(() => null),
+      load: async (broker, topic) => {
+        const paced = { ...LOW_RATE, bootstrap: broker.bootstrap, topic }
+        const reading = readBacklog(bench, broker, {
+          readers: 1,
+          records: 1e12,
+          options: ['-T', secondsOf(bench, paced)],
+        })
+        const [read, { more }] = await Promise.all([reading, producePaced(bench, paced)])
+        return { ...read, more }
+      },
+    }),
+    rowOf(field, 'latency: 1,000 records/s, both defaults', {
+      partitions: 1,
+      durability: 'default',
+      shown: ['p50 ms', 'p99 ms', 'CPU µs/request'],
+      load: ({ bootstrap }, topic) => producePaced(bench, { ...LOW_RATE, bootstrap, topic }),
+    }),
+  ]
 }
 
-function latencyRow(load: Load, metrics: readonly Metric[]): Row {
-  const { acks, durability, spins } = load
+function rowOf({ bench, ottla, release, kafka, shared }: Field, name: string, workload: Workload): Row {
+  const round = async (broker: LiveBroker): Promise<Sample> => {
+    const [topic, { httpUrl }] = [bench.newName(), broker]
+    await using _topic = await temporaryTopic(broker, topic, workload)
+    // The compiler's CPU time must not count as the generator's.
+    await bench.program('mixed')
+    await bench.sync()
+    await using _prepared = await workload.prepare?.(broker)
+    if (httpUrl !== null) await takeLongestTurnMs(httpUrl)
+    const sample = await bench.meter(broker.pids, () => workload.load(broker, topic))
+    return httpUrl === null ? sample : { ...sample, [LONGEST_TURN]: await takeLongestTurnMs(httpUrl) }
+  }
   return {
-    name: `latency of 1 KB at ${RATE}/s, acks=${acks === 1 ? 1 : 'all'}${spins ? ', the generator spinning' : ''}`,
-    metrics: [
-      ...metrics,
-      { name: 'p90 ms' },
-      { name: 'p99.9 ms' },
-      { name: 'max ms', required: null },
-      { name: 'acknowledged p50 ms' },
-      { name: 'acknowledged p99 ms' },
-      { name: 'sent late p99 ms', required: null },
-    ],
-    durability,
-    partitions: 1,
-    needs: 'latency',
-    ...(spins ? { systems: ['ottla'] as const } : {}),
-    quick: acks === 1 || durability === 'synced',
-    run: async (run) => await measureLatency(run, load),
+    name,
+    warmUp: 'compiled',
+    shown: workload.shown,
+    contenders: shared.contenders([ottla, release, kafka], round),
   }
 }
 
-/** Measures latency on the first partition of the workload's topic. The bootstrap broker must be its leader. */
-export async function measureLatency(run: RowRun, { acks, spins }: Omit<Load, 'durability'>): Promise<Outcome> {
-  const { warmUp, run: seconds } = run.quick ? SECONDS.quick : SECONDS.full
-  const load = ['-r', `${RATE}`, '-w', `${warmUp}`, '-t', `${seconds}`, ...(spins ? ['-s'] : [])]
-  const samples = `${run.directory}/${run.topic}.latencies`
-  const argv = ['-b', run.bootstrap, ...writeFrames(run, acks), ...load, '-O', samples]
-  const result = await runGenerator(programOf(run.generators, 'latency'), argv, { timeoutMs: RUN_MS_MAX })
-  const latencies = readLatencies(run.ports.disk, samples)
-  const messages = RATE * (warmUp + seconds)
-  return {
-    metrics: {
-      ...Object.fromEntries(Object.entries(PERCENTILES).map(([name, share]) => [name, latencyMs(latencies, share)])),
-      'acknowledged p50 ms': numberOf(result, 'acknowledged.p50'),
-      'acknowledged p99 ms': numberOf(result, 'acknowledged.p99'),
-      'sent late p99 ms': numberOf(result, 'late.p99'),
-    },
-    messages,
-    bytes: messages * VALUE_BYTES,
-    latencies,
-    loadCpuPerMillion: null,
-  }
-}
-
-/** Writes the request frames to files, and returns the generator arguments with their paths and field positions. */
-function writeFrames({ topic, directory, ports }: RowRun, acks: 1 | -1): string[] {
-  const timestampMs = ports.clock.wallMs()
-  const produce = `${directory}/${topic}.produce`
-  const fetch = `${directory}/${topic}.fetch`
-  ports.disk.replaceFile(
-    produce,
-    produceFrame({ topic, partition: 0, acks, recordCount: 1, valueBytes: VALUE_BYTES, timestampMs }),
-  )
-  ports.disk.replaceFile(fetch, fetchFrame(topic))
-  const places = ['-o', fetchOffsetAt(topic), '-E', fetchErrorAt(topic), '-R', fetchRecordsAt(topic)]
-  return ['-p', produce, '-e', `${produceErrorAt(topic)}`, '-f', fetch, ...places.map(String)]
+/** One librdkafka producer, and consumers that each read every record. The work is what the producer wrote. */
+async function tail(bench: Workbench, { bootstrap }: LiveBroker, topic: string): Promise<Work> {
+  const records = bench.count(TAIL.records)
+  const where = ['-b', bootstrap, '-t', topic, '-p', TAIL.partitions, '-X', 'acks=1']
+  const load = ['-s', VALUE_BYTES, '-r', TAIL.rate, '-c', TAIL.consumers, '-n', records, '-m', records]
+  const result = await bench.generate('mixed', [...where, ...load])
+  return { bytes: records * VALUE_BYTES, seconds: numberOf(result, 'seconds'), more: latenciesOf(result) }
 }

@@ -1,97 +1,85 @@
-/**
- * Compares Ottla's client with other JavaScript clients on the same broker. Each workload runs with every client in turn, so that the
- * clients alternate. These benchmarks run only on request: `npm run bench -- --only race`.
- */
+/** Compares Ottla's client with other JavaScript clients on one Ottla broker. Each round is a process that warms itself up. */
 import { NODE26 } from '../../../../tests/support/processes.ts'
-import { numberOf, runGenerator } from '../child.ts'
-import { programOf } from '../generators.ts'
+import { type Argv, numberOf, runGenerator } from '../child.ts'
 import { sourceFile } from '../paths.ts'
-import { FOREIGN_RACERS, type Racer } from '../race/racers.ts'
-import type { Group, Outcome, Row, RowRun } from '../row.ts'
+import type { Contender, Row, Sample } from '../row.ts'
+import type { Field } from '../systems/field.ts'
+import { FOREIGN_RACERS, installRacer, type Racer } from '../systems/racers.ts'
+import { temporaryTopic } from '../systems/topics.ts'
+import { RUN_MS_MAX } from '../workbench.ts'
 
 interface Workload {
-  /** How `load/race-load.ts` sends the records; undefined if it reads them. */
-  readonly produce?: 'singly' | 'in batches'
+  readonly act: 'singly' | 'in batches' | 'read'
   readonly bytes: number
   readonly codec: 'none' | 'lz4'
 }
 
 const RACERS: readonly Racer[] = ['ottla', ...FOREIGN_RACERS]
 const PARTITIONS = 6
-const PRODUCE_SECONDS = { full: 5, quick: 2 }
-/** The number of messages to consume, which is about what the fastest client reads in two seconds. */
-const MESSAGES = { small: 5_000_000, large: 1_000_000 }
-const QUICK_SHARE = 0.2
+const PRODUCE_MS = 2000
 const SMALL_BYTES = 100
 const LARGE_BYTES = 1024
-const RUN_MS_MAX = 120_000
-const MEGABYTE = 1e6
+/** The number of messages to consume, by their size. */
+const MESSAGES = new Map([
+  [SMALL_BYTES, 1_000_000],
+  [LARGE_BYTES, 200_000],
+])
+/** The workloads of results.md. They leave out Confluent's client, whose installation may have to compile librdkafka. */
+const ON_PAGE = ['writes singly, 100 B', 'writes in batches, 1 KB', 'reads record by record, 100 B']
 
-export function raceGroup(): Group {
-  const workloads = (['singly', 'in batches', undefined] as const).flatMap((produce) =>
+export function raceRows(field: Field): Row[] {
+  return (['singly', 'in batches', 'read'] as const).flatMap((act) =>
     [SMALL_BYTES, LARGE_BYTES].flatMap((bytes) =>
-      (['none', 'lz4'] as const).map((codec) => ({ bytes, codec, ...(produce === undefined ? {} : { produce }) })),
+      (['none', 'lz4'] as const).map((codec) => rowOf(field, { act, bytes, codec })),
     ),
   )
-  const rows = workloads.flatMap((load) => RACERS.filter((racer) => can(racer, load)).map((racer) => row(racer, load)))
-  return { name: 'race', hasBroker: true, isByName: true, rows }
 }
 
-/** Whether the client supports the workload. kafka-ts cannot compress the records that it produces. */
-function can(racer: Racer, { produce, codec }: Workload): boolean {
-  return racer !== 'kafka-ts' || produce === undefined || codec === 'none'
-}
-
-function row(racer: Racer, load: Workload): Row {
-  const { produce, bytes, codec } = load
-  const what = `${bytes === LARGE_BYTES ? '1 KB' : `${bytes} B`}, ${codec === 'none' ? 'not compressed' : codec}`
+function rowOf(field: Field, load: Workload): Row {
+  const { act, bytes, codec } = load
+  const size = bytes === LARGE_BYTES ? '1 KB' : `${bytes} B`
+  const title = `${act === 'read' ? 'reads record by record' : `writes ${act}`}, ${size}${codec === 'none' ? '' : `, ${codec}`}`
+  const isOnPage = ON_PAGE.includes(title)
+  // kafka-ts cannot compress the records that it produces.
+  const can = (racer: Racer): boolean => racer !== 'kafka-ts' || act === 'read' || codec === 'none'
+  const racers = RACERS.filter((racer) => can(racer) && !(isOnPage && racer === 'confluent'))
   return {
-    name: `race: ${racer} ${produce === undefined ? 'reads' : 'writes'} ${produce ?? 'record by record'}, ${what}`,
-    metrics: ['messages/s', 'client CPU s/M', 'client peak MB'].map((name) => ({ name, required: null })),
-    durability: 'cached',
-    partitions: PARTITIONS,
-    systems: ['ottla'],
-    quick: false,
-    ...(racer === 'ottla' ? {} : { needs: racer }),
-    ...(produce === undefined ? { prepare: async (run: RowRun) => await fill(run, load) } : {}),
-    run: async (run) => await race(run, racer, load),
+    name: `race: ${title}`,
+    warmUp: 'none',
+    roundsMax: 3,
+    contenders: racers.map((racer) => contenderOf(field, racer, load)),
+    ...(isOnPage ? { shown: ['messages/s', 'CPU µs/message'] } : {}),
   }
 }
 
-function messagesOf({ bytes }: Workload, { quick }: RowRun): number {
-  return (bytes === LARGE_BYTES ? MESSAGES.large : MESSAGES.small) * (quick ? QUICK_SHARE : 1)
-}
-
-/** Populates the topic. The same producer is used for every client, so that all clients consume identical records. */
-async function fill(run: RowRun, load: Workload): Promise<void> {
-  const argv = argumentsOf(run, 'ottla', load)
-  await runGenerator(NODE26, [...argv, '--fill'], { timeoutMs: RUN_MS_MAX })
-}
-
-async function race(run: RowRun, racer: Racer, load: Workload): Promise<Outcome> {
-  const { produce } = load
-  const act = produce === undefined ? [] : ['--produce', produce]
-  const result = await runGenerator(NODE26, [...argumentsOf(run, racer, load), ...act], { timeoutMs: RUN_MS_MAX })
-  const messages = numberOf(result, 'messages')
-  const cpuPerMillion = (numberOf(result, 'cpuSeconds') / messages) * 1e6
-  const metrics = {
-    'messages/s': messages / numberOf(result, 'seconds'),
-    'client CPU s/M': cpuPerMillion,
-    'client peak MB': numberOf(result, 'peakBytes') / MEGABYTE,
+function contenderOf({ bench, ottla }: Field, racer: Racer, { act, bytes, codec }: Workload): Contender {
+  const install = async (): Promise<Argv> => {
+    await ottla.install()
+    return racer === 'ottla' ? [] : ['--modules', await bench.once(racer, () => installRacer(racer))]
   }
-  const all = numberOf(result, 'allMessages')
-  return { metrics, messages: all, bytes: all * load.bytes, loadCpuPerMillion: null }
-}
-
-function argumentsOf(run: RowRun, racer: Racer, load: Workload): string[] {
-  const { bootstrap, topic, generators, quick } = run
-  const { bytes, codec } = load
-  const seconds = quick ? PRODUCE_SECONDS.quick : PRODUCE_SECONDS.full
-  const modules = racer === 'ottla' ? {} : { modules: programOf(generators, racer) }
-  const numbers = { partitions: PARTITIONS, bytes, codec, seconds, messages: messagesOf(load, run) }
-  const options = { client: racer, bootstrap, topic, ...numbers, ...modules }
-  return [
-    sourceFile('load/race-load.ts'),
-    ...Object.entries(options).flatMap(([name, value]) => [`--${name}`, `${value}`]),
-  ]
+  const open: Contender['open'] = async () => {
+    const client = ['--client', racer, ...(await install())]
+    const broker = await bench.once('race broker', async () => bench.stack.use(await ottla.start()))
+    return async (): Promise<Sample> => {
+      const topic = bench.newName()
+      await using _topic = await temporaryTopic(broker, topic, { partitions: PARTITIONS, durability: 'cached' })
+      const amounts = { seconds: bench.count(PRODUCE_MS) / 1000, messages: bench.count(MESSAGES.get(bytes)!) }
+      const options = { bootstrap: broker.bootstrap, topic, partitions: PARTITIONS, bytes, codec, ...amounts }
+      const argv = [
+        sourceFile('load/race-load.ts'),
+        ...Object.entries(options).flatMap(([key, value]) => [`--${key}`, value]),
+      ]
+      const run = (more: Argv) => runGenerator(NODE26, [...argv, ...more], { timeoutMs: RUN_MS_MAX })
+      // Ottla's client writes the records that every client reads.
+      if (act === 'read') await run(['--fill'])
+      const result = await run([...client, ...(act === 'read' ? [] : ['--produce', act])])
+      const messages = numberOf(result, 'messages')
+      return {
+        'messages/s': messages / numberOf(result, 'seconds'),
+        'CPU µs/message': (numberOf(result, 'cpuSeconds') / messages) * 1e6,
+        'peak MB': numberOf(result, 'peakBytes') / 1e6,
+      }
+    }
+  }
+  return { name: racer, install, open }
 }

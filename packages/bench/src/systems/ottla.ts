@@ -1,149 +1,97 @@
-/** Runs Ottla for the benchmark with `ottla start`, in a dedicated data directory. */
-
-import { untilServing } from '../../../../tests/support/apache-kafka.ts'
+/** Runs the packed package of this clone, or of the last release, with `ottla start`. */
+import { readFileSync, rmSync } from 'node:fs'
+import { systemClock, systemTimers } from '@ottla/base/time'
+import { freePorts, untilServing } from '../../../../tests/support/apache-kafka.ts'
 import { BrokerProcess } from '../../../../tests/support/broker-process.ts'
-import { OTTLA as COMMAND } from '../../../../tests/support/processes.ts'
-import { CommandError, runCommand } from '../child.ts'
-import { type LoopReading, parseLoopReading } from '../loop-delay.ts'
-import type { LiveBroker, StartOptions, SystemName, SystemUnderTest } from './system-under-test.ts'
+import { CommandError } from '../child.ts'
+import { OTTLA, type RELEASE } from '../row.ts'
+import type { Workbench } from '../workbench.ts'
+import { installClone, installLastRelease } from './packed.ts'
+import { COMMON_SETTINGS, type LiveBroker, type StartOptions, type System } from './system.ts'
+import { tlsSettings } from './tls.ts'
 
-export interface OttlaOptions extends StartOptions {
-  /** The version of Ottla to run. Defaults to `ottla`, the current version. */
-  readonly version?: SystemName
-  /** The broker's settings. If they include `listeners`, the first listener must not use TLS. Default: one listener on a free port. */
-  readonly settings?: Readonly<Record<string, string>>
-  /** The number of brokers, each of which runs in a child process of the launched process. Default: a single broker. */
-  readonly brokers?: number
-  /** Whether all brokers run in the launched process itself. */
-  readonly inProcess?: boolean
-  /** Environment variables for the broker, in addition to those of this process. */
-  readonly environment?: Readonly<Record<string, string>>
-}
-
-// As for Kafka, deleted files are removed immediately. Otherwise the kernel would write back their dirty pages during the next workload.
-const SETTINGS = { 'log.segment.delete.delay.ms': '100' }
-
-const VERSION_MS_MAX = 10_000
+const HOST = '127.0.0.1'
 const STOP_MS_MAX = 120_000
 /** The number of broker log lines included in error messages. The log contains only warnings and errors. */
 const LOG_LINES_SHOWN = 40
+const LONGEST_TURN = /^ottla_event_loop_turn_max_milliseconds (\S+)$/m
 
-export const OTTLA = systemOf('ottla')
-/** The earlier Ottla version that serves as a baseline. The environment variable OTTLA_EARLIER specifies its command. */
-export const EARLIER = systemOf('earlier')
-
-function systemOf(version: SystemName): SystemUnderTest {
-  return {
-    name: version,
-    describe: async () => {
-      const number = await runCommand(commandOf(version), ['--version'], { timeoutMs: VERSION_MS_MAX })
-      return `Ottla ${number.trim()}, Node ${process.version}`
-    },
-    settings: ['its defaults', ...Object.entries(SETTINGS).map(([name, value]) => `${name}=${value}`)],
-    topicConfigs: { synced: {}, cached: { 'write.caching': 'true' } },
-    warmUpSeconds: { full: 10, quick: 4 },
-    start: async (options) => await startOttla({ ...options, version, settings: SETTINGS }),
+export function ottlaSystem(bench: Workbench, name: typeof OTTLA | typeof RELEASE): System {
+  const install = async (): Promise<string> => {
+    const { command, origin } = await (name === OTTLA ? installClone() : installLastRelease())
+    bench.noteVersion(name, `${origin} on Node ${process.versions.node}`)
+    return command
   }
+  const system = {
+    name,
+    topicSettings: { default: {}, synced: {}, cached: { 'write.caching': 'true' } },
+    install: () => bench.once(name, install),
+    start: async (options: StartOptions = {}): Promise<LiveBroker> =>
+      await start(bench, { ...options, system, command: await system.install() }),
+  }
+  return system
 }
 
-/** Returns the `ottla` command for the given version. Throws CommandError if OTTLA_EARLIER is needed but not set. */
-export function commandOf(version: SystemName): string {
-  const command = version === 'earlier' ? process.env['OTTLA_EARLIER'] : COMMAND
-  if (command === undefined) throw new CommandError('Set OTTLA_EARLIER to the `ottla` command of the earlier version')
-  return command
+/** Returns the longest turn of the broker's event loop since the previous call, in ms. */
+export async function takeLongestTurnMs(httpUrl: string): Promise<number> {
+  const found = LONGEST_TURN.exec(await (await fetch(`${httpUrl}/metrics`)).text())
+  if (found === null) throw new CommandError('The metrics do not have the longest turn of the event loop')
+  return Number(found[1])
 }
 
-/** Starts Ottla, and resolves when it serves requests. Rejects with CommandError. */
-export async function startOttla(options: OttlaOptions): Promise<OttlaBroker> {
-  const { dataDirectory, settings = {}, watchesLoop = true, clock, brokers, inProcess } = options
-  const several = brokers === undefined ? [] : ['--brokers', `${brokers}`, ...(inProcess ? ['--in-process'] : [])]
-  const pairs = Object.entries(settings).flatMap(([name, value]) => ['--set', `${name}=${value}`])
-  const args = [...(watchesLoop ? ['--http', '127.0.0.1:0'] : []), '--log-level', 'warn', ...several, ...pairs]
-  const variables = Object.entries(options.environment ?? {}).map(([name, value]) => `${name}=${value}`)
-  const startedMs = clock.monotonicMs()
-  const process = BrokerProcess.launch({
-    dataDir: dataDirectory,
-    ottla: commandOf(options.version ?? 'ottla'),
+async function start(
+  bench: Workbench,
+  options: StartOptions & { system: System; command: string },
+): Promise<LiveBroker> {
+  const { directory = bench.newPath(), isComplete = false, brokers = 1, system } = options
+  const tlsAddress = isComplete ? `${HOST}:${(await freePorts()).port}` : null
+  const secured = isComplete
+    ? { ...(await tlsSettings(bench)), listeners: `PLAINTEXT://${HOST}:0,SSL://${tlsAddress}` }
+    : {}
+  const args = [
+    ...['--log-level', 'warn'],
+    ...(isComplete ? ['--http', `${HOST}:0`] : []),
+    ...(brokers === 1 ? [] : ['--brokers', `${brokers}`]),
+    ...Object.entries({ ...COMMON_SETTINGS, ...secured }).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+  ]
+  const startedMs = systemClock.monotonicMs()
+  const broker = await BrokerProcess.start({
+    dataDir: directory,
+    ottla: options.command,
     args,
-    wrapper: variables.length === 0 ? [] : ['env', ...variables],
-    ...('listeners' in settings ? { listen: null } : {}),
+    ...(isComplete ? { listen: null } : {}),
   })
-  try {
-    await process.ready()
-    const [host = '', port] = process.bootstrap.split(',')[0]!.split(':')
-    const isServing = await untilServing({ host, port: Number(port) }, () => process.isRunning)
-    if (!isServing) throw new Error(`The broker does not respond. ${logOf(process)}`)
-    return new OttlaBroker(process, options, clock.monotonicMs() - startedMs)
-  } catch (error) {
-    await process.kill()
-    if (options.keepsData !== true) await options.disk.removeTree(dataDirectory)
-    throw new CommandError(error instanceof Error ? error.message : String(error), { cause: error })
+  const log = (): string => broker.logLines.slice(-LOG_LINES_SHOWN).join('\n')
+  const port = Number(broker.bootstrap.split(',')[0]!.split(':')[1])
+  if (!(await untilServing({ host: HOST, port }, () => broker.isRunning))) {
+    await broker.kill()
+    throw new CommandError(`The broker does not respond. ${log()}`)
+  }
+  return {
+    system,
+    readyMs: systemClock.monotonicMs() - startedMs,
+    pids: brokers === 1 ? [broker.pid] : childrenOf(broker.pid),
+    bootstrap: broker.bootstrap,
+    tlsAddress,
+    httpUrl: isComplete ? broker.httpUrl : null,
+    logDirectory: directory,
+    exitOutput: () => (broker.isRunning ? null : log()),
+    signal: (name) => broker.signal(name),
+    [Symbol.asyncDispose]: async () => {
+      await stop(broker)
+      if (options.keepsData !== true) rmSync(directory, { recursive: true, force: true })
+    },
   }
 }
 
-export class OttlaBroker implements LiveBroker {
-  readonly #process: BrokerProcess
-  readonly #options: OttlaOptions
-  readonly readyMs: number
-
-  constructor(process: BrokerProcess, options: OttlaOptions, readyMs: number) {
-    this.#process = process
-    this.#options = options
-    this.readyMs = readyMs
-  }
-
-  /** HOST:PORT of each broker, separated by commas. */
-  get bootstrap(): string {
-    return this.#process.bootstrap
-  }
-
-  get pid(): number {
-    return this.#process.pid
-  }
-
-  /** The process ids of the brokers: either the launched process itself, or its child processes. */
-  get brokerPids(): readonly number[] {
-    const { brokers, inProcess, disk } = this.#options
-    if (brokers === undefined || brokers === 1 || inProcess === true) return [this.pid]
-    const children = disk.readFile(`/proc/${this.pid}/task/${this.pid}/children`).toString()
-    return children.trim().split(' ').map(Number)
-  }
-
-  get obituary(): string | null {
-    return this.#process.isRunning ? null : `The broker has exited. ${logOf(this.#process)}`
-  }
-
-  /** The HTTP endpoint that serves the metrics and the console. Available only with `watchesLoop`. */
-  get httpUrl(): string {
-    return this.#process.httpUrl
-  }
-
-  get logDirectory(): string {
-    return this.#options.dataDirectory
-  }
-
-  signal(name: NodeJS.Signals): void {
-    this.#process.signal(name)
-  }
-
-  async loopReading(): Promise<LoopReading | null> {
-    if (this.#options.watchesLoop === false) return null
-    const response = await fetch(`${this.httpUrl}/metrics`)
-    return parseLoopReading(await response.text())
-  }
-
-  /** Stops the broker, waits for it to exit, and removes its data. Idempotent. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    const { keepsData = false, dataDirectory, disk, timers } = this.#options
-    const killing = timers.after(STOP_MS_MAX, () => this.#process.signal('SIGKILL'))
-    // A suspended process handles SIGTERM only after it has been resumed.
-    this.#process.signal('SIGCONT')
-    await this.#process.stop()
-    killing.cancel()
-    if (!keepsData) await disk.removeTree(dataDirectory)
-  }
+function childrenOf(pid: number): number[] {
+  return readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number)
 }
 
-function logOf({ logLines }: BrokerProcess): string {
-  return logLines.slice(-LOG_LINES_SHOWN).join('\n')
+async function stop(broker: BrokerProcess): Promise<void> {
+  const killing = systemTimers.after(STOP_MS_MAX, () => broker.signal('SIGKILL'))
+  // A paused process handles SIGTERM only after it has been resumed.
+  broker.signal('SIGCONT')
+  await broker.stop()
+  killing.cancel()
 }

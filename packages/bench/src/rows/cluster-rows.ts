@@ -1,0 +1,74 @@
+/** Several brokers on one machine (`ottla start --brokers N`): the cost of replication, and the gain of a second broker. */
+import { type Produce, prepareProduce } from '../loads/replay.ts'
+import type { Contender, Row } from '../row.ts'
+import type { Field } from '../systems/field.ts'
+import type { Durability, System } from '../systems/system.ts'
+import { createTopic } from '../systems/topics.ts'
+import type { Workbench } from '../workbench.ts'
+
+interface Cluster {
+  readonly brokers: number
+  readonly replicas: number
+  readonly durability: Durability
+  /** Its requests are divided among the brokers. */
+  readonly load: Produce
+}
+
+const REPLICATED: Cluster = {
+  brokers: 3,
+  replicas: 3,
+  durability: 'synced',
+  load: { partitions: 5, records: 2, valueBytes: 100, connections: 8, depth: 1, requests: 300 },
+}
+const TWO_BROKERS: Cluster = {
+  brokers: 2,
+  replicas: 1,
+  durability: 'cached',
+  // Deep pipelining batches the requests and responses, so the generator takes little from the shared cores.
+  load: { partitions: 1, records: 1, valueBytes: 100, connections: 8, depth: 50, requests: 8000 },
+}
+
+export function clusterRows({ bench, ottla, release }: Field): Row[] {
+  const row = (name: string, cluster: Cluster, [variant, change]: [string, Partial<Cluster>]): Row => ({
+    name,
+    warmUp: 'flat',
+    shown: ['requests/s', 'CPU µs/request'],
+    contenders: [
+      contenderOf(bench, ottla, cluster),
+      contenderOf(bench, release, cluster),
+      { ...contenderOf(bench, ottla, { ...cluster, ...change }), name: variant },
+    ],
+  })
+  return [
+    row('replicated: three brokers, small batches, synced', REPLICATED, ['one replica', { replicas: 1 }]),
+    row('cores: two brokers, single records, cached', TWO_BROKERS, ['one broker', { brokers: 1 }]),
+  ]
+}
+
+/** Each broker leads one topic, and has its own generator. */
+function contenderOf(bench: Workbench, system: System, { brokers, replicas, durability, load }: Cluster): Contender {
+  const open: Contender['open'] = async (stack) => {
+    const cluster = stack.use(await system.start({ brokers }))
+    const loads = cluster.bootstrap.split(',').map(async (address, first) => {
+      const topic = bench.newName()
+      await createTopic(cluster, topic, {
+        partitions: load.partitions,
+        durability,
+        replicas: Array.from({ length: replicas }, (_, index) => ((first + index) % brokers) + 1),
+        // Otherwise a slow follower could drop out of the ISR, and out of the measurement.
+        settings: { 'min.insync.replicas': `${replicas}` },
+      })
+      return prepareProduce(bench, { address, topic }, { ...load, requests: load.requests / brokers })
+    })
+    const generators = await Promise.all(loads)
+    await bench.program('replay')
+    return async () => {
+      await bench.sync()
+      return await bench.meter(cluster.pids, async () => {
+        const done = await Promise.all(generators.map((produce) => produce()))
+        return { requests: done.reduce((sum, { requests }) => sum + requests, 0) }
+      })
+    }
+  }
+  return { name: system.name, install: system.install, open }
+}

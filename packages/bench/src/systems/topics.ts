@@ -1,0 +1,52 @@
+/** Creates and deletes the topics of the workloads. */
+import { readdirSync } from 'node:fs'
+import { listOffsets, openClient } from '@ottla/client'
+import { createTopics, deleteTopics } from '@ottla/client/admin'
+import { waitUntil } from '../../../../tests/support/wait-until.ts'
+import type { Durability, LiveBroker, Settings } from './system.ts'
+
+export interface TopicOptions {
+  readonly partitions: number
+  readonly durability: Durability
+  readonly settings?: Settings
+  /** The replicas of every partition, leader first. Default: one replica. */
+  readonly replicas?: readonly number[]
+}
+
+const DELETE_MS_MAX = 60_000
+const DELETE_RETRY_MS = 10
+
+/** Resolves when the leader of every partition serves it. */
+export async function createTopic(broker: LiveBroker, name: string, options: TopicOptions): Promise<void> {
+  const { partitions, durability, settings, replicas } = options
+  const configs = { 'file.delete.delay.ms': '0', ...broker.system.topicSettings[durability], ...settings }
+  const indexes = Array.from({ length: partitions }, (_, index) => index)
+  const layout =
+    replicas === undefined ? { partitions, replicationFactor: 1 } : { assignments: indexes.map(() => replicas) }
+  await using client = await openClient({ bootstrap: broker.bootstrap })
+  for (const { error } of await createTopics(client, [{ name, configs, ...layout }])) if (error !== null) throw error
+  await listOffsets(
+    client,
+    indexes.map((partition) => ({ topic: name, partition, at: 'end' as const })),
+  )
+}
+
+/**
+ * Creates a topic for one round. Disposing it resolves when its files are removed, so that the kernel drops their dirty pages and the next
+ * round reuses that memory.
+ */
+export async function temporaryTopic(
+  broker: LiveBroker,
+  name: string,
+  options: TopicOptions,
+): Promise<AsyncDisposable> {
+  await createTopic(broker, name, options)
+  return {
+    [Symbol.asyncDispose]: async () => {
+      await using client = await openClient({ bootstrap: broker.bootstrap })
+      for (const { error } of await deleteTopics(client, [name])) if (error !== null) throw error
+      const isGone = (): boolean => !readdirSync(broker.logDirectory).some((entry) => entry.startsWith(`${name}-`))
+      await waitUntil(`the deletion of ${name}`, isGone, { timeoutMs: DELETE_MS_MAX, intervalMs: DELETE_RETRY_MS })
+    },
+  }
+}
