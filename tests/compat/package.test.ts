@@ -282,8 +282,9 @@ test('every unbundled module is declared as a dependency at the tested version',
   )
   const named = packed.files.flatMap(({ path }) => (path.endsWith('.cjs') ? packagesIn(path) : []))
   const loaded = named.filter((name) => !Object.hasOwn(peerDependencies, name))
-  // This dependency is pinned because its next version is slower (packages/protocol/src/records/crc32c.ts).
-  const rangeOf = (name: string): string => `${name === '@node-rs/crc32' ? '' : '^'}${tested[name]}`
+  // crc32c.ts and lz4-decoder.ts in packages/protocol/src/records explain why these dependencies are pinned.
+  const pinned = ['@node-rs/crc32', '@foxglove/wasm-lz4']
+  const rangeOf = (name: string): string => `${pinned.includes(name) ? '' : '^'}${tested[name]}`
   assert.deepEqual(own, Object.fromEntries(loaded.map((name) => [name, rangeOf(name)])))
 })
 
@@ -294,7 +295,8 @@ function packagesIn(path: string): string[] {
   // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a package.
   const isText = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name)
   const isOther = (name: string): boolean => !name.startsWith('.') && !isText(name) && !isBuiltin(name)
-  return [...text.matchAll(loads)].map(([, name]) => name!).filter(isOther)
+  const reads = /\breadPackageFile[\w$]*\("((?:@[^/]+\/)?[^/]+)\//g
+  return [...text.matchAll(loads), ...text.matchAll(reads)].map(([, name]) => name!).filter(isOther)
 }
 
 test('the installed command prints its help, starts a broker, and runs as one process that handles signals', async () => {

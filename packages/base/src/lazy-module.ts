@@ -2,6 +2,7 @@
  * Loads native and large modules lazily. Loading all codecs at startup would cost tens of megabytes and milliseconds, and most processes
  * need few of them. A loader's only state is the loaded module, which never changes, so all brokers of a process can share it.
  */
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 
 /** Thrown if a module is unavailable on this platform or in this installation. */
@@ -50,4 +51,9 @@ export class LazyModule<T> {
       return { error: new MissingModuleError(`Cannot load the module "${this.#name}": ${advice}`, { cause }) }
     }
   }
+}
+
+/** Reads a file of an installed package, such as its WebAssembly. Throws if the package is missing. */
+export function readPackageFile(path: string): Buffer {
+  return readFileSync(createRequire(import.meta.url).resolve(path))
 }

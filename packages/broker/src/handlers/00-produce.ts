@@ -213,9 +213,12 @@ function appendWhenInspected(producing: Producing, partition: Partition, inspect
     // were rejected, so this batch could overtake them.
     const mayOvertake = rules.schemas !== undefined && partition.leaderRole !== leaderRole
     const batch = mayOvertake ? { ...inspected, inspection: rejectBatch('NOT_LEADER_OR_FOLLOWER') } : inspected
-    const produced = appendInTransaction(producing, partition, batch)
-    freeBuffer(inspected.buffer)
-    return () => produced
+    try {
+      const produced = appendInTransaction(producing, partition, batch)
+      return () => produced
+    } finally {
+      producing.inspections.release(inspected)
+    }
   })
   // Attach a handler now, because `appendPostponed` may still be awaiting an earlier batch, and an unhandled rejection would crash the
   // process.

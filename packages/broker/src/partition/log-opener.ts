@@ -11,7 +11,6 @@ import type { Random } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { nextTurn } from '@ottla/base/time'
 import type { PartitionImage, TopicImage, Uuid } from '@ottla/metadata'
-import { Scratch } from '@ottla/protocol/records'
 import { type DelayedRemovals, fileNamesIn, type LogOptions, lostSegmentIn } from '@ottla/storage'
 import {
   durableEndOf,
@@ -105,7 +104,6 @@ const OPENING_MAX = 32
 export class LogOpener implements AsyncDisposable {
   readonly #options: LogOpenerOptions
   readonly #host: LogOpenerHost
-  readonly #scratch = new Scratch()
   /** The queue of logs to open, by topic id and index, in request order. */
   readonly #waiting = new Map<string, Replica>()
   /** The logs that are being opened, by directory name. */
@@ -367,7 +365,6 @@ export class LogOpener implements AsyncDisposable {
       localBrokerId: brokerId,
       clock: this.#options.clock,
       timers: this.#options.timers,
-      scratch: this.#scratch,
       onOffline: this.#host.onOffline,
       failedEpoch:
         failed?.epochs.failed ??

@@ -9,7 +9,6 @@ import type { Logger } from '@ottla/base/logging'
 import type { Clock, Timers } from '@ottla/base/time'
 import { isInternalTopic, type PartitionImage } from '@ottla/metadata'
 import { type ErrorName, ProtocolError } from '@ottla/protocol'
-import type { Scratch } from '@ottla/protocol/records'
 import { Log, type LogOptions } from '@ottla/storage'
 import type { FollowedPartition } from './follower/followed-partition.ts'
 import { type FollowerHost, FollowerRole, type FollowerWork } from './follower/follower-role.ts'
@@ -42,8 +41,6 @@ export interface PartitionOptions {
   readonly localBrokerId: number
   readonly clock: Clock
   readonly timers: Timers
-  /** A scratch buffer that is shared with the broker's other partitions. */
-  readonly scratch: Scratch
   /** The last known high watermark of this replica. Default: the log start offset. */
   readonly highWatermark?: number
   /** See `TombstoneBounds.endOffset`. Default: the end of the log. */
@@ -124,7 +121,6 @@ export class Partition implements FollowedPartition, TieredPartition {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #logger: Logger
-  readonly #scratch: Scratch
   readonly #cluster: PartitionCluster
   readonly #onOffline: (partition: Partition) => void
   readonly #log: Log
@@ -172,7 +168,6 @@ export class Partition implements FollowedPartition, TieredPartition {
     this.#clock = options.clock
     this.#timers = options.timers
     this.#logger = options.log.logger
-    this.#scratch = options.scratch
     this.#onOffline = options.onOffline ?? (() => {})
     this.#image = options.image
     this.#rules = options.rules
@@ -396,7 +391,6 @@ export class Partition implements FollowedPartition, TieredPartition {
       cluster: this.#cluster,
       clock: this.#clock,
       timers: this.#timers,
-      scratch: this.#scratch,
       diskless: this.logStart.tiers?.diskless ?? null,
       appendError: () => this.appendError,
       onRejected: (batch, error) => this.noteRejected(batch, error),

@@ -2,7 +2,6 @@ import { assert, seededRandom } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import type { PartitionImage } from '@ottla/metadata'
 import { ProtocolError } from '@ottla/protocol'
-import { Scratch } from '@ottla/protocol/records'
 import type { LogSettings } from '@ottla/storage'
 import { DIRECTORY, LogFixture, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { PromiseWaiter } from '../partition/leader/acknowledgements.ts'
@@ -61,7 +60,6 @@ export class PartitionFixture {
       clock: parts.time,
       timers: parts.time,
       rules: partitionRules(config ?? brokerConfig(), { configs: new Map() }),
-      scratch: new Scratch(),
       log: { ...parts.options, directory },
       ...overrides,
     })

@@ -9,6 +9,7 @@ const PROGRAM = `
   registerHooks({
     resolve(specifier, context, next) {
       if (['snappy', 'lz4-napi', '@node-rs/crc32'].includes(specifier)) throw new Error('not installed')
+      if (specifier.startsWith('@foxglove/wasm-lz4')) throw new Error('not installed')
       return next(specifier, context)
     },
   })

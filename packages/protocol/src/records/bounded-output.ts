@@ -1,6 +1,6 @@
 /**
  * The buffer for decompressed data of unknown size. The buffer doubles in size when it is full, up to a maximum. While it grows, the old
- * and the new buffer coexist, so peak memory use is at most 1.5 times the maximum.
+ * and the new buffer coexist, so peak memory use is at most twice the maximum.
  */
 
 import { freeBuffer } from '@ottla/base'
@@ -47,6 +47,15 @@ export class Scratch {
   }
 }
 
+/** The memory for results that are needed only until the next decompression in this thread. */
+export const threadScratch = new Scratch()
+
+export interface OutputLimits {
+  readonly maxBytes: number
+  /** Reusable memory for the result, which is then valid only until the Scratch is used again. */
+  readonly scratch?: Scratch | undefined
+}
+
 export class BoundedOutput {
   readonly #codec: string
   readonly #maxBytes: number
@@ -54,13 +63,34 @@ export class BoundedOutput {
   #buffer: Buffer
   #bytes = 0
 
-  constructor(codec: string, options: { expectedBytes: number; maxBytes: number; scratch?: Scratch | undefined }) {
+  constructor(codec: string, options: OutputLimits & { readonly expectedBytes: number }) {
     const { expectedBytes, maxBytes, scratch } = options
     this.#codec = codec
     this.#maxBytes = maxBytes
     this.#scratch = scratch
     const retained = scratch?.buffer
-    this.#buffer = retained && retained.length > 0 ? retained : Buffer.allocUnsafe(Math.min(expectedBytes, maxBytes))
+    this.#buffer = retained && retained.length > 0 ? retained : this.#allocate(expectedBytes)
+  }
+
+  /** A decoder may write into this buffer at `bytes`. `makeRoom` may replace it. */
+  get buffer(): Buffer {
+    return this.#buffer
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Returns how many bytes a decoder may write, at least one. There is room for one byte above the limit, which reveals an excess. */
+  makeRoom(): number {
+    if (this.#bytes === this.#buffer.length) this.#grow(this.#bytes + 1)
+    return Math.min(this.#buffer.length, this.#maxBytes + 1) - this.#bytes
+  }
+
+  /** Appends the bytes that a decoder has written. */
+  advance(bytes: number): void {
+    this.#bytes += bytes
+    checkSizeLimit(this.#codec, this.#bytes, this.#maxBytes)
   }
 
   /** Appends a copy of the block to the output. */
@@ -84,9 +114,18 @@ export class BoundedOutput {
   }
 
   #grow(neededBytes: number): void {
-    const bytes = Math.min(Math.max(neededBytes, this.#buffer.length * 2), this.#maxBytes)
-    const grown = Buffer.allocUnsafe(bytes)
+    const doubled = Math.max(neededBytes, this.#buffer.length * 2)
+    // Do not outgrow what a Scratch retains before that is necessary.
+    const grown = this.#allocate(neededBytes > RETAINED_BYTES_MAX ? doubled : Math.min(doubled, RETAINED_BYTES_MAX))
     this.#buffer.copy(grown, 0, 0, this.#bytes)
+    // The garbage collector would free the smaller buffers of a large output too late.
+    if (this.#buffer.length > RETAINED_BYTES_MAX) freeBuffer(this.#buffer)
     this.#buffer = grown
+  }
+
+  #allocate(wantedBytes: number): Buffer {
+    const bytes = wantedBytes < this.#maxBytes ? wantedBytes : this.#maxBytes + 1
+    // The memory of a Scratch lives long, so it must not be part of Node's shared pool.
+    return this.#scratch === undefined ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes)
   }
 }

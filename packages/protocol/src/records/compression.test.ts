@@ -12,6 +12,7 @@ import {
   compressInPool,
   compressionNumber,
   decompress,
+  decompressBriefly,
   decompressInPieces,
 } from './compression.ts'
 import { DecompressionError } from './decompression-error.ts'
@@ -319,6 +320,33 @@ test('decompressing into a Scratch buffer yields the same result as decompressin
   }
 })
 
+test('a brief result is the same as one with its own memory, for intact, damaged and oversized data', () => {
+  const random = numbersFrom(23)
+  const outcomeOf = (act: () => Buffer): Buffer | string => {
+    try {
+      return Buffer.from(act())
+    } catch (error) {
+      return (error as DecompressionError).kind
+    }
+  }
+  const mixed = Buffer.concat([Buffer.alloc(70_000, text), seededRandom(2).bytes(140_000), text])
+  for (const codec of CODECS) {
+    const blobs = [mixed, Buffer.alloc(0), Buffer.alloc(5 * MEBI, text)].map((content) => compress(codec, content))
+    for (const blob of [...blobs, ...Array.from({ length: 40 }, () => mutated(blobs[0]!, random))]) {
+      for (const maxBytes of [mixed.length - 1, mixed.length, 5 * MEBI]) {
+        const brief = outcomeOf(() => decompressBriefly(codec, blob, maxBytes))
+        assert.deepEqual(
+          brief,
+          outcomeOf(() => open(codec, blob, maxBytes)),
+          codec,
+        )
+      }
+    }
+    const [first, second] = [1, 2].map(() => decompressBriefly(codec, blobs[0]!, MEBI).buffer)
+    assert.ok(first === second, codec)
+  }
+})
+
 test('a failed block decompression leaves the input unchanged', () => {
   const input = compress('lz4', Buffer.from('Ottla '.repeat(200)))
   input.fill(0xff, 11, input.length - 4)
@@ -335,19 +363,33 @@ test('a Scratch buffer does not retain the memory allocated for a decompression 
   }
 })
 
-test('decompressing into a Scratch buffer frees the memory of the previous result', () => {
+test('decompressing into a Scratch buffer reuses the memory of the previous result, and a result without one has its own', () => {
+  const content = Buffer.alloc(3 * MEBI, text)
+  for (const codec of CODECS) {
+    const [input, options] = [compress(codec, content), { maxBytes: 64 * MEBI, scratch: new Scratch() }]
+    const last = decompress(codec, input, options)
+    assert.ok(decompress(codec, input, options).buffer === last.buffer, codec)
+    const own = open(codec, input, 4 * MEBI)
+    const pieces = decompressInPieces(codec, input, { maxBytes: 4 * MEBI })
+    open(codec, compress(codec, Buffer.alloc(MEBI, 7)))
+    for (const result of [last, own, Buffer.concat(pieces)]) assert.ok(result.equals(content), codec)
+  }
+})
+
+test('decompressing into a Scratch buffer frees a previous result that had its own memory', () => {
   const scratch = new Scratch()
   const content = Buffer.alloc(32 * 1024, 'Ottla ')
+  // A window of 64 MiB, and one block that repeats a byte 32,768 times.
+  const largeWindow = Buffer.from('28b52ffd' + '0080' + '030004' + '07', 'hex')
   // Some clients send snappy as a raw block, which is equivalent to a single-chunk xerial stream without its header and chunk size.
   const bareBlock = compress('snappy', content).subarray(20)
   const inputs = [
-    ['gzip', compress('gzip', content)],
-    ['zstd', compress('zstd', content)],
-    ['snappy', bareBlock],
+    ['zstd', largeWindow, Buffer.alloc(32 * 1024, 7)],
+    ['snappy', bareBlock, content],
   ] as const
-  for (const [codec, input] of inputs) {
+  for (const [codec, input, expected] of inputs) {
     const last = decompress(codec, input, { maxBytes: 1e6, scratch })
-    assert.deepEqual(decompress(codec, input, { maxBytes: 1e6, scratch }), content, codec)
+    assert.deepEqual(decompress(codec, input, { maxBytes: 1e6, scratch }), expected, codec)
     assert.equal(last.length, 0, codec)
   }
 })

@@ -2,7 +2,8 @@
  * Compresses and decompresses the records of a batch. The batch attributes specify the codec. The batch header is never compressed.
  *
  * Decompression bounds the broker's memory use: the result never exceeds maxBytes. If the data itself declares a larger size, it is
- * rejected before memory is allocated. While pieces are joined, at most twice maxBytes are in use.
+ * rejected before memory is allocated. While pieces are joined, at most twice maxBytes are in use. Each thread keeps one decoder for gzip,
+ * zstd and lz4, so decompression into a Scratch allocates no buffers.
  *
  * - gzip: several members are read as one stream. Zero bytes after them are ignored. Other bytes are rejected, although Java ignores
  *   them, so that every client can decompress any batch that Ottla accepts.
@@ -10,12 +11,19 @@
  * - snappy and lz4: see snappy-stream.ts and lz4-frame.ts.
  */
 import type * as Zlib from 'node:zlib'
-import { assert, deferred, freeBuffer, LazyModule, unreachable } from '@ottla/base'
-import type { Scratch } from './bounded-output.ts'
+import { assert, deferred, freeBuffer, unreachable } from '@ottla/base'
+import { type OutputLimits, threadScratch } from './bounded-output.ts'
 import { checkSizeLimit, DecompressionError } from './decompression-error.ts'
-import { compressLz4, compressLz4InPool, decompressLz4, decompressLz4Blocks } from './lz4-frame.ts'
+import {
+  compressLz4,
+  compressLz4InPool,
+  decompressLz4,
+  decompressLz4Blocks,
+  decompressLz4InDecoder,
+} from './lz4-frame.ts'
 import { compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
-import { zstdFrames } from './zstd-frames.ts'
+import { pieceBytes, ZlibDecoder, zlibModule } from './zlib-decoder.ts'
+import { windowBytes, zstdFrames } from './zstd-frames.ts'
 
 /** The names of the codecs in settings and errors. The index of a codec is its id in the batch attributes. */
 export const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -25,18 +33,13 @@ export type Codec = (typeof CODECS)[number]
 
 export type Compression = Exclude<Codec, 'none'>
 
-const zlibModule = new LazyModule<typeof Zlib>('node:zlib')
-
-/** The smallest output chunk size that is passed to Node's decompressors. Even a small input causes one whole chunk to be allocated. */
-const PIECE_BYTES_MIN = 1024
-const PIECE_BYTES_MAX = 256 * 1024
-/** The largest output chunk size for a result that is freed soon. A result that fits into a single chunk is not copied. */
-const FREED_PIECE_BYTES_MAX = 4 * 1024 * 1024
-const EXPECTED_EXPANSION = 4
 /** The maximum number of zstd frames in a batch, because each is decompressed separately. All known clients write a single frame. */
 const FRAMES_MAX = 1000
-/** The error codes with which Node's zlib and zstd report invalid input. */
-const INPUT_ERROR_CODE = /^(Z_|ZSTD_error_)/
+/** A context retains the memory of its window, so a larger window gets a new context. Only the levels above 19 need one. */
+const KEPT_WINDOW_BYTES_MAX = 8 * 1024 * 1024
+
+const gzipDecoder = new ZlibDecoder('gzip')
+const zstdDecoder = new ZlibDecoder('zstd')
 
 /** Returns the codec for an id from compressionOf(attributes), or undefined for an unknown id. */
 export function codecOf(compression: number): Codec | undefined {
@@ -93,17 +96,11 @@ export async function compressInPool(codec: Compression, input: Buffer, level?: 
   }
 }
 
-export interface DecompressOptions {
-  readonly maxBytes: number
-  /** Reusable memory for the result, which is then valid only until the Scratch is used again. */
-  readonly scratch?: Scratch | undefined
-}
-
 /**
  * Throws DecompressionError; its kind is 'too-large' if the result would exceed maxBytes. The input may be changed during the
  * call, but is restored before it returns.
  */
-export function decompress(codec: Codec, input: Buffer, options: DecompressOptions): Buffer {
+export function decompress(codec: Codec, input: Buffer, options: OutputLimits): Buffer {
   const { maxBytes, scratch } = options
   assert(Number.isSafeInteger(maxBytes) && maxBytes > 0, 'The decompression limit must be a positive integer')
   scratch?.freeLast()
@@ -112,20 +109,26 @@ export function decompress(codec: Codec, input: Buffer, options: DecompressOptio
       checkSizeLimit('none', input.length, maxBytes)
       return input
     case 'gzip':
-      return gunzip(input, maxBytes, scratch)
+      return gzipDecoder.decode(input, options)
     case 'snappy':
       return decompressSnappy(input, maxBytes, scratch)
     case 'lz4':
       return decompressLz4(input, maxBytes, scratch)
     case 'zstd':
-      return unzstd(input, maxBytes, scratch)
+      return unzstd(input, options)
     default:
       return unreachable(codec)
   }
 }
 
+/** Like `decompress`, but the result is valid only until the next decompression in this thread. That saves every copy of it. */
+export function decompressBriefly(codec: Codec, input: Buffer, maxBytes: number): Buffer {
+  const inDecoder = codec === 'lz4' ? decompressLz4InDecoder(input, maxBytes) : null
+  return inDecoder ?? decompress(codec, input, { maxBytes, scratch: threadScratch })
+}
+
 /** Like `decompress`, but returns consecutive chunks, possibly none, if that saves a copy. */
-export function decompressInPieces(codec: Codec, input: Buffer, options: DecompressOptions): readonly Buffer[] {
+export function decompressInPieces(codec: Codec, input: Buffer, options: OutputLimits): readonly Buffer[] {
   const inBlocks = codec === 'lz4' && options.scratch === undefined
   return inBlocks ? decompressLz4Blocks(input, options.maxBytes) : [decompress(codec, input, options)]
 }
@@ -152,21 +155,16 @@ async function called(start: (done: (error: Error | null, result: Buffer) => voi
   return [await promise]
 }
 
-function gunzip(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
-  const zlib = zlibModule.load()
-  return inflateWith('gzip', scratch, () => zlib.gunzipSync(input, inflateOptions(input, maxBytes, scratch)))
-}
-
-function unzstd(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
+function unzstd(input: Buffer, { maxBytes, scratch }: OutputLimits): Buffer {
   const frames = zstdFrames(input, FRAMES_MAX)
   if (frames === null)
     throw new DecompressionError('zstd', 'corrupt', { reason: 'it does not consist of complete frames' })
-  if (frames.length === 1) return unzstdFrame(frames[0]!, maxBytes, scratch)
+  if (frames.length === 1) return unzstdFrame(frames[0]!, { maxBytes, scratch })
   // Decompress each frame separately, because many versions of Node silently stop after the first frame.
   const parts: Buffer[] = []
   let bytes = 0
   for (const frame of frames) {
-    const part = unzstdFrame(frame, Math.max(maxBytes - bytes, 1))
+    const part = unzstdFrame(frame, { maxBytes: Math.max(maxBytes - bytes, 1) })
     parts.push(part)
     bytes += part.length
     checkSizeLimit('zstd', bytes, maxBytes)
@@ -174,35 +172,7 @@ function unzstd(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   return Buffer.concat(parts)
 }
 
-function unzstdFrame(frame: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
-  const zlib = zlibModule.load()
-  return inflateWith('zstd', scratch, () => zlib.zstdDecompressSync(frame, inflateOptions(frame, maxBytes, scratch)))
-}
-
-function inflateOptions(input: Buffer, maxBytes: number, scratch?: Scratch) {
-  const expectedBytes = Math.min(input.length * EXPECTED_EXPANSION, maxBytes)
-  const chunkSize =
-    scratch === undefined
-      ? pieceBytes(expectedBytes)
-      : Math.max(Math.min(expectedBytes, FREED_PIECE_BYTES_MAX), Buffer.poolSize)
-  return { chunkSize, maxOutputLength: maxBytes }
-}
-
-/** Runs a Node decompressor, and converts its errors for invalid input. Any other error is a bug in Ottla, and is rethrown unchanged. */
-function inflateWith(codec: Codec, scratch: Scratch | undefined, inflate: () => Buffer): Buffer {
-  try {
-    const result = inflate()
-    // Freeing the whole underlying buffer is safe, because no chunk is small enough to come from Node's shared pool.
-    scratch?.freeLater(Buffer.from(result.buffer))
-    return result
-  } catch (cause) {
-    const code = String((cause as { readonly code?: unknown }).code)
-    if (code === 'ERR_BUFFER_TOO_LARGE') throw new DecompressionError(codec, 'too-large', { cause })
-    if (!INPUT_ERROR_CODE.test(code)) throw cause
-    throw new DecompressionError(codec, 'corrupt', { cause })
-  }
-}
-
-function pieceBytes(expectedBytes: number): number {
-  return Math.min(Math.max(expectedBytes, PIECE_BYTES_MIN), PIECE_BYTES_MAX)
+function unzstdFrame(frame: Buffer, limits: OutputLimits): Buffer {
+  const isKept = windowBytes(frame) <= KEPT_WINDOW_BYTES_MAX
+  return isKept ? zstdDecoder.decode(frame, limits) : zstdDecoder.decodeInNewContext(frame, limits)
 }

@@ -66,6 +66,7 @@ export {
   compressInPool,
   compressionNumber,
   decompress,
+  decompressBriefly,
 } from './compression.ts'
 export { endedMirrorOf, isMirrorEnd, readControlRecord, withoutMirrorEnds } from './control.ts'
 export { crc32c, crc32cPlain } from './crc32c.ts'

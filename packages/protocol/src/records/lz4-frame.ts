@@ -1,5 +1,5 @@
 /**
- * Reads and writes LZ4 frames, the format of lz4-compressed records. A library compresses and decompresses the blocks.
+ * Reads and writes LZ4 frames, the format of lz4-compressed records. Libraries compress and decompress the blocks.
  *
  * | bytes  | field                                                                                              |
  * | ------ | -------------------------------------------------------------------------------------------------- |
@@ -15,10 +15,15 @@
  * Integers are little-endian. Like Kafka's reader, this reader requires version 1 and independent blocks. It checks the checksums of the
  * header and the blocks, but not the size and the checksum of the content. It ignores bytes after the frame. Frames with a
  * dictionary are rejected, because Kafka has no way to transmit the dictionary.
+ *
+ * lz4-decoder.ts decompresses the blocks. Like Kafka, it uses the reference library, which reads a match with the offset 0 as zeros. If it
+ * cannot run or rejects a block, the compressor's library decides. That library accepts a block that ends with too few literals, and
+ * earlier releases have stored whatever it accepts.
  */
 import { LazyModule } from '@ottla/base'
 import { BoundedOutput, type Scratch } from './bounded-output.ts'
 import { checkSizeLimit, DecompressionError } from './decompression-error.ts'
+import { type BlockFraming, Lz4Decoder } from './lz4-decoder.ts'
 import { PORTABLE_LZ4 } from './portable-blocks.ts'
 
 const PRIME_1 = 0x9e3779b1 | 0
@@ -38,6 +43,7 @@ interface Lz4Module {
 }
 
 const lz4Module = new LazyModule<Lz4Module>('lz4-napi')
+const decoder = new Lz4Decoder()
 
 const MAGIC = 0x184d2204
 const VERSION_SHIFT = 6
@@ -61,6 +67,12 @@ const WRITTEN_BLOCK_BYTES_MAX = 64 * 1024
 /** One byte of an LZ4 block expands to at most 255 bytes. This limit prevents a tiny block from causing a large allocation. */
 const EXPANSION_MAX = 255
 const EXPECTED_EXPANSION = 4
+
+interface Block {
+  /** The block with its size field. */
+  readonly sized: Buffer
+  readonly framing: BlockFraming
+}
 
 interface FrameHeader {
   readonly blocksAt: number
@@ -86,14 +98,29 @@ export async function compressLz4InPool(input: Buffer): Promise<Buffer[]> {
   return frameOf(blocks, await Promise.all(blocks.map((block) => lz4.compress(block))))
 }
 
-/** Decompresses an LZ4 frame, using at most 1.5 × `maxBytes` plus one block of memory. Throws DecompressionError on failure. */
+/** Decompresses an LZ4 frame, using at most twice `maxBytes` plus one block of memory. Throws DecompressionError on failure. */
 export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch): Buffer {
   const output = new BoundedOutput('lz4', { expectedBytes: input.length * EXPECTED_EXPANSION, maxBytes, scratch })
-  for (const { bytes, isStored } of blocksOf(input)) {
-    if (isStored) output.append(bytes)
+  for (const block of blocksOf(input)) {
+    const { bytes, isBorrowed } = contentOf(block)
+    if (isBorrowed) output.append(bytes)
     else output.take(bytes)
   }
   return output.finish()
+}
+
+/**
+ * Like `decompressLz4`, but leaves the result in the decoder's memory, where it is valid until the next decompression in this thread.
+ * Returns null if the decoder declines a block.
+ */
+export function decompressLz4InDecoder(input: Buffer, maxBytes: number): Buffer | null {
+  let output: Buffer | null = input.subarray(0, 0)
+  for (const { sized, framing } of blocksOf(input)) {
+    output = decoder.decode(sized, framing, output.length)
+    if (output === null) return null
+    checkSizeLimit('lz4', output.length, maxBytes)
+  }
+  return output
 }
 
 /**
@@ -105,40 +132,43 @@ export function decompressLz4Blocks(input: Buffer, maxBytes: number): readonly B
   const blocks: Buffer[] = []
   let totalBytes = 0
   let isFull = true
-  for (const { bytes, isStored } of blocksOf(input)) {
+  for (const block of blocksOf(input)) {
     if (!isFull) return [decompressLz4(input, maxBytes)]
+    const { bytes, isBorrowed } = contentOf(block)
     isFull = bytes.length >= WRITTEN_BLOCK_BYTES_MAX
     totalBytes += bytes.length
     checkSizeLimit('lz4', totalBytes, maxBytes)
-    blocks.push(isStored ? Buffer.from(bytes) : bytes)
+    blocks.push(isBorrowed ? Buffer.from(bytes) : bytes)
   }
   return blocks
 }
 
-/** Decompresses the blocks sequentially. An uncompressed block is returned as a view of the input. */
-function* blocksOf(input: Buffer): Generator<{ readonly bytes: Buffer; readonly isStored: boolean }> {
+/** Decompresses a block. Borrowed bytes are valid only until the next block is decompressed. */
+function contentOf({ sized, framing }: Block): { readonly bytes: Buffer; readonly isBorrowed: boolean } {
+  const bytes = sized.readUInt32LE(0) >= STORED_FLAG ? sized.subarray(WORD_BYTES) : decoder.decode(sized, framing)
+  return { bytes: bytes ?? uncompressBlock(sized, framing.blockBytesMax), isBorrowed: bytes !== null }
+}
+
+function* blocksOf(input: Buffer): Generator<Block> {
   const header = readFrameHeader(input)
+  const framing = { header: frameHeader(input[BD_AT]!), blockBytesMax: header.blockBytesMax }
   let at = header.blocksAt
   for (let size = blockSizeAt(input, at); size !== 0; size = blockSizeAt(input, at)) {
     const end = at + WORD_BYTES + size
     if (size > header.blockBytesMax || end > input.length) throw corrupt('a block is too long')
     if (header.hasBlockChecksums) checkBlock(input, at + WORD_BYTES, end)
-    const isStored = input.readUInt32LE(at) >= STORED_FLAG
-    const bytes = isStored
-      ? input.subarray(at + WORD_BYTES, end)
-      : uncompressBlock(input, at, { end, bytesMax: header.blockBytesMax })
-    yield { bytes, isStored }
+    yield { sized: input.subarray(at, end), framing }
     at = header.hasBlockChecksums ? end + CHECKSUM_BYTES : end
   }
   const trailerBytes = header.hasContentChecksum ? WORD_BYTES + CHECKSUM_BYTES : WORD_BYTES
   if (at + trailerBytes > input.length) throw corrupt('it is truncated')
 }
 
-function frameHeader(): Buffer {
-  const header = Buffer.alloc(HEADER_BYTES)
+function frameHeader(descriptor = BD_64_KIB << 4): Buffer {
+  const header = Buffer.allocUnsafe(HEADER_BYTES)
   header.writeUInt32LE(MAGIC, 0)
   header[FLG_AT] = (1 << VERSION_SHIFT) | INDEPENDENT_FLAG
-  header[BD_AT] = BD_64_KIB << 4
+  header[BD_AT] = descriptor
   header[HEADER_BYTES - 1] = headerChecksum(header, HEADER_BYTES - 1)
   return header
 }
@@ -218,20 +248,20 @@ function checkBlock(input: Buffer, start: number, end: number): void {
 }
 
 /**
- * Decompresses the block between its size field at `at` and `end`. The native module expects the decompressed size in front of the block,
+ * Decompresses a block that begins with its size field. The native module expects the decompressed size in front of the block,
  * where the frame stores the compressed size. As an optimization, this function overwrites that field for the duration of the call. This
  * avoids an allocation and a copy for each block of 64 KiB, and is 1.4 to 2.5 times as fast.
  */
-function uncompressBlock(input: Buffer, at: number, { end, bytesMax }: { end: number; bytesMax: number }): Buffer {
-  const word = input.readUInt32LE(at)
+function uncompressBlock(sized: Buffer, bytesMax: number): Buffer {
+  const word = sized.readUInt32LE(0)
   const lz4 = blockCodec()
-  input.writeUInt32LE(Math.min(bytesMax, (end - at - WORD_BYTES) * EXPANSION_MAX), at)
+  sized.writeUInt32LE(Math.min(bytesMax, (sized.length - WORD_BYTES) * EXPANSION_MAX), 0)
   try {
-    return lz4.uncompressSync(input.subarray(at, end))
+    return lz4.uncompressSync(sized)
   } catch (cause) {
     throw corrupt('a block is malformed', cause)
   } finally {
-    input.writeUInt32LE(word, at)
+    sized.writeUInt32LE(word, 0)
   }
 }
 

@@ -27,6 +27,9 @@ const CHECKSUM_BYTES = 4
 const DICTIONARY_ID_BYTES = [0, 1, 2, 4] as const
 const BLOCK_HEADER_BYTES = 3
 const RUN_LENGTH_BLOCK = 1
+const WINDOW_LOG_MIN = 10
+/** A content size of two bytes is stored as the difference from this size. */
+const TWO_BYTE_SIZE_MIN = 256
 
 /**
  * Returns the frames of the input, except for skippable frames. Returns null unless the input consists of between one and `framesMax`
@@ -43,6 +46,19 @@ export function zstdFrames(input: Buffer, framesMax: number): Buffer[] | null {
     at = end
   }
   return input.length > 0 ? frames : null
+}
+
+/** Returns the size of the window that a decoder needs for this complete frame. The window of a single segment is its whole content. */
+export function windowBytes(frame: Buffer): number {
+  const descriptor = frame[DESCRIPTOR_AT]!
+  if ((descriptor & SINGLE_SEGMENT_FLAG) === 0) {
+    const window = frame[DESCRIPTOR_AT + 1]!
+    return 2 ** (WINDOW_LOG_MIN + (window >>> 3)) * (1 + (window & 7) / 8)
+  }
+  const sizeBytes = 1 << (descriptor >>> 6)
+  const sizeAt = DESCRIPTOR_AT + 1 + optionalHeaderBytes(descriptor) - sizeBytes
+  if (sizeBytes === 8) return Number(frame.readBigUInt64LE(sizeAt))
+  return frame.readUIntLE(sizeAt, sizeBytes) + (sizeBytes === 2 ? TWO_BYTE_SIZE_MIN : 0)
 }
 
 /** Returns the end position of the frame at `at`, which may exceed the input length, or −1 if no valid frame starts there. */

@@ -1,9 +1,10 @@
 /**
  * Decides on which thread producers' batches are decompressed and compressed, and owns the worker thread (inspection-job.ts).
  *
- * Passing a megabyte to the worker costs 2 ms of CPU time. A batch is therefore inspected on the event loop if its codecs need at most 2
- * ms, and the codec time budget of this event loop iteration is not exhausted. All other batches are copied to the worker, and the copies
- * are charged to the client's request memory. The worker receives part of one request at a time, so that requests are served fairly.
+ * A round trip to the worker costs CPU time, and delays the connection's next request. A batch is therefore inspected on the event loop if
+ * its codecs need at most 2 ms, and the codec time budget of this event loop iteration is not exhausted. Any other batch outlives its
+ * request's buffer, so it is copied once, into memory that the worker reads (shared-copies.ts). The copies are charged to the client's
+ * request memory. The worker receives part of one request at a time, so that requests are served fairly.
  *
  * A batch that needs no codec is inspected by the leader directly, because copying it to the worker would take longer than computing its
  * checksum.
@@ -15,7 +16,7 @@ import { type ByteBudget, type Deferred, deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
-import { batchAttributes, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
+import { batchAttributes, codecOf, compressionOf } from '@ottla/protocol/records'
 import { type AppendRules, type Inspection, inspectBatch, invalidRecord, rejectBatch } from './batch-validation.ts'
 import {
   asBuffer,
@@ -27,6 +28,7 @@ import {
   NOTHING_UNPACKED,
 } from './inspection-job.ts'
 import type { SchemaIds } from './schema-ids.ts'
+import { SharedCopies } from './shared-copies.ts'
 
 /** The limits on the estimated codec time on the event loop: for one batch, and for all batches of one event loop iteration. */
 const BATCH_MS_MAX = 2
@@ -55,7 +57,7 @@ interface Batch {
   readonly end: number
 }
 
-/** A copy of a batch, owned by the caller. */
+/** A copy of a batch, which the caller must release. */
 export interface InspectedCopy extends Batch {
   readonly inspection: Inspection
 }
@@ -72,8 +74,8 @@ interface Requester {
 }
 
 export class BatchInspector implements AsyncDisposable {
+  readonly copies = new SharedCopies()
   readonly #options: BatchInspectorOptions
-  readonly #scratch = new Scratch()
   readonly #stop = new AbortController()
   /** The estimated codec time spent in the current event loop iteration. */
   #turnMs = 0
@@ -101,7 +103,7 @@ export class BatchInspector implements AsyncDisposable {
         bytes = Math.max(bytes, unpackedBytes)
       },
     }
-    const toInspect = { buffer, at, end, nowMs: clock.wallMs(), scratch: this.#scratch, unpacking }
+    const toInspect = { buffer, at, end, nowMs: clock.wallMs(), unpacking }
     const inspection = inspectBatch(toInspect, rules)
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
@@ -211,11 +213,15 @@ export class RequestInspections {
     }
     this.#delayed ??= new Set()
     this.#delayed.add(leader)
-    const bytes = Buffer.from(batch.buffer.subarray(batch.at, batch.end))
+    const bytes = this.#inspector.copies.copyOf(batch.buffer.subarray(batch.at, batch.end))
     this.#requester.memory.takeNow(bytes.length)
     const inspected = deferred<InspectedCopy>()
     if (this.#waiting.push({ bytes, rules, inspected }) === 1) this.#options.timers.soon(() => void this.#inspectAll())
     return inspected.promise
+  }
+
+  release({ buffer }: InspectedCopy): void {
+    this.#inspector.copies.release(buffer)
   }
 
   async #inspectAll(): Promise<void> {
@@ -227,7 +233,10 @@ export class RequestInspections {
         }
       }
     } catch (error) {
-      for (const { inspected } of this.#take(this.#waiting.length)) inspected.reject(error)
+      for (const { bytes, inspected } of this.#take(this.#waiting.length)) {
+        this.#inspector.copies.release(bytes)
+        inspected.reject(error)
+      }
     }
   }
 

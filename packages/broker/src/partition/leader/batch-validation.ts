@@ -35,6 +35,7 @@ import {
   DECOMPRESSED_BYTES_MAX,
   DecompressionError,
   decompress,
+  decompressBriefly,
   exactTimestamp,
   faultText,
   hasMaxTimestamp,
@@ -49,7 +50,6 @@ import {
   RecordCursor,
   type RecordFault,
   type ScanResult,
-  type Scratch,
   scanRecords,
   setMaxTimestamp,
   writeBatchHeader,
@@ -124,8 +124,6 @@ export interface BatchToValidate {
   readonly at: number
   readonly end: number
   readonly nowMs: number
-  /** A buffer for decompressed records. All validations can share it, because its content is not needed after a validation returns. */
-  readonly scratch?: Scratch | undefined
   /** Whether a coordinator of this broker wrote the batch. A transactional offset commit has a producer id, but no sequence number. */
   readonly isInternal?: boolean
   /** The decompression limit of the whole request. If omitted, only the per-batch limit applies. */
@@ -229,14 +227,15 @@ interface Inflation {
   readonly maxBytes: number
 }
 
+/** The section is valid until the next decompression in this thread. */
 function inflate(
-  { buffer, at, end, scratch, unpacking }: BatchToValidate,
+  { buffer, at, end, unpacking }: BatchToValidate,
   { codec, maxBytes }: Inflation,
 ): Section | BatchRejection {
   const blob = buffer.subarray(at + BATCH_OVERHEAD, end)
   const allowed = Math.min(maxBytes, unpacking?.allowedFor(blob.length) ?? maxBytes)
   try {
-    const inflated = decompress(codec, blob, { maxBytes: allowed, scratch })
+    const inflated = decompressBriefly(codec, blob, allowed)
     unpacking?.unpacked(inflated.length)
     return { buffer: inflated, start: 0, end: inflated.length }
   } catch (error) {

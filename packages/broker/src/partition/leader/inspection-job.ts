@@ -2,9 +2,8 @@
  * The job that inspects batches of one Produce request in a worker thread, and the estimate of codec time. batch-inspector.ts decides which
  * batches go to the job.
  */
-import { freeBuffer } from '@ottla/base'
 import type { JobStep, ThreadJob } from '@ottla/base/threads'
-import { batchAttributes, type Codec, codecOf, compressionOf, Scratch } from '@ottla/protocol/records'
+import { batchAttributes, type Codec, codecOf, compressionOf } from '@ottla/protocol/records'
 import { type AppendRules, type Inspection, inspectBatch, type UnpackingLimit } from './batch-validation.ts'
 
 /** The estimated codec time after which a job ends, so that the requests of other connections can use the worker. */
@@ -40,18 +39,16 @@ export const inspectionJob: ThreadJob<InspectionInput, never, InspectionResult> 
 }
 
 export function* inspect({ batches, nowMs, unpacked }: InspectionInput): Generator<JobStep<never>, InspectionResult> {
-  const [unpacking, scratch] = [new UnpackedBytes(unpacked), new Scratch()]
+  const unpacking = new UnpackedBytes(unpacked)
   const inspections: Inspection[] = []
   let estimatedMs = 0
   for (const { bytes, rules } of batches) {
     if (estimatedMs >= JOB_MS_MAX) break
     if (inspections.length > 0) yield { cost: 0 }
     const [buffer, before] = [asBuffer(bytes), unpacking.unpackedBytes]
-    inspections.push(inspectBatch({ buffer, at: 0, end: buffer.length, nowMs, scratch, unpacking }, rules))
+    inspections.push(inspectBatch({ buffer, at: 0, end: buffer.length, nowMs, unpacking }, rules))
     estimatedMs += Math.max(buffer.length, unpacking.unpackedBytes - before) * msPerByte({ buffer, at: 0 }, rules)
   }
-  scratch.freeLast()
-  freeBuffer(scratch.buffer)
   const { packedBytes, unpackedBytes } = unpacking
   return { inspections, unpacked: { packedBytes, unpackedBytes }, estimatedMs }
 }

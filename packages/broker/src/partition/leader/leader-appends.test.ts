@@ -4,7 +4,7 @@ import { deferred } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import type { Probes, WithProbes } from '@ottla/base/probes'
 import type { ErrorName } from '@ottla/protocol'
-import { batchLeaderEpoch, buildEndTransactionBatch, Scratch } from '@ottla/protocol/records'
+import { batchLeaderEpoch, buildEndTransactionBatch } from '@ottla/protocol/records'
 import { LogFixture, NOW_MS, readBatches, type TestBatch, testBatch } from '@ottla/storage/testing/log-fixture.ts'
 import { brokerConfig } from '../../testing/broker-fixture.ts'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
@@ -46,7 +46,6 @@ async function leading(
     log,
     cluster,
     clock: parts.time,
-    scratch: new Scratch(),
     diskless,
     appendError: () => leader.error,
     onRejected: (_batch, error) => void events.push(error),

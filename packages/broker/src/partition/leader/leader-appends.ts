@@ -16,7 +16,6 @@ import {
   batchRecordCount,
   batchSize,
   buildEndTransactionBatch,
-  type Scratch,
 } from '@ottla/protocol/records'
 import type { Log, ProducerStates, SequenceCheck } from '@ottla/storage'
 import type { DisklessRecords } from '../storage/diskless-records.ts'
@@ -61,7 +60,6 @@ export interface LeaderAppendsOptions {
   readonly log: Log
   readonly cluster: WithProbes
   readonly clock: Clock
-  readonly scratch: Scratch
   /** Null unless the topic is diskless. */
   readonly diskless: DisklessRecords | null
   /** The error that currently prevents appends, or null. */
@@ -84,7 +82,6 @@ export class LeaderAppends {
   readonly #log: Log
   readonly #probes: WithProbes['probes']
   readonly #clock: Clock
-  readonly #scratch: Scratch
   readonly #diskless: DisklessRecords | null
   readonly #appendError: () => ErrorName | null
   readonly #onRejected: LeaderAppendsOptions['onRejected']
@@ -97,7 +94,6 @@ export class LeaderAppends {
     this.#probes = options.cluster.probes
     this.#clock = options.clock
     this.rejected = new RejectedBatches(options.clock)
-    this.#scratch = options.scratch
     this.#diskless = options.diskless
     this.#appendError = options.appendError
     this.#onRejected = options.onRejected
@@ -110,7 +106,7 @@ export class LeaderAppends {
     if (rejection !== null) return rejection
     const { buffer, at, end, inspection, acks } = request
     const nowMs = this.#clock.wallMs()
-    const toValidate = { buffer, at, end, nowMs, scratch: this.#scratch, isInternal: acks === 'internal', inspection }
+    const toValidate = { buffer, at, end, nowMs, isInternal: acks === 'internal', inspection }
     const validated = validateBatch(toValidate, this.#leader.rules)
     if (validated.kind === 'rejected') return validated
     return this.#diskless === null
