@@ -50,6 +50,8 @@ export const TOPIC_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'Stops the mirroring: when the topic has caught up with its source (caught-up), or immediately (now).',
   'mirror.source.id': 'The id of the topic in the source cluster.',
   preallocate: 'Whether the disk space of a new segment is allocated in advance.',
+  'produce.validation':
+    'What the broker checks of a compressed batch: every record (full), or only its checksum and header (checksum). The latter saves CPU time, but lets a faulty producer store records that consumers cannot read.',
   'remote.copy.lag.bytes':
     'A closed segment of a tiered topic is uploaded when the log has this many newer bytes, or when remote.copy.lag.ms is reached; 0 uploads it immediately, and -1 means local.retention.bytes.',
   'remote.copy.lag.ms':

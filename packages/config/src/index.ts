@@ -25,6 +25,7 @@ export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from '
 export { type EtcdLocation, type MetadataStoreLocation, parseMetadataStore } from './metadata-store.ts'
 export { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 export { patternSize } from './pattern-size.ts'
+export { validatesChecksumOnly, validationProblem } from './produce-validation.ts'
 export {
   clientMetricsConfigProblem,
   groupConfigProblem,

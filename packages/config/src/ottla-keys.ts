@@ -72,6 +72,8 @@ export const OTTLA_TOPIC_KEYS: readonly ConfigKey[] = [
   string('mirror.link', null, { internal: true, level: 3 }),
   string('mirror.promote', null, { internal: true, valid: { oneOf: ['caught-up', 'now'] }, level: 3 }),
   string('mirror.source.id', null, { internal: true, level: 3 }),
+  // An earlier release ignores this, and validates every record.
+  string('produce.validation', 'full', { valid: { oneOf: ['full', 'checksum'] }, level: 1 }),
   string('retention.time.basis', 'timestamp', {
     from: ['log.retention.time.basis'],
     valid: { oneOf: TIME_BASES },

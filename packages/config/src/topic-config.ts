@@ -5,6 +5,7 @@
 import { assert, nearest } from '@ottla/base'
 import { type BrokerConfig, CONFIG_SOURCE, type ConfigSetting } from './broker-config.ts'
 import type { BrokerSynonym, ConfigKey } from './key.ts'
+import { validationProblem } from './produce-validation.ts'
 import { TOPIC_KEYS } from './tables.ts'
 import { tieredProblem } from './tiered-topics.ts'
 import { items, VALUE_LENGTH_MAX, violation } from './values.ts'
@@ -117,7 +118,8 @@ export function topicConfigProblem(own: ReadonlyMap<string, string>, broker: Bro
     const problem = topicValueProblem(name, value)
     if (problem !== null) return problem
   }
-  return lagProblem(new TopicConfig(broker, own)) ?? tieredProblem(new TopicConfig(broker, own), broker)
+  const topic = new TopicConfig(broker, own)
+  return lagProblem(topic) ?? tieredProblem(topic, broker) ?? validationProblem(topic)
 }
 
 function topicValueProblem(name: string, value: string): string | null {

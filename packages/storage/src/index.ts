@@ -58,9 +58,9 @@ export {
   type RetentionReason,
   type RetentionRules,
 } from './retention.ts'
-export { BatchDecoder, smallBatchReader } from './segment/batch-decoder.ts'
+export { BatchDecoder, SMALL_BYTES_MAX, smallBatchReader } from './segment/batch-decoder.ts'
 export { scanBatches } from './segment/batch-scan.ts'
-export { DELIVER_AT_HEADER, type DueTimeRules, delayedRanges } from './segment/delayed-records.ts'
+export { DELIVER_AT_HEADER, type DueTimeRules, delayedRanges, HEADERS_MAX } from './segment/delayed-records.ts'
 export {
   type BatchLocation,
   DELETED_PREFIX,

@@ -1,5 +1,5 @@
 /** Translates a topic's effective configuration into the rules for its partitions and logs. Performs no I/O. */
-import { type BrokerConfig, isDiskless, TopicConfig } from '@ottla/config'
+import { type BrokerConfig, isDiskless, TopicConfig, validatesChecksumOnly } from '@ottla/config'
 import { hasHistory, type MetadataImage, type TopicImage } from '@ottla/metadata'
 import type { Codec } from '@ottla/protocol/records'
 import type { LogSettings, RetentionRules } from '@ottla/storage'
@@ -49,6 +49,7 @@ export function partitionRules(broker: BrokerConfig, topic: SettingsOf): Partiti
     compression,
     compressionLevel: levelOf(config, compression),
     schemas: schemaRules(topic, config),
+    validatesChecksumOnly: validatesChecksumOnly(config),
     isMirror,
     expiresAfterMs: expires ? config.retentionMs : Number.POSITIVE_INFINITY,
     minInSyncReplicas: config.number('min.insync.replicas'),

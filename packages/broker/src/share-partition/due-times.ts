@@ -12,7 +12,7 @@ import {
   RecordFormatError,
   Scratch,
 } from '@ottla/protocol/records'
-import { type BatchDecoder, type DueTimeRules, delayedRanges, smallBatchReader } from '@ottla/storage'
+import { type BatchDecoder, type DueTimeRules, delayedRanges, SMALL_BYTES_MAX, smallBatchReader } from '@ottla/storage'
 import type { DelayedRange } from './due-index.ts'
 
 /** Maximum number of records scanned per read, which takes a few milliseconds. */
@@ -48,6 +48,8 @@ export class DueTimes {
         left += delayed.reduce((sum, { first, last }) => sum + last - first + 1, 0)
         return delayed
       } catch (error) {
+        // Decompression may have failed only at its limit.
+        work += SMALL_BYTES_MAX / DECOMPRESSED_BYTES_PER_RECORD
         return noneIfUndecodable(error)
       }
     }

@@ -4,6 +4,7 @@
  */
 import { nextTurn, type Timers } from '@ottla/base/time'
 import { batchLastOffset, type RecordHeader, RecordReader } from '@ottla/protocol/records'
+import { HEADERS_MAX } from '@ottla/storage'
 import type { Partition } from '../partition/partition.ts'
 
 export interface RecordCopy {
@@ -18,6 +19,8 @@ export class RecordCopier {
   #batch: Buffer | null = null
   /** The decompressed part of the batch. */
   #excerpt: RecordReader | null = null
+  /** Why the rest of the batch cannot be decoded. Each attempt could decompress hundreds of megabytes, so there is only one. */
+  #failure: unknown = null
 
   constructor(partition: Partition, timers: Pick<Timers, 'endOfTurn'>) {
     this.#partition = partition
@@ -30,11 +33,13 @@ export class RecordCopier {
   async at(offset: number): Promise<RecordCopy | null> {
     if (this.#batch === null || batchLastOffset(this.#batch, 0) < offset) {
       this.#excerpt = null
+      this.#failure = null
       // Yield to the event loop explicitly, because a read that is served from memory never yields.
       await nextTurn(this.#timers)
       this.#batch = await this.#partition.reads.batchAt(offset)
     }
     if (this.#batch === null) return null
+    if (this.#failure !== null) throw this.#failure
     try {
       if (this.#excerpt === null || !advance(this.#excerpt, offset)) {
         const records = await this.#partition.log.decoder.recordsFrom(this.#batch, offset)
@@ -42,7 +47,7 @@ export class RecordCopier {
       }
       return this.#excerpt !== null && advance(this.#excerpt, offset) ? copyAt(this.#excerpt, offset) : null
     } catch (error) {
-      this.#excerpt = null
+      this.#failure = error
       throw error
     }
   }
@@ -55,7 +60,7 @@ function advance(reader: RecordReader, offset: number): boolean {
 }
 
 function copyAt(reader: RecordReader, offset: number): RecordCopy | null {
-  if (reader.offset > offset) return null
+  if (reader.offset > offset || reader.cursor.headerCount > HEADERS_MAX) return null
   const headers = reader.headers.map(({ key, value }) => ({ key, value: copyOf(value) }))
   return { key: copyOf(reader.cursor.key()), value: copyOf(reader.cursor.value()), headers }
 }

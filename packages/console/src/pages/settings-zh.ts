@@ -39,6 +39,8 @@ export const CHINESE_SETTINGS: Readonly<Partial<Record<string, string>>> = {
   'The minimum size of the ISR. Writes with acks=all are rejected while fewer replicas are in sync. A value above the replication factor acts as the replication factor.':
     '同步副本少于这个数目时，拒绝以 acks=all 方式的写入。大于副本数的值按副本数处理。',
   'Whether the disk space of a new segment is allocated in advance.': '新的日志段是否立即占用其全部磁盘空间。',
+  'What the broker checks of a compressed batch: every record (full), or only its checksum and header (checksum). The latter saves CPU time, but lets a faulty producer store records that consumers cannot read.':
+    '对压缩的批次检查哪些内容：每条消息（full），或只检查校验和与批次头（checksum）。后者节省 CPU 时间，但有缺陷的生产者可能写入消费者无法读取的消息。',
   'The oldest segment of a partition is deleted when the remaining segments total at least this size; -1 for no limit.':
     '分区的其余日志段至少达到这个大小时，删除最旧的日志段；-1 表示不限制。',
   'What retention.ms applies to: "timestamp" is the newest timestamp in a segment, as in Kafka; "append" is the time of its last append, which protects a backfill of old records.':

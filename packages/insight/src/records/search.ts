@@ -201,7 +201,7 @@ export class Search {
     if (!filter.admits(section) && reader.isPlain(section)) return
     const transaction = transactionOf({ isAborted: batch.isAborted, header }, scan.stable)
     const cursor = new RecordCursor(section, 0, section.length)
-    while (cursor.next() && !scan.isFull) {
+    for (let left = recordCount; left > 0 && cursor.next() && !scan.isFull; left--) {
       // The loop yields to the event loop, because a compressed batch may have a hundred thousand records.
       const turn = this.#share.next()
       if (turn !== null) await turn

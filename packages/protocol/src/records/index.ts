@@ -85,4 +85,5 @@ export {
   scanRecords,
 } from './record.ts'
 export { faultText, RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
+export { checkStoredRecords, mayBeUnvalidated } from './stored-records.ts'
 export { readVarlong64, varintBytes, writeVarint, writeVarlong64 } from './varint.ts'

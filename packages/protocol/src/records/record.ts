@@ -31,6 +31,7 @@ import { type Codec, codecOf, decompress, decompressInPieces } from './compressi
 import { DecompressionError } from './decompression-error.ts'
 import { RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
 import { RecordPieces } from './record-pieces.ts'
+import { checkStoredRecords, mayBeUnvalidated } from './stored-records.ts'
 
 /** The result of scanRecords. If a record is malformed, `index` identifies the first malformed record. */
 export type ScanResult =
@@ -65,6 +66,8 @@ export interface ReadRecordsOptions {
   readonly decompressedBytesMax?: number
   /** Reusable memory for decompressed records. The returned records are then valid only until the Scratch is used again. */
   readonly scratch?: Scratch | undefined
+  /** Whether a compressed batch is rejected as a whole if its records contradict its header. See stored-records.ts. */
+  readonly checksRecords?: boolean
 }
 
 /** The default size limit for decompressed records in a client. It is much larger than a broker's default request size limit. */
@@ -130,11 +133,14 @@ function observe(state: ScanState, cursor: RecordCursor): void {
  */
 export function recordsSection(batch: Buffer, options: ReadRecordsOptions = {}): Buffer {
   const { codec, section } = packedSection(batch)
-  return codec === 'none' ? section : decompress(codec, section, decompressOptions(options))
+  const records = codec === 'none' ? section : decompress(codec, section, decompressOptions(options))
+  if (options.checksRecords === true && mayBeUnvalidated(batch)) checkStoredRecords(batch, records)
+  return records
 }
 
 /** Like `recordsSection`, but returns a list of buffers. A record may span several of them. */
 function sectionPieces(batch: Buffer, options: ReadRecordsOptions): readonly Buffer[] {
+  if (options.checksRecords === true) return [recordsSection(batch, options)]
   const { codec, section } = packedSection(batch)
   return codec === 'none' ? [section] : decompressInPieces(codec, section, decompressOptions(options))
 }

@@ -65,6 +65,7 @@ class Compaction {
     recordsKept: 0,
     recordsWithoutKey: 0,
     tombstonesRetained: 0,
+    unreadableBatches: 0,
     keys: 0,
   }
   readonly #deletions: TombstoneRemoval

@@ -66,6 +66,8 @@ export interface CompactionStats {
   recordsWithoutKey: number
   /** The number of tombstones and markers that are retained past their delete horizon, because a replica may need them. */
   tombstonesRetained: number
+  /** The number of batches that were retained because their records cannot be read. */
+  unreadableBatches: number
   keys: number
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildEndTransactionBatch, RecordFormatError } from '@ottla/protocol/records'
+import { BATCH_FAULTS, faultyBatch, isReadable } from '@ottla/protocol/testing/faulty-batches.ts'
 import { type KeyedBatch, keyedBatch } from '../testing/compaction-fixture.ts'
 import { NOW_MS } from '../testing/log-fixture.ts'
 import { CleanedTransactions } from './cleaned-transactions.ts'
@@ -51,6 +52,14 @@ test('a batch with fewer records than its count fails the compaction', () => {
   const batch = batchOf(40, 'a')
   batch.writeInt32BE(2, COUNT_AT)
   assert.throws(() => setUp().keys.add(batch), RecordFormatError.at(1, 'records-missing'))
+})
+
+test('an unreadable compressed batch supersedes no record, even if its first records can be read', () => {
+  for (const fault of BATCH_FAULTS) {
+    const { map, keys } = setUp()
+    assert.equal(keys.add(faultyBatch(fault, { timestampMs: NOW_MS, baseOffset: 40 })), true)
+    assert.equal(map.get(Buffer.from('k')), isReadable(fault) ? 42 : -1, fault)
+  }
 })
 
 test('neither a marker nor an aborted batch is mapped, and a marker ends its transaction', () => {

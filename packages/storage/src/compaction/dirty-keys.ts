@@ -37,6 +37,7 @@ export class DirtyKeys {
   add(batch: Buffer): boolean {
     const { firstOffset, decompressedBytesMax } = this.#options
     const section = recordsOf(batch, decompressedBytesMax, this.#scratch)
+    if (section === null) return true
     const cursor = new RecordCursor(section, 0, section.length)
     const baseOffset = batchBaseOffset(batch, 0)
     // All records before this batch are in the offset map.

@@ -13,6 +13,7 @@ import {
   readBatchHeader,
   readRecords,
 } from '@ottla/protocol/records'
+import { BATCH_FAULTS, faultyBatch, isReadable } from '@ottla/protocol/testing/faulty-batches.ts'
 import { emptyStats, type KeyedBatch, keyedBatch, withHorizon } from '../testing/compaction-fixture.ts'
 import { NOW_MS } from '../testing/log-fixture.ts'
 import type { BatchDecision } from './batch-decision.ts'
@@ -138,6 +139,23 @@ test('a malformed batch fails the compaction instead of losing records', () => {
   assert.throws(changed(COUNT_AT, 3), /ends before the last record/)
   assert.throws(changed(COUNT_AT, 1), RecordFormatError.at(1, 'bytes-left'))
   assert.throws(changed(CODEC_AT, 7), /unknown codec/)
+})
+
+test('an unreadable compressed batch is retained whole unless it is aborted, and so are the tombstones after it', () => {
+  for (const fault of BATCH_FAULTS.filter((each) => !isReadable(each))) {
+    const batch = faultyBatch(fault, { timestampMs: WRITTEN_MS, baseOffset: 30 })
+    const { stats, retained } = compactionOf({ ...CLEAN, newest: { k: 50 } })
+    assert.equal(retained(batch), batch, fault)
+    assert.deepEqual(stats, { ...emptyStats(), recordsRead: 3, recordsKept: 3, unreadableBatches: 1 })
+    assert.equal(retained(EXPIRED), EXPIRED, fault)
+    assert.equal(compactionOf({ discards: true }).retained(batch), null)
+  }
+})
+
+test('a rebuilt compressed batch gets no later timestamp than its header had', () => {
+  const batch = faultyBatch('later timestamps', { timestampMs: WRITTEN_MS, baseOffset: 40 })
+  const rebuilt = compactionOf({ newest: { k: 42 } }).retained(batch)!
+  assert.deepEqual([readRecords(rebuilt).length, batchMaxTimestamp(rebuilt, 0)], [1, WRITTEN_MS])
 })
 
 test('a record behind a horizon has no attributes, and its timestamp delta leads to the append time', () => {

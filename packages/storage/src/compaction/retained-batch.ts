@@ -7,6 +7,9 @@
  *
  * A tombstone's delete horizon is set by the compaction that removes the older records of its key: until then consumers may read those
  * records, and must also see the tombstone. So a horizon in the dirty section, written by a leader that compacted earlier, is replaced.
+ *
+ * A compressed batch may be unreadable, if the topic once had `produce.validation=checksum`. It is retained whole, and supersedes nothing.
+ * Its keys are unknown, and another reader may be able to decode it, so the tombstones after it are retained too.
  */
 import { assert } from '@ottla/base'
 import {
@@ -15,10 +18,12 @@ import {
   batchBaseOffset,
   batchLastOffset,
   batchRecordCount,
+  checkStoredRecords,
   codecOf,
   compress,
   compressionOf,
   DELETE_HORIZON_FLAG,
+  DecompressionError,
   decompress,
   emptiedBatch,
   exactTimestamp,
@@ -26,6 +31,7 @@ import {
   headerToRewrite,
   isControl,
   isLogAppendTime,
+  mayBeUnvalidated,
   type NewBatchHeader,
   RecordCursor,
   RecordFormatError,
@@ -75,7 +81,11 @@ export class BatchRetention {
     stats.recordsRead += count
     const retained = this.#retained
     retained.clear()
-    if (!decision.discards) this.#selectRecords(batch, retained)
+    if (!decision.discards) {
+      const section = recordsOf(batch, this.#options.decompressedBytesMax, this.#scratch)
+      if (section === null) return this.#unreadable(batch)
+      this.#selectRecords(batch, section)
+    }
     stats.recordsKept += retained.count
     if (retained.count === 0) return decision.keepsEmpty ? emptiedBatch(batch) : null
     const needsHorizon =
@@ -100,21 +110,27 @@ export class BatchRetention {
     return batchLastOffset(batch, 0) >= this.#options.firstDirtyOffset
   }
 
-  #selectRecords(batch: Buffer, retained: RetainedRecords): void {
-    const section = recordsOf(batch, this.#options.decompressedBytesMax, this.#scratch)
+  #unreadable(batch: Buffer): Buffer {
+    const { stats } = this.#options
+    stats.unreadableBatches++
+    stats.recordsKept += batchRecordCount(batch, 0)
+    return batch
+  }
+
+  #selectRecords(batch: Buffer, section: Buffer): void {
     const cursor = new RecordCursor(section, 0, section.length)
     const attributes = batchAttributes(batch, 0)
-    const { deletions } = this.#options
-    const isDirty = this.#isDirty(batch)
+    const { deletions, stats } = this.#options
+    const keepsTombstones = this.#isDirty(batch) || stats.unreadableBatches > 0
     const baseOffset = batchBaseOffset(batch, 0)
     const count = batchRecordCount(batch, 0)
     for (let index = 0; index < count; index++) {
       if (!cursor.next()) throw RecordFormatError.at(index, cursor.fault ?? 'records-missing')
       if (!isControl(attributes)) {
         if (!this.#isNewest(cursor, baseOffset + cursor.offsetDelta)) continue
-        if (cursor.valueLength < 0 && !isDirty && deletions.removes(batch)) continue
+        if (cursor.valueLength < 0 && !keepsTombstones && deletions.removes(batch)) continue
       }
-      retained.add(cursor)
+      this.#retained.add(cursor)
     }
     if (cursor.position !== section.length) throw RecordFormatError.at(count, 'bytes-left')
   }
@@ -240,7 +256,10 @@ function rebuilt(batch: Buffer, retained: RetainedRecords): Buffer {
 function retainedHeader(batch: Buffer, retained: RetainedRecords): NewBatchHeader {
   const header = headerToRewrite(batch, 0)
   const newestMs = exactTimestamp(batch, 0, retained.maxDeltaMs)
-  const maxTimestampMs = isLogAppendTime(header.attributes) ? header.maxTimestampMs : newestMs
+  // The records of an unvalidated batch may be later than its header says, which would postpone retention.
+  const keepsTimestamp =
+    isLogAppendTime(header.attributes) || (mayBeUnvalidated(batch) && newestMs > header.maxTimestampMs)
+  const maxTimestampMs = keepsTimestamp ? header.maxTimestampMs : newestMs
   return { ...header, recordCount: retained.count, maxTimestampMs }
 }
 
@@ -254,11 +273,19 @@ function assemble(batch: Buffer, records: Buffer, header: NewBatchHeader): Buffe
   return built
 }
 
-/** The uncompressed records. Valid until the next use of `scratch`. */
-export function recordsOf(batch: Buffer, maxBytes: number, scratch: Scratch): Buffer {
+/** The uncompressed records, which are valid until the next use of `scratch`. Null if the batch is compressed and unreadable. */
+export function recordsOf(batch: Buffer, maxBytes: number, scratch: Scratch): Buffer | null {
   const codec = codecOf(compressionOf(batchAttributes(batch, 0)))
   if (codec === undefined) throw new CorruptLogError(`Cannot compact batch ${batchBaseOffset(batch, 0)}: unknown codec`)
   // A batch without records has no compressed data.
   if (batch.length === BATCH_OVERHEAD) return batch.subarray(BATCH_OVERHEAD)
-  return decompress(codec, batch.subarray(BATCH_OVERHEAD), { maxBytes, scratch })
+  const isChecked = mayBeUnvalidated(batch)
+  try {
+    const section = decompress(codec, batch.subarray(BATCH_OVERHEAD), { maxBytes, scratch })
+    if (isChecked) checkStoredRecords(batch, section)
+    return section
+  } catch (error) {
+    if (isChecked && (error instanceof DecompressionError || error instanceof RecordFormatError)) return null
+    throw error
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * Decodes the records of stored batches for the broker's own use: timestamp lookups, delayed records and dead letters. A batch may
  * decompress to tens of megabytes, so only a small batch is decoded on the event loop. Any other batch is decoded in a worker
- * thread.
+ * thread. A compressed batch whose records contradict its header is rejected as a whole.
  */
 import type { JobStep, ThreadJob, Threads } from '@ottla/base/threads'
 import {
@@ -22,7 +22,7 @@ import {
 import { type DelayedRecords, type DueTimeRules, delayedRanges } from './delayed-records.ts'
 
 /** The limits for a batch that is decoded on the event loop. Each corresponds to about a millisecond. */
-const SMALL_BYTES_MAX = 256 * 1024
+export const SMALL_BYTES_MAX = 256 * 1024
 const SMALL_RECORDS_MAX = 32 * 1024
 /** No further record is added to the result of `recordsFrom` once it has this size. */
 const EXCERPT_BYTES_MAX = 2 * 1024 * 1024
@@ -106,7 +106,7 @@ export class BatchDecoder {
 export function smallBatchReader(batch: Buffer, scratch: Scratch): RecordReader | null {
   if (batchRecordCount(batch, 0) > SMALL_RECORDS_MAX) return null
   try {
-    return new RecordReader(batch, { scratch, decompressedBytesMax: SMALL_BYTES_MAX })
+    return new RecordReader(batch, { scratch, decompressedBytesMax: SMALL_BYTES_MAX, checksRecords: true })
   } catch (error) {
     if (isTooLarge(error)) return null
     throw error
@@ -138,10 +138,11 @@ export function* decodeBatch({ batch, query }: DecodingInput): Generator<JobStep
 }
 
 function answerOf(batch: Buffer, query: Query, decompressedBytesMax: number): Answer {
-  if (query.kind === 'excerpt') return excerptOf(batch, { ...query, decompressedBytesMax })
-  if (query.kind === 'delayed') return delayedRanges(new RecordReader(batch, { decompressedBytesMax }), query.rules)
+  const options = { decompressedBytesMax, checksRecords: true }
+  if (query.kind === 'excerpt') return excerptOf(batch, { ...query, ...options })
+  if (query.kind === 'delayed') return delayedRanges(new RecordReader(batch, options), query.rules)
   let largest: TimestampOffset | null = null
-  for (const reader = new RecordReader(batch, { decompressedBytesMax }); reader.next(); ) {
+  for (const reader = new RecordReader(batch, options); reader.next(); ) {
     const { offset, timestamp } = reader
     if (offset < query.startOffset) continue
     if (query.kind === 'first' && timestamp >= query.timestamp) return { offset, timestamp }
@@ -150,7 +151,10 @@ function answerOf(batch: Buffer, query: Query, decompressedBytesMax: number): An
   return largest
 }
 
-function excerptOf(batch: Buffer, options: { startOffset: number; decompressedBytesMax: number }): Buffer | null {
+function excerptOf(
+  batch: Buffer,
+  options: { startOffset: number; decompressedBytesMax: number; checksRecords: boolean },
+): Buffer | null {
   const section = recordsSection(batch, options)
   const cursor = new RecordCursor(section, 0, section.length)
   const firstDelta = options.startOffset - batchBaseOffset(batch, 0)

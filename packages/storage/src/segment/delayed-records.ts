@@ -10,6 +10,8 @@ export const DELIVER_AT_HEADER = 'ottla-deliver-at'
 const LATEST_MS = 253_402_300_799_999
 /** The format of the header value. A fractional part, which results from adding random jitter, is accepted and rounded up. */
 const DECIMAL = /^\d{1,15}(\.\d*)?$/
+/** The headers of a record that has more are not decoded, because each becomes an object, and a compressed batch can hold millions. */
+export const HEADERS_MAX = 100_000
 const NAME = Buffer.from(DELIVER_AT_HEADER)
 
 export interface DueTimeRules {
@@ -55,7 +57,8 @@ function deliverAt(reader: RecordReader): number | null {
   const { buffer, headerCount, headersAt, position } = reader.cursor
   // Search the raw bytes for the header name first. Most headers are unrelated, such as tracing headers, and searching is faster than
   // decoding them into objects.
-  if (headerCount === 0 || buffer.subarray(headersAt, position).indexOf(NAME) < 0) return null
+  if (headerCount === 0 || headerCount > HEADERS_MAX || buffer.subarray(headersAt, position).indexOf(NAME) < 0)
+    return null
   const text =
     reader.headers
       .findLast(({ key }) => key === DELIVER_AT_HEADER)

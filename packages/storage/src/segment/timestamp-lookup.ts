@@ -1,11 +1,20 @@
-/** Finds a record in one segment by its timestamp: first the batch, through the indexes, then the record in the batch. */
+/**
+ * Finds a record in one segment by its timestamp: first the batch, through the indexes, then the record in the batch.
+ *
+ * The indexes follow the batch headers. If the records of an unvalidated batch contradict their header, the header counts. Otherwise one
+ * faulty batch would fail every search that reaches it, and a run of them would all be decompressed by one search.
+ */
 import {
   batchBaseOffset,
   batchLastOffset,
   batchMaxTimestamp,
   batchRecordCount,
   batchSize,
+  checkCrc,
+  DecompressionError,
+  mayBeUnvalidated,
   nextBatchAt,
+  RecordFormatError,
 } from '@ottla/protocol/records'
 import type { BatchDecoder, TimestampOffset } from './batch-decoder.ts'
 import { LOOKUP_BYTES, scanBatches } from './batch-scan.ts'
@@ -47,7 +56,7 @@ export async function findTimestamp(
       return candidate === null
     })
     if (candidate === null) return null
-    const found = await target.decoder.firstAt(await withRecords(candidate, target), target)
+    const found = await firstIn(await withRecords(candidate, target), target)
     if (found !== null) return found
     from = position + batchSize(candidate, 0)
   }
@@ -93,7 +102,7 @@ async function largestTimestampIn(
     return true
   })
   const first =
-    straddling === null ? null : await search.decoder.largest(await withRecords(straddling, search), startOffset)
+    straddling === null ? null : await largestIn(await withRecords(straddling, search), { ...search, startOffset })
   let largest = first?.timestamp ?? -1
   await scanBatches(segment.file, { from, to, depth: 'headers' }, (buffer, at) => {
     if (batchBaseOffset(buffer, at) >= endOffset) return false
@@ -103,6 +112,44 @@ async function largestTimestampIn(
     return true
   })
   return largest
+}
+
+/** The header of the batch has a timestamp that is at least the target. */
+async function firstIn(batch: Buffer, target: TimestampTarget): Promise<TimestampOffset | null> {
+  const byHeader = headerResult(batch, target)
+  const found = await target.decoder
+    .firstAt(batch, target)
+    .catch((error) => headerResultAfter(error, { batch, byHeader }))
+  // The record with the header's timestamp may be below the start offset.
+  const isMissing = found === null && batchBaseOffset(batch, 0) >= target.startOffset
+  const isLater = found !== null && found.timestamp > byHeader.timestamp
+  return (isMissing || isLater) && isAsProduced(batch) ? byHeader : found
+}
+
+async function largestIn(batch: Buffer, search: SegmentSearch): Promise<TimestampOffset | null> {
+  const byHeader = headerResult(batch, search)
+  const found = await search.decoder
+    .largest(batch, search.startOffset)
+    .catch((error) => headerResultAfter(error, { batch, byHeader }))
+  return found !== null && found.timestamp > byHeader.timestamp && isAsProduced(batch) ? byHeader : found
+}
+
+function headerResult(batch: Buffer, { startOffset }: SegmentSearch): TimestampOffset {
+  return { offset: Math.max(batchBaseOffset(batch, 0), startOffset), timestamp: batchMaxTimestamp(batch, 0) }
+}
+
+function headerResultAfter(
+  error: unknown,
+  { batch, byHeader }: { batch: Buffer; byHeader: TimestampOffset },
+): TimestampOffset {
+  const isMalformed = error instanceof DecompressionError || error instanceof RecordFormatError
+  if (isMalformed && isAsProduced(batch)) return byHeader
+  throw error
+}
+
+/** Whether a fault in the records comes from their producer. Damage on the disk is still reported. */
+function isAsProduced(batch: Buffer): boolean {
+  return mayBeUnvalidated(batch) && checkCrc(batch, 0)
 }
 
 async function withRecords(batch: Buffer, { load }: Pick<SegmentSearch, 'load'>): Promise<Buffer> {

@@ -50,6 +50,7 @@ export function emptyStats(): CompactionStats {
     recordsKept: 0,
     recordsWithoutKey: 0,
     tombstonesRetained: 0,
+    unreadableBatches: 0,
     keys: 0,
   }
 }

@@ -21,6 +21,7 @@ import {
   TopicConfig,
   tieringChangeProblem,
   VALUE_LENGTH_MAX,
+  validationProblem,
 } from '@ottla/config'
 import {
   type ConfigResourceType,
@@ -126,6 +127,8 @@ function alterResource(image: MetadataImage, command: AlterConfig, config: Broke
   if (type === 'link') checkLink(image, command.name, values)
   else checkResource(command, { own, values }, config)
   if (type === 'broker') checkCordoned(image, command)
+  if (type === 'broker')
+    checkValidation(image, { before: brokerWith(command, own, config), after: brokerWith(command, values, config) })
   if (sameValues(values, own)) return []
   checkSettingLevels(image, { before: own, after: values, keyOf: KEY_OF[type] })
   const key = configDocumentKey(type, command.name)
@@ -223,10 +226,7 @@ function checkBroker(
   config: BrokerConfig,
 ): void {
   const isForAll = command.name === ''
-  // Approximate the target broker's configuration. Its static settings are unknown here, so use those of the local broker.
-  const withOwn = (changed: Values): BrokerConfig =>
-    config.withDynamic(isForAll ? { cluster: changed, broker: new Map() } : { broker: changed })
-  const before = withOwn(own)
+  const before = brokerWith(command, own, config)
   const names = new Set([...own.keys(), ...values.keys(), ...command.changes.map(({ key }) => key)])
   for (const name of names) {
     const value = values.get(name) ?? null
@@ -237,8 +237,22 @@ function checkBroker(
   }
   // Also reject a combination of values that would prevent a broker from starting.
   const known = brokenRules(before)
-  const broken = brokenRules(withOwn(values)).find((problem) => !known.includes(problem))
+  const broken = brokenRules(brokerWith(command, values, config)).find((problem) => !known.includes(problem))
   if (broken !== undefined) throw new ProtocolError('INVALID_REQUEST', broken)
+}
+
+/** Approximates the target broker's configuration. Its static settings are unknown here, so this uses those of the local broker. */
+function brokerWith({ name }: AlterConfig, values: Values, config: BrokerConfig): BrokerConfig {
+  return config.withDynamic(name === '' ? { cluster: values, broker: new Map() } : { broker: values })
+}
+
+/** Rejects a new default that conflicts with a topic's `produce.validation`. */
+function checkValidation(image: MetadataImage, { before, after }: Record<'before' | 'after', BrokerConfig>): void {
+  for (const { name, configs } of image.topicsById.values()) {
+    const problem = validationProblem(new TopicConfig(after, configs))
+    if (problem === null || validationProblem(new TopicConfig(before, configs)) !== null) continue
+    throw new ProtocolError('INVALID_CONFIG', `Cannot change the default for the topic "${name}": ${problem}`)
+  }
 }
 
 /** Rejects an attempt to cordon a log directory that the broker does not have, as Kafka does. */

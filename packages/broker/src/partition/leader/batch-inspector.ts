@@ -17,7 +17,14 @@ import type { Logger } from '@ottla/base/logging'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
 import { batchAttributes, codecOf, compressionOf } from '@ottla/protocol/records'
-import { type AppendRules, type Inspection, inspectBatch, invalidRecord, rejectBatch } from './batch-validation.ts'
+import {
+  type AppendRules,
+  type Inspection,
+  inspectBatch,
+  invalidRecord,
+  isHeaderTrusted,
+  rejectBatch,
+} from './batch-validation.ts'
 import {
   asBuffer,
   type InspectionInput,
@@ -93,6 +100,8 @@ export class BatchInspector implements AsyncDisposable {
   /** Returns null if the batch would take too long on the event loop, or has to wait for the schema registry. */
   inspectAtOnce({ buffer, at, end }: Batch, rules: AppendRules): Inspection | null {
     const { clock, timers } = this.#options
+    const batch = { buffer, at, end, nowMs: clock.wallMs() }
+    if (isHeaderTrusted(batch, rules)) return inspectBatch(batch, rules)
     const byteMs = msPerByte({ buffer, at }, rules)
     const bytesMax = Math.floor(BATCH_MS_MAX / byteMs)
     if (this.#turnMs >= TURN_MS_MAX || expectedBytes({ buffer, at, end }) > bytesMax) return null
@@ -103,7 +112,7 @@ export class BatchInspector implements AsyncDisposable {
         bytes = Math.max(bytes, unpackedBytes)
       },
     }
-    const toInspect = { buffer, at, end, nowMs: clock.wallMs(), unpacking }
+    const toInspect = { buffer, at, end, nowMs: batch.nowMs, unpacking }
     const inspection = inspectBatch(toInspect, rules)
     if (this.#turnMs === 0) timers.endOfTurn(this.#endTurn)
     this.#turnMs += bytes * byteMs
@@ -290,5 +299,6 @@ function onlyAppendRules(rules: AppendRules): AppendRules {
     compression: rules.compression,
     compressionLevel: rules.compressionLevel,
     schemas: rules.schemas,
+    validatesChecksumOnly: rules.validatesChecksumOnly,
   }
 }

@@ -6,6 +6,9 @@
  * thread (inspection-job.ts). It creates a new batch if the topic has a different codec, or the record offsets have gaps. `validateBatch`
  * sets the timestamps when the batch is appended.
  *
+ * With `produce.validation=checksum`, most compressed batches are not decompressed (`isHeaderTrusted`). Code that reads stored records must
+ * therefore expect anything inside them (protocol/src/records/stored-records.ts).
+ *
  * Difference from Kafka: the decompressed size of a batch is limited, see `decompressedBytesMax`. A larger batch is rejected with
  * MESSAGE_TOO_LARGE. Kafka has no limit, so a small request can make it decompress gigabytes.
  */
@@ -78,6 +81,8 @@ export interface AppendRules {
   readonly compressionLevel: number | undefined
   /** Undefined unless the topic requires schema ids. */
   readonly schemas?: SchemaRules | undefined
+  /** Whether `produce.validation=checksum` applies. No other rule then needs the records. */
+  readonly validatesChecksumOnly?: boolean | undefined
 }
 
 export interface RecordError {
@@ -160,6 +165,10 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   const { buffer, at, end } = batch
   const codec = codecOf(compressionOf(batchAttributes(buffer, at)))
   if (codec === undefined) return rejectBatch('INVALID_RECORD', 'The batch has an unknown compression codec')
+  if (isHeaderTrusted(batch, rules)) {
+    const maxTimestamp = batchMaxTimestamp(buffer, at)
+    return checkStoredSize(batchSize(buffer, at), rules) ?? { kind: 'inspected', rewritten: null, maxTimestamp }
+  }
   const section =
     codec === 'none'
       ? { buffer, start: at + BATCH_OVERHEAD, end }
@@ -176,6 +185,24 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   if (rules.schemas === undefined || batch.isInternal === true || inspection.kind === 'rejected') return inspection
   const found = findSchemaIds(new RecordCursor(section.buffer, section.start, section.end), rules.schemas)
   return 'message' in found ? invalidRecord(found) : { ...inspection, schemaUses: found }
+}
+
+/** The attributes that a producer sets: the codec, and whether the batch is transactional. */
+const PRODUCER_ATTRIBUTES = 0x17
+
+/**
+ * Whether the batch is stored without a look at its records. The log takes offsets and timestamps from the header, so a batch with an
+ * unusual header is validated in full. In particular, a batch takes at most one offset for each of its bytes. Otherwise a few bytes could
+ * roll a segment, and a few million batches could exhaust the offsets.
+ */
+export function isHeaderTrusted({ buffer, at, end, nowMs }: BatchToValidate, rules: AppendRules): boolean {
+  if (rules.validatesChecksumOnly !== true) return false
+  const attributes = batchAttributes(buffer, at)
+  if (compressionOf(attributes) === 0 || (attributes & ~PRODUCER_ATTRIBUTES) !== 0) return false
+  if (batchRecordCount(buffer, at) > end - at - BATCH_OVERHEAD) return false
+  const [firstMs, largestMs] = [batchBaseTimestamp(buffer, at), batchMaxTimestamp(buffer, at)]
+  const latestMs = Math.min(nowMs + rules.timestampAfterMaxMs, Number.MAX_SAFE_INTEGER)
+  return firstMs >= 0 && firstMs <= largestMs && largestMs <= latestMs
 }
 
 function checkEnvelope({ buffer, at }: BatchToValidate, rules: AppendRules): BatchRejection | null {

@@ -230,6 +230,7 @@ export class LogCleaner implements AsyncDisposable {
       ...stats,
     })
     this.#logRetainedTombstones(partition, stats.tombstonesRetained)
+    this.#logUnreadable(partition, stats.unreadableBatches)
     const { removedTombstones, cleanerOffsets } = this.#options.partitions.checkpointsOf(partition)
     // Checkpoint the offset before compacting. A compacted log without a checkpoint entry is treated as written by an earlier version,
     // which may have removed any of its tombstones.
@@ -268,6 +269,14 @@ export class LogCleaner implements AsyncDisposable {
       )
     }
     this.#keeping.add(partition)
+  }
+
+  #logUnreadable({ topicName: topic, index }: Partition, batches: number): void {
+    if (batches === 0) return
+    this.#options.logger.warn(
+      'A compacted partition retains batches whose records cannot be read, and all tombstones after them. Find them with ottla log verify --deep, and remove them with ottla topic delete-records',
+      { event: 'cleaner.batches-unreadable', topic, partition: index, batches },
+    )
   }
 
   #failed(partition: Partition, error: unknown): void {
