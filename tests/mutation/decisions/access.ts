@@ -313,7 +313,6 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
       ['-Infinity → +Infinity', '`#decodeHead` sets the field before it is read.'],
       ['false → true', '`#decodeHead` sets the field before it is read.'],
       ['\'\' → "Stryker was here!"', NO_MATCH],
-      ['this.idleMs === Infinity → false', 'An infinite wait never elapses.'],
       ['count > CHECKED_RECORDS → count >= CHECKED_RECORDS', 'The count 1,000 is also a sample.'],
     ],
   },

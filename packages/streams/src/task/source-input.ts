@@ -85,8 +85,9 @@ export class SourceInput extends Input {
     const metadata = scope.context.positions.get(this.topic)?.metadata ?? ''
     const [[, timeMs], [, quietSinceMs]] = [METADATA.exec(metadata) ?? [], QUIET_SINCE.exec(metadata) ?? []]
     if (timeMs !== undefined) this.watermarkMs = Number(timeMs)
-    this.#hadData = quietSinceMs === undefined
-    if (!this.#hadData) this.#clockFromMs = Number(quietSinceMs) + this.#waitMs
+    if (quietSinceMs === undefined) return
+    this.#hadData = false
+    this.#clockFromMs = Number(quietSinceMs) + this.#waitMs
   }
 
   /** The start of the wait is stored instead of its end, so that a deployment can change the wait. */
