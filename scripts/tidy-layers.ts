@@ -49,7 +49,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
     'process',
     'child-processes terminal metrics',
     'network',
-    'http',
+    'http sending',
     'objects',
   ],
   'packages/storage/src/': [

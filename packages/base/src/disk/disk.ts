@@ -77,6 +77,8 @@ export interface DirectoryLock {
 
 export interface DiskFile {
   readonly path: string
+  /** The descriptor of a real file, for `FileSender`. Null once the file is closed, so it must not be stored. */
+  readonly descriptor?: number | null
   /** The current size in bytes. Makes a system call, so avoid it on hot paths. */
   size(): number
   /** Writes all of `bytes` at `position`. If it throws DiskError (ENOSPC, EIO …), the write may be partial. */

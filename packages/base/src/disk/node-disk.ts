@@ -169,6 +169,10 @@ class NodeDiskFile implements BlockingDiskFile {
     this.#fd = fd
   }
 
+  get descriptor(): number | null {
+    return this.#fd
+  }
+
   size(): number {
     return attempt('stat', this.path, () => fs.fstatSync(this.#descriptor()).size)
   }

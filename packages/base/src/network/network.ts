@@ -62,6 +62,8 @@ export interface Connection {
    * shows the progress of a large write. Not for hot paths.
    */
   readonly takenBytes: number
+  /** The descriptor of a real socket, for `FileSender`. Null with TLS, and once the connection is closing, so it must not be stored. */
+  readonly descriptor?: number | null
   /** Stops calls to `onData` until `resume` is called. TCP flow control then slows the peer down. */
   pause(): void
   resume(): void

@@ -10,7 +10,7 @@ import { assert } from '../assert.ts'
 import { realTime } from '../time/clock.ts'
 import { type Connection, type ConnectionHandlers, HandshakeError, NetworkError } from './network.ts'
 import { type ReadBuffers, ReadSizer } from './read-buffers.ts'
-import { reuseReadBuffers, takenBytesOf } from './socket-internals.ts'
+import { descriptorOf, reuseReadBuffers, takenBytesOf } from './socket-internals.ts'
 import { handshakeProblem } from './tls/handshake-problem.ts'
 
 /**
@@ -134,6 +134,11 @@ export class ConnectionOnSocket implements Connection {
 
   get takenBytes(): number {
     return takenBytesOf(this.#carrier)
+  }
+
+  get descriptor(): number | null {
+    const socket = this.#socket
+    return socket === this.#carrier && socket.writable ? descriptorOf(socket) : null
   }
 
   pause(): void {
