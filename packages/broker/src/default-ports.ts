@@ -5,6 +5,7 @@ import { MemoryDisk, NodeDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
 import { listenAddress, NodeNetwork } from '@ottla/base/network'
 import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
+import { openNodeFileSender } from '@ottla/base/sending'
 import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
@@ -43,6 +44,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
       return boot.id
     },
     openTail: (bytesMax) => new TailBudget(bytesMax),
+    openFileSender: inMemory ? undefined : () => openNodeFileSender(),
     addressOf: listenAddress,
     residentBytes: () => process.memoryUsage.rss(),
     ...options.ports,

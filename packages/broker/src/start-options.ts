@@ -7,6 +7,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { Network } from '@ottla/base/network'
 import type { ObjectStore } from '@ottla/base/objects'
 import type { Probes } from '@ottla/base/probes'
+import type { OpenedFileSender } from '@ottla/base/sending'
 import type { Threads } from '@ottla/base/threads'
 import type { Clock, Timers } from '@ottla/base/time'
 import {
@@ -134,6 +135,8 @@ export interface BrokerPorts {
   readonly addressOf: (host: string) => Promise<string>
   /** The resident memory of the process, for the metrics. */
   readonly residentBytes: () => number
+  /** Opens the port that sends ranges of files, after its self-test. Absent if the storage is in memory. */
+  readonly openFileSender?: (() => OpenedFileSender) | undefined
   /** Overrides the journal's limits in tests. See `Journal`. */
   readonly journalLimits?: JournalLimits
   /** The probes through which the simulator observes and controls the broker. */

@@ -244,6 +244,8 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'socket.listen.backlog.size':
     'The maximum number of connections in the accept queue, and of connections that are delayed by max.connection.creation.rate.',
   'socket.request.max.bytes': 'The broker closes a connection that sends a larger request.',
+  'socket.sendfile.enable':
+    'Whether fetches send records from the page cache with sendfile, or in slices with TLS. It needs Linux and Node 26.9. Otherwise fetches read the records into memory.',
   'ssl.cipher.suites': 'The enabled TLS cipher suites; empty for the defaults.',
   'ssl.client.auth':
     'Whether clients must present a certificate (mTLS). A SASL_SSL listener uses only listener.name.LISTENER.ssl.client.auth.',

@@ -47,6 +47,7 @@ export const OTTLA_BROKER_KEYS: readonly ConfigKey[] = [
   string('object.store', null, { importance: 'high' }),
   boolean('registry.allow.anonymous', 'false'),
   password('registry.token', null, { sensitive: true, valid: { nonEmpty: true } }),
+  boolean('socket.sendfile.enable', 'true'),
   // The principals are separated by semicolons, because a distinguished name contains commas.
   string('super.users', '', { valid: { nonNull: true } }),
   // The name and the default are those of KIP-966.

@@ -10,6 +10,7 @@
  * response always has header v0, because the client has not yet discovered which versions the broker supports.
  */
 
+import type { MessagePart } from '@ottla/base/sending'
 import type { AnyApi, RequestInputOf, RequestOf, ResponseInputOf, ResponseOf } from './codec.ts'
 import { Reader } from './reader.ts'
 import { DecodeError, responseElementsMax } from './wire.ts'
@@ -92,7 +93,8 @@ export function encodeRequest<A extends AnyApi>(
   const headerVersion = requestHeaderVersion(api, apiVersion)
   writeRequestHeader(writer, headerVersion, { apiKey: api.key, apiVersion, correlationId, clientId })
   api.request.at(apiVersion).write(writer, value)
-  return endFrame(writer)
+  endFrame(writer)
+  return writer.parts()
 }
 
 /** Like `encodeRequest`, for a response. */
@@ -103,10 +105,23 @@ export function encodeResponse<A extends AnyApi>(
   value: ResponseInputOf<A>,
   writer = new Writer(1024),
 ): Buffer[] {
+  encodeResponseWithRanges(api, apiVersion, correlationId, value, writer)
+  return writer.parts()
+}
+
+/** Like `encodeResponse`, for a response whose records may be ranges of files. */
+export function encodeResponseWithRanges<A extends AnyApi>(
+  api: A,
+  apiVersion: number,
+  correlationId: number,
+  value: ResponseInputOf<A>,
+  writer: Writer,
+): MessagePart[] {
   beginFrame(writer)
   writeResponseHeader(writer, responseHeaderVersion(api, apiVersion), correlationId)
   api.response.at(apiVersion).write(writer, value)
-  return endFrame(writer)
+  endFrame(writer)
+  return writer.partsWithRanges()
 }
 
 export type BodyOptions = {
@@ -146,7 +161,6 @@ function beginFrame(writer: Writer): void {
   writer.int32(0)
 }
 
-function endFrame(writer: Writer): Buffer[] {
+function endFrame(writer: Writer): void {
   writer.patchInt32(0, writer.bytes - 4)
-  return writer.parts()
 }

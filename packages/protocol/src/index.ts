@@ -44,6 +44,7 @@ export {
   decodeResponse,
   encodeRequest,
   encodeResponse,
+  encodeResponseWithRanges,
   type RequestHeader,
   readRequestHeader,
   readResponseHeader,

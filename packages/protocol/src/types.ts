@@ -13,6 +13,7 @@
  * or its zero value in a version that does not allow null.
  */
 import { assert } from '@ottla/base'
+import type { MessagePart } from '@ottla/base/sending'
 import { type Uuid, ZERO_UUID } from './wire.ts'
 
 export type Primitive =
@@ -131,8 +132,8 @@ export const float64 = new Field<number>({ kind: 'float64' })
 export const string = new Field<string>({ kind: 'string' })
 /** A bytes field, which is decoded as a view of the message's buffer. */
 export const bytes = new Field<Buffer>({ kind: 'bytes' })
-/** Record batches. Read as a view; written from one buffer or a list of buffers. */
-export const records = new Field<Buffer, Buffer | readonly Buffer[]>({ kind: 'records' })
+/** Record batches. Read as a view; written from one buffer, or from a list of buffers and ranges of files. */
+export const records = new Field<Buffer, Buffer | readonly MessagePart[]>({ kind: 'records' })
 export const uuid = new Field<Uuid>({ kind: 'uuid' })
 
 type ElementOf<E> =

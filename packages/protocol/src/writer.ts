@@ -1,3 +1,4 @@
+import type { FileRange, MessagePart } from '@ottla/base/sending'
 import { writeTimestamp } from './records/int64.ts'
 import { byReferenceBytesMin, EncodeError, stringBytesMax, type Uuid, ZERO_UUID } from './wire.ts'
 
@@ -14,7 +15,8 @@ export class Writer {
   #at = 0
   /** The offset in `#buffer` of the first byte that has not been added to `#parts` yet. */
   #start = 0
-  #parts: Buffer[] = []
+  #parts: MessagePart[] = []
+  #hasRanges = false
   #partsBytes = 0
   /** The nesting depth of size-prefixed sections. Inside such a section all bytes are copied, because `endSized` moves the section. */
   #sizedDepth = 0
@@ -27,6 +29,7 @@ export class Writer {
   reset(): void {
     this.#start = this.#at
     this.#parts = []
+    this.#hasRanges = false
     this.#partsBytes = 0
     this.#sizedDepth = 0
   }
@@ -38,6 +41,12 @@ export class Writer {
 
   /** The message so far as a list of buffers. Empty if nothing was written. */
   parts(): Buffer[] {
+    if (this.#hasRanges) throw new EncodeError('Cannot write a range of a file as bytes')
+    return this.partsWithRanges() as Buffer[]
+  }
+
+  /** Like `parts`, for a message whose records may be ranges of files. */
+  partsWithRanges(): MessagePart[] {
     this.#endPart()
     return this.#parts
   }
@@ -161,22 +170,22 @@ export class Writer {
   }
 
   /** Writes a bytes field from one buffer, or from a list of buffers that are concatenated, such as the record batches of a fetch. */
-  classicBytes(value: Buffer | readonly Buffer[]): void {
+  classicBytes(value: Buffer | readonly MessagePart[]): void {
     this.int32(runsSize(value))
     this.#runs(value)
   }
 
-  classicNullableBytes(value: Buffer | readonly Buffer[] | null): void {
+  classicNullableBytes(value: Buffer | readonly MessagePart[] | null): void {
     if (value === null) this.#fourBytes(-1)
     else this.classicBytes(value)
   }
 
-  compactBytes(value: Buffer | readonly Buffer[]): void {
+  compactBytes(value: Buffer | readonly MessagePart[]): void {
     this.uvarint(runsSize(value) + 1)
     this.#runs(value)
   }
 
-  compactNullableBytes(value: Buffer | readonly Buffer[] | null): void {
+  compactNullableBytes(value: Buffer | readonly MessagePart[] | null): void {
     if (value === null) this.#byte(0)
     else this.compactBytes(value)
   }
@@ -214,7 +223,7 @@ export class Writer {
     let from = position
     for (const part of this.#parts) {
       if (from < part.length) {
-        part.writeInt32BE(value, from)
+        ;(part as Buffer).writeInt32BE(value, from)
         return
       }
       from -= part.length
@@ -243,9 +252,20 @@ export class Writer {
     buffer[at + 3] = value
   }
 
-  #runs(value: Buffer | readonly Buffer[]): void {
-    if (isList(value)) for (const run of value) this.raw(run)
-    else this.raw(value)
+  #runs(value: Buffer | readonly MessagePart[]): void {
+    if (!isList(value)) return this.raw(value)
+    for (const run of value) {
+      if (run instanceof Uint8Array) this.raw(run)
+      else this.#keepRange(run)
+    }
+  }
+
+  #keepRange(range: FileRange): void {
+    if (this.#sizedDepth > 0 || range.readEvicted === undefined) failValue('bytes', range)
+    this.#endPart()
+    this.#parts.push(range)
+    this.#partsBytes += range.length
+    this.#hasRanges = true
   }
 
   #reserve(size: number): number {
@@ -298,7 +318,7 @@ function isShortAscii(value: string): boolean {
   return true
 }
 
-function runsSize(value: Buffer | readonly Buffer[]): number {
+function runsSize(value: Buffer | readonly MessagePart[]): number {
   if (!isList(value)) {
     if (!(value instanceof Uint8Array)) failValue('bytes', value)
     return value.length
@@ -308,7 +328,7 @@ function runsSize(value: Buffer | readonly Buffer[]): number {
   return size
 }
 
-function isList(value: Buffer | readonly Buffer[]): value is readonly Buffer[] {
+function isList(value: Buffer | readonly MessagePart[]): value is readonly MessagePart[] {
   return Array.isArray(value)
 }
 

@@ -1,6 +1,6 @@
 /**
  * Owns the timer that frees the resources of idle logs: open files, indexes and tail memory that were not used between two consecutive
- * ticks. There is one timer for all logs of a broker.
+ * ticks, and the deleted files that slow readers keep open. There is one timer for all logs of a broker.
  */
 import { PerTurnQueue, type Timer, type Timers } from '@ottla/base/time'
 import type { OpenSegments } from './segment/open-segments.ts'
@@ -34,6 +34,7 @@ export class IdleLogUnloader implements Disposable {
   readonly #tick = (): void => {
     const { timers, openSegments, tail } = this.#options
     openSegments.unloadIdle((act) => this.#unloads.add(act))
+    openSegments.ranges.revokeOverdue()
     tail.giveBackIdle()
     this.#timer = timers.after(IDLE_MS, this.#tick)
   };

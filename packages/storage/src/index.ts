@@ -39,7 +39,15 @@ export {
   type SequenceCheck,
   storedProducers,
 } from './producers/producer-state.ts'
-export { forClients, noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
+export {
+  endOffsetOfLease,
+  type FetchLease,
+  forClients,
+  noRecords,
+  RangeLease,
+  type ReadLease,
+  type ReadRequest,
+} from './read-lease.ts'
 export {
   LOG_SUMMARIES_NAME,
   type RememberedLog,
@@ -74,6 +82,7 @@ export {
   restorePart,
   writerPrefix,
 } from './segment/diskless-reference.ts'
+export type { LentRanges } from './segment/lent-ranges.ts'
 export { OFFSET_ENTRY_BYTES, OffsetIndex } from './segment/offset-index.ts'
 export {
   type BlockPool,

@@ -36,7 +36,7 @@ import { LogWriter } from './log-writer.ts'
 import { LogProducers } from './producers/log-producers.ts'
 import { UNSTORED_BYTES_MAX } from './producers/producer-snapshots.ts'
 import { APPEND, type ProducerStates, type SequenceCheck } from './producers/producer-state.ts'
-import { noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
+import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { LogSummary } from './recovery/log-summary.ts'
 import { DEFAULT_CHECKPOINT_RULE } from './recovery/recovery-checkpoint.ts'
 import { RecoveryCheckpointer } from './recovery-checkpointer.ts'
@@ -50,6 +50,7 @@ import type { IndexedBatch, SegmentTimestamps } from './segment/segment-indexes.
 import { TIME_ENTRY_BYTES } from './segment/time-index.ts'
 import type { LoadRecords, TimestampOffset } from './segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
+import type { LendRequest } from './segment-ranges.ts'
 import { SegmentReads } from './segment-reads.ts'
 import type { LogSettings } from './settings.ts'
 import { Tail } from './tail/tail.ts'
@@ -57,6 +58,10 @@ import type { TailChunk } from './tail/tail-budget.ts'
 
 /** A segment is rolled early only while the disk has more free space than this. */
 const ROLL_BYTES_MIN = 4 * 1024 * 1024
+
+/** Records that are in the tail are sent from their file if a reader lags by this many records, and receives this many bytes. */
+const TAIL_RANGE_RECORDS_MIN = 64
+const TAIL_RANGE_BYTES_MIN = 256 * 1024
 
 export class Log {
   readonly directory: string
@@ -305,6 +310,7 @@ export class Log {
     const { active } = this.#segments
     const bytes = batchSize(chunk.buffer, from)
     if (this.#settings.hasChecksums) active.addChecksum(chunk.buffer, from, active.bytes - bytes)
+    active.markChecked(active.bytes - bytes, active.bytes)
     chunk.publish(baseOffset, bytes)
     this.#writer.appended(active, chunk, from)
   }
@@ -408,6 +414,20 @@ export class Log {
       this.#state.throwIfFailed()
     }
     return this.#reads.read(request)
+  }
+
+  /** Whether `lend` is worth calling for the records in the range [`from`, `to`). It costs a reader at the end of the log almost nothing. */
+  mayLend(from: number, to: number): boolean {
+    const recordsMin = from < this.#tail.startOffset ? 1 : TAIL_RANGE_RECORDS_MIN
+    return to - from >= recordsMin && this.#logFiles.openSegments.ranges.canLend && this.isUsable
+  }
+
+  /** Like `read`, but lends the batches as a range of a file, without the limit of 1 MB. Returns null if they must be read instead. */
+  lend(request: LendRequest): RangeLease | null {
+    const { rangeBytesMin } = this.#logFiles.openSegments.ranges.sender!
+    if (request.offset < this.#tail.startOffset) return this.#reads.lend(request, rangeBytesMin)
+    // The tail needs no check of its headers, which a replica's range would.
+    return request.isReplica ? null : this.#reads.lend(request, TAIL_RANGE_BYTES_MIN)
   }
 
   /**

@@ -5,10 +5,12 @@ import {
   batchesIn,
   batchLeaderEpoch,
   batchSize,
+  endOffsetOf,
   isControl,
   isTransactional,
   withoutMirrorEnds,
 } from '@ottla/protocol/records'
+import type { LentRange } from './segment/lent-ranges.ts'
 import type { WhenFull } from './segment/open-segments.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
 
@@ -54,6 +56,35 @@ export interface ReadLease {
   /** Set for downloaded records. Reports that the reader is done with those below this offset, so that they need not stay in memory. */
   readonly served?: ((endOffset: number) => void) | undefined
   release(): void
+}
+
+/** Like `ReadLease`, but the batches are still in their file. Only `Log.lend` returns one, so every other reader gets bytes. */
+export class RangeLease implements Omit<ReadLease, 'parts'> {
+  readonly kind: ReadKind = 'records'
+  readonly parts: readonly [LentRange]
+  readonly bytes: number
+  /** A range holds no memory. */
+  readonly isCounted = true
+  declare readonly isMirrorEnd?: never
+  declare readonly aborted?: never
+  declare readonly served?: never
+
+  constructor(range: LentRange) {
+    this.parts = [range]
+    this.bytes = range.length
+  }
+
+  release(): void {
+    this.parts[0].release()
+  }
+}
+
+/** The records of one partition in a fetch response. */
+export type FetchLease = ReadLease | RangeLease
+
+/** The offset after the last batch. The lease must have records. */
+export function endOffsetOfLease(lease: FetchLease): number {
+  return lease instanceof RangeLease ? lease.parts[0].endOffset : endOffsetOf(lease.parts.at(-1)!)
 }
 
 /**

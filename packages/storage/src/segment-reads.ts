@@ -11,10 +11,10 @@
 import { batchBaseOffset, batchLastOffset, batchLeaderEpoch, batchSize } from '@ottla/protocol/records'
 import type { LeaderEpochs } from './files/leader-epochs.ts'
 import type { LogSegments } from './log-segments.ts'
-import { noRecords, type ReadLease, type ReadRequest } from './read-lease.ts'
+import { noRecords, type RangeLease, type ReadLease, type ReadRequest } from './read-lease.ts'
 import type { Span } from './segment/batch-search.ts'
 import { RANGE_BYTES } from './segment/header-checksums.ts'
-import type { OpenSegments } from './segment/open-segments.ts'
+import { LARGE_BLOCK_BYTES, type OpenSegments } from './segment/open-segments.ts'
 import type { Segment } from './segment/segment.ts'
 import type { SegmentTimestamps } from './segment/segment-indexes.ts'
 import { BlockLease, readSegment } from './segment/segment-read.ts'
@@ -28,6 +28,7 @@ import {
 } from './segment/timestamp-lookup.ts'
 import type { AbortedTransaction } from './segment/transaction-index.ts'
 import type { ReadRange } from './segment/transaction-indexes.ts'
+import { isCached, type LendRequest, lendRange } from './segment-ranges.ts'
 
 export class SegmentReads {
   readonly #segments: LogSegments
@@ -78,6 +79,7 @@ export class SegmentReads {
   }
 
   async #readVerified(segment: Segment, request: ReadRequest): Promise<ReadLease | null> {
+    this.#noticeEviction(segment, request)
     const lease = await readSegment(segment, request, this.#openSegments)
     const doubtful = this.#doubtfulBytes(segment, request, lease)
     try {
@@ -87,6 +89,22 @@ export class SegmentReads {
       lease?.release()
       throw error
     }
+  }
+
+  /** A read brings evicted pages back from the disk, so `Segment.checked` must be updated before it. */
+  #noticeEviction(segment: Segment, { offset, maxBytes }: ReadRequest): void {
+    const { sender } = this.#openSegments.ranges
+    if (sender === null || segment.checked?.isEmpty !== false) return
+    const position = segment.offsetIndex.lookup(offset)
+    const length = Math.min(segment.writtenBytes - position, maxBytes, LARGE_BLOCK_BYTES)
+    if (length > 0) isCached(segment, { position, length }, sender)
+  }
+
+  /** Like `Log.lend`. */
+  lend(request: LendRequest, bytesMin: number): RangeLease | null {
+    if (this.#isBeingRemoved(request.offset)) return null
+    const log = { segments: this.#segments, leaderEpochs: this.#leaderEpochs, openSegments: this.#openSegments }
+    return lendRange(log, request, bytesMin)
   }
 
   /** Returns the bytes in which a corrupt header would explain the result of this read, or null if the result is as expected. */

@@ -151,6 +151,7 @@ export class TestBroker implements AsyncDisposable {
     if (broker === null) throw new Error(`Broker ${this.id} is stopping`)
     const frame = { buffer: request, start: SIZE_BYTES, end: request.length }
     const response = await broker.requests.reject(frame, new ProtocolError(error)).reply
-    return response!.parts
+    // An error response has no records, and so no range of a file.
+    return response!.parts as readonly Buffer[]
   }
 }

@@ -10,7 +10,14 @@ import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
-import { BatchDecoder, IdleLogUnloader, OPEN_SEGMENTS_MAX, OpenSegments, type TailBudget } from '@ottla/storage'
+import {
+  BatchDecoder,
+  IdleLogUnloader,
+  type LentRanges,
+  OPEN_SEGMENTS_MAX,
+  OpenSegments,
+  type TailBudget,
+} from '@ottla/storage'
 import { ClockExchange } from '../cluster/clock/clock-exchange.ts'
 import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
@@ -36,6 +43,7 @@ import { servedApis } from '../handlers/dispatch/served.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
+import { SendScheduler } from '../network/send-scheduler.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
 import { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
 import { ownReplicaLog } from '../partition/own-replica-log.ts'
@@ -47,6 +55,7 @@ import { AclAuthorizer } from '../security/acl-authorizer.ts'
 import { type Authorizer, allowAll } from '../security/authorizer.ts'
 import { type BrokerPorts, bracketed, type HttpServices } from '../start-options.ts'
 import { CurrentImage, type ImageReceiver } from './current-image.ts'
+import { openFileSender } from './file-sending.ts'
 import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { BrokerListeners } from './listeners.ts'
@@ -71,6 +80,7 @@ interface CommonParts {
   readonly lifetime: BrokerLifetime
   readonly storage: BrokerStorage
   readonly current: CurrentImage
+  readonly sends: SendScheduler
   readonly brokerId: number
   /** The unique id of this broker process in the cluster metadata. */
   readonly incarnation: string
@@ -102,6 +112,7 @@ interface Logs {
   readonly remoteStorage: ObjectRemoteStorage | null
   readonly cleaner: LogCleaner
   readonly tail: TailBudget
+  readonly ranges: LentRanges
   readonly replyBytes: ByteBudget
 }
 
@@ -141,6 +152,7 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const basis: CommonParts = {
+    sends: new SendScheduler({ clock, timers, files: openFileSender(storage.config, ports) }),
     ports,
     checked,
     lifetime,
@@ -158,7 +170,7 @@ export async function assemble(
   const acls = AclAuthorizer.for(storage.config, logger)
   const authorizer = acls ?? allowAll
   // Certificates and tokens expire by the machine's clock, which no other broker can move.
-  const listeners = new BrokerListeners({ ports: given, limits, authorizer, isAlone: storage.isAlone, config, image })
+  const listeners = new BrokerListeners({ ...basis, ports: given, limits, authorizer, isAlone: storage.isAlone })
   const network = new PeerNetwork({
     ...ports,
     image,
@@ -294,7 +306,7 @@ function withCheckedClock(
 }
 
 function makeLogs(
-  { ports, lifetime, storage, brokerId, incarnation, config, image }: CommonParts,
+  { ports, lifetime, storage, sends, brokerId, incarnation, config, image }: CommonParts,
   {
     makeRemoteStorage,
     isController,
@@ -316,7 +328,7 @@ function makeLogs(
   // The cache of object store reads uses part of the response memory.
   const cacheBytesMax = makeRemoteStorage === null ? 0 : Math.floor(shares.replyBytes * OBJECTS_SHARE)
   const replyBytes = new ByteBudget('replies', shares.replyBytes - cacheBytesMax)
-  const openSegments = new OpenSegments({ filesMax, replyBytes })
+  const openSegments = new OpenSegments({ filesMax, replyBytes, fileSender: sends.files })
   const decoder = new BatchDecoder(lifetime.parts.use(ports.openThreads(ports)))
   const partitions: Partitions = lifetime.parts.use(
     new Partitions({
@@ -367,7 +379,7 @@ function makeLogs(
   const cleaner: LogCleaner = lifetime.parts.use(
     new LogCleaner({ partitions, threads, clock, timers, logger, probes, config, mapBytesMax }),
   )
-  return { partitions, remoteStorage, cleaner, tail, replyBytes }
+  return { partitions, remoteStorage, cleaner, tail, replyBytes, ranges: openSegments.ranges }
 }
 
 /** Resolves to whether the changes are committed, and then only once the image has them or the broker is stopping. */

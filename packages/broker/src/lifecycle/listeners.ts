@@ -15,6 +15,7 @@ import { FramePool } from '../network/frame-pool.ts'
 import { BrokerListener, type ListenerOptions } from '../network/listener.ts'
 import type { ListenerTls, ListenerTlsOptions } from '../network/listener-tls.ts'
 import { RequestMemory } from '../network/request-memory.ts'
+import type { SendScheduler } from '../network/send-scheduler.ts'
 import { TurnBudget } from '../network/turn-budget.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { SaslMechanism } from '../security/sasl/mechanism.ts'
@@ -30,6 +31,7 @@ const POOL_DIVISOR = 4
 interface Options {
   readonly ports: BrokerPorts
   readonly limits: ConnectionLimits
+  readonly sends: SendScheduler
   readonly authorizer: Authorizer
   /** Whether this is a single-broker cluster, which has no inter-broker connections. */
   readonly isAlone: boolean
@@ -95,6 +97,7 @@ export class BrokerListeners implements AsyncDisposable {
         findHttpOwner: async (begin) => (await services?.ownerOf?.(begin, wanted.name)) ?? null,
         pool,
         turn,
+        sends: this.#options.sends,
         clock,
         timers,
         logger,
@@ -158,6 +161,7 @@ export class BrokerListeners implements AsyncDisposable {
   #freeIdleLater(pool: FramePool): void {
     this.#idleTimer = this.#options.ports.timers.after(IDLE_MS, () => {
       pool.freeIdle()
+      this.#options.sends.slices.freeIdle()
       this.#freeIdleLater(pool)
     })
   }

@@ -153,6 +153,8 @@ async function serveHttp({ http, services }: StartOptions, parts: Assembly): Pro
       fetchSessions: parts.fetchSessions,
       remoteStorage: parts.remoteStorage,
       tail: parts.tail,
+      sends: parts.sends,
+      ranges: parts.ranges,
       syncs: storage.syncs,
       connections: limits,
       shares: [frames, replyBytes],

@@ -30,6 +30,15 @@ const REQUESTS = {
     labels: { ...API, ...QUANTILE },
   },
   ottla_throttled_requests_total: counter('Requests that were throttled by a quota (throttle-time).', API),
+  ottla_sendfile_enabled: gauge('1 if fetches send ranges of segment files, 0 if they read all records into memory.'),
+  ottla_file_range_sent_bytes_total: counter('Bytes of records that were sent from ranges of segment files.', {
+    method: 'sendfile, copy (from the page cache, as with TLS), disk (evicted before they were sent)',
+  }),
+  ottla_file_ranges: gauge('Ranges of segment files in responses that are not sent yet.'),
+  ottla_file_range_pinned_bytes: gauge('Disk space of deleted segments that responses to slow readers keep in use.'),
+  ottla_file_range_revocations_total: counter('Ranges that were revoked, which closes their connection.', {
+    reason: 'truncated, overdue (a slow reader of a deleted segment)',
+  }),
   ottla_connections: gauge('Open client connections.'),
   ottla_refused_connections_total: counter('Connections that were refused because of a connection limit.'),
   ottla_authentications_total: counter(

@@ -6,8 +6,9 @@ import type { ByteBudget, Counter, Histogram } from '@ottla/base'
 import type { SyncQueue } from '@ottla/base/disk'
 import { TASK_NAMES, type TaskHealth } from '@ottla/base/logging'
 import { histogramLines, type Labels, line, type ProcessStats, type Sample } from '@ottla/base/metrics'
+import type { FileSender } from '@ottla/base/sending'
 import { NO_LEADER, requiredInSync } from '@ottla/metadata'
-import { RETENTION_REASONS, type TailBudget } from '@ottla/storage'
+import { type LentRanges, RETENTION_REASONS, type TailBudget } from '@ottla/storage'
 import type { Journal } from '@ottla/storage/journal'
 import type { PartitionChangeCounters } from '../cluster/controller/partition-change-counters.ts'
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts'
@@ -39,6 +40,11 @@ export interface MetricSources {
   readonly late: LazyParts
   readonly shares: readonly ByteBudget[]
   readonly tail: TailBudget
+  readonly sends: {
+    readonly files: FileSender | null
+    readonly rangeBytes: Readonly<Record<'sendfile' | 'copy' | 'disk', Counter>>
+  }
+  readonly ranges: LentRanges
   readonly syncs: SyncQueue
   /** The event loop delay in milliseconds, measured by how late timers fire. */
   readonly loopDelay: Histogram
@@ -80,6 +86,7 @@ export function metricsText(sources: MetricSources): string {
     clientMetrics(connections),
     metric('ottla_fetch_sessions', fetchSessions.count),
     metric('ottla_uncached_fetches_total', fetchSessions.uncachedCount),
+    rangeMetrics(sources),
     metric('ottla_groups', groups.groups),
     metric('ottla_committed_offsets', groups.offsets),
     metric('ottla_partitions', held.count),
@@ -125,6 +132,22 @@ function clientMetrics({ count, outcomes }: MetricSources['connections']): strin
       [{ outcome: 'accepted' }, outcomes.logins.value],
       [{ outcome: 'refused' }, outcomes.failedLogins.value],
     ]),
+  ].join('')
+}
+
+function rangeMetrics({ sends, ranges }: MetricSources): string {
+  return [
+    metric('ottla_sendfile_enabled', Number(sends.files !== null)),
+    metric(
+      'ottla_file_range_sent_bytes_total',
+      Object.entries(sends.rangeBytes).map(([method, { value }]) => [{ method }, value]),
+    ),
+    metric('ottla_file_ranges', ranges.count),
+    metric('ottla_file_range_pinned_bytes', ranges.pinnedBytes),
+    metric(
+      'ottla_file_range_revocations_total',
+      Object.entries(ranges.revocations).map(([reason, { value }]) => [{ reason }, value]),
+    ),
   ].join('')
 }
 

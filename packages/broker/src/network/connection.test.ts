@@ -16,6 +16,7 @@ import { fetchRequest } from '../testing/broker-fixture.ts'
 import { RawClient, requestBytes } from '../testing/raw-client.ts'
 import { ClientConnection, REQUESTS_IN_FLIGHT_MAX, UNREAD_REPLY_BYTES_MAX } from './connection.ts'
 import { FramePool } from './frame-pool.ts'
+import { SendScheduler } from './send-scheduler.ts'
 import { TURN_MS_MAX, TurnBudget } from './turn-budget.ts'
 
 type Reply = ResponseInputOf<typeof Fetch>
@@ -90,6 +91,7 @@ class Fixture {
           client: fixture.identity,
           pool: new FramePool({ bytesMax: 1_000_000 }),
           turn: fixture.turn,
+          sends: new SendScheduler({ clock: time, timers: time, files: null }),
           onClose: () => fixture.closed++,
         })
         fixture.connection.begin()

@@ -12,6 +12,7 @@
 import { assert, errorMessageOf } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
+import type { MessagePart } from '@ottla/base/sending'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { bytesOf, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
@@ -20,7 +21,9 @@ import { ConnectionCloseError } from '../handlers/request/handler.ts'
 import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
 import type { FramePool } from './frame-pool.ts'
 import type { FrameShare } from './request-memory.ts'
+import { ResponseWriter } from './response-writer.ts'
 import type { SaslAuthenticator } from './sasl-authenticator.ts'
+import type { SendScheduler } from './send-scheduler.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /**
@@ -50,6 +53,7 @@ export interface ClientConnectionOptions {
   readonly waits?: () => void
   readonly pool: FramePool
   readonly turn: TurnBudget
+  readonly sends: SendScheduler
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Pick<Logger, 'debug' | 'warn' | 'error'>
@@ -80,6 +84,7 @@ interface Slot {
 export class ClientConnection {
   readonly #options: ClientConnectionOptions
   readonly #socket: Socket
+  readonly #writer: ResponseWriter
   readonly #assembler: FrameAssembler
   readonly #authenticator: SaslAuthenticator | null
   /**
@@ -126,6 +131,12 @@ export class ClientConnection {
   constructor(options: ClientConnectionOptions) {
     this.#options = options
     this.#socket = options.socket
+    this.#writer = new ResponseWriter({
+      socket: options.socket,
+      sends: options.sends,
+      isEncrypted: options.principalOf !== undefined,
+      aborted: (reason) => this.#logAborted(reason),
+    })
     this.#authenticator = options.login?.(this) ?? null
     this.#requests = this.#authenticator ?? options.requests
     this.#lastActiveMs = options.clock.monotonicMs()
@@ -163,7 +174,7 @@ export class ClientConnection {
    * observed progress, because transferring a large message may take longer than the idle timeout.
    */
   idleSinceMs(): number {
-    const { bufferedBytes, takenBytes } = this.#socket
+    const { bufferedBytes, takenBytes } = this.#writer
     const movedBytes = this.#receivedBytes + takenBytes
     const isUnderWay = bufferedBytes > 0 || this.#assembler.hasPartialFrame
     if (isUnderWay && movedBytes !== this.#movedBytes) this.#lastMovedMs = this.#options.clock.monotonicMs()
@@ -196,7 +207,7 @@ export class ClientConnection {
   /** Whether the client has read almost none of its pending responses since the last call. */
   isUnread(): boolean {
     const before = this.#takenAtLastCheck
-    const { bufferedBytes, takenBytes } = this.#socket
+    const { bufferedBytes, takenBytes } = this.#writer
     this.#takenAtLastCheck = bufferedBytes === 0 ? -1 : takenBytes
     return before >= 0 && bufferedBytes > 0 && takenBytes - before < bufferedBytes * PROGRESS_MIN
   }
@@ -388,7 +399,7 @@ export class ClientConnection {
   }
 
   #joinedWithNext(first: EncodedReply): EncodedReply {
-    const parts: Buffer[] = []
+    const parts: MessagePart[] = []
     const releases: (() => void)[] = []
     for (let reply: EncodedReply | null = first; reply !== null; reply = this.#takeReply()) {
       for (const part of reply.parts) parts.push(part)
@@ -418,15 +429,15 @@ export class ClientConnection {
     this.#options.client.uncountedMs += TRANSFER_MS + bytes * TRANSFER_BYTE_MS
     this.#lastActiveMs = this.#options.clock.monotonicMs()
     // A write callback costs Node an extra tick, so pass one only if memory must be released or the next request waits for the write.
-    if (release === null && !mayBlock) return this.#socket.write(parts)
-    this.#socket.write(parts, () => {
+    if (release === null && !mayBlock) return this.#writer.write(parts, bytes)
+    this.#writer.write(parts, bytes, () => {
       release?.()
       this.#continue()
     })
   }
 
   get #unreadBytes(): number {
-    return this.#unsentBytes + this.#socket.bufferedBytes
+    return this.#unsentBytes + this.#writer.bufferedBytes
   }
 
   #acceptsNext(): boolean {
@@ -482,7 +493,7 @@ export class ClientConnection {
   #endWhenDrained(): void {
     if (this.#closed || this.requestsInFlight > 0) return
     this.#setPaused(true)
-    this.#socket.end()
+    this.#writer.end()
   }
 
   #closedByPeer(error: Error | null): void {
@@ -490,10 +501,19 @@ export class ClientConnection {
     this.#closed = true
     this.#pause?.timer.cancel()
     this.#assembler.close()
+    this.#writer.close()
     this.#dropSlots()
     if (error) this.#logLoss(error)
     this.#options.client.abortClosed()
     this.#options.onClose(this)
+  }
+
+  #logAborted(reason: string): void {
+    const { logger, client } = this.#options
+    logger.warn(
+      `Closing the connection from ${client.address} while records are sent to it, because ${reason}. The client will fetch again`,
+      { event: 'connection.response-aborted', listener: client.listener, connectionId: client.connectionId },
+    )
   }
 
   #logLoss(error: Error): void {

@@ -21,6 +21,7 @@ import type { FramePool } from './frame-pool.ts'
 import type { ListenerTls } from './listener-tls.ts'
 import { RequestMemory } from './request-memory.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
+import type { SendScheduler } from './send-scheduler.ts'
 import type { TurnBudget } from './turn-budget.ts'
 
 /** Grace period for clients to read their last responses during shutdown. */
@@ -70,6 +71,7 @@ export interface ListenerOptions {
   readonly replyBytes: ByteBudget
   readonly pool: FramePool
   readonly turn: TurnBudget
+  readonly sends: SendScheduler
   readonly clock: Clock
   readonly timers: Timers
   readonly logger: Logger

@@ -6,7 +6,15 @@ import { deferred } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
 import type { Clock } from '@ottla/base/time'
 import { batchBaseOffset, batchesIn, endOffsetOf } from '@ottla/protocol/records'
-import type { AbortedTransaction, Log, ReadLease, TimestampOffset } from '@ottla/storage'
+import {
+  type AbortedTransaction,
+  endOffsetOfLease,
+  type FetchLease,
+  type Log,
+  RangeLease,
+  type ReadLease,
+  type TimestampOffset,
+} from '@ottla/storage'
 import type { FetchWaiters } from './leader/fetch-waiters.ts'
 import type { ReadRequest } from './leader/partition-requests.ts'
 import type { Tiers } from './remote/tiers.ts'
@@ -72,6 +80,31 @@ export class PartitionReads {
   }
 
   /**
+   * Like `read`, but lends the batches as a range of a file, for a response. Returns null if they must be read instead.
+   *
+   * Only committed records are lent, even to a follower. The socket's buffer refers to the file's pages until the peer has received them,
+   * and an ordinary leader change must not truncate and overwrite those.
+   */
+  lend(request: ReadRequest, reader: Reader): RangeLease | null {
+    const { log, highWatermark, logStart } = this.#partition
+    const { offset, maxBytes, minOneBatch } = request
+    if (!log.mayLend(offset, highWatermark)) return null
+    const isReplica = reader === 'follower'
+    if (!isReplica && logStart.tiers?.isInLog(offset) === false) return null
+    const maxOffset = Math.min(request.maxOffset ?? Infinity, highWatermark, this.readableEnd(reader))
+    const nowMs = this.#clock.monotonicMs()
+    return log.lend({
+      offset,
+      maxOffset,
+      maxBytes,
+      minOneBatch,
+      isReplica,
+      nowMs,
+      failed: (error) => this.failed(error),
+    })
+  }
+
+  /**
    * Returns a copy of the first batch that ends at or after the offset, or null if the offset was deleted or no such batch exists. Unlike
    * `read`, it rejects if the records are only temporarily unavailable. The quota for remote reads does not throttle the `follower` reader,
    * because consumers could otherwise block a mirror indefinitely.
@@ -114,15 +147,15 @@ export class PartitionReads {
 
   /** Like `Log.abortedTransactions`, for the records that a committed consumer has read at offset `from`. The lease must have records. */
   abortedTransactions(
-    { parts, aborted }: ReadLease,
+    lease: FetchLease,
     from: number,
   ): readonly AbortedTransaction[] | Promise<AbortedTransaction[] | null> {
-    if (aborted !== undefined) return aborted
+    if (lease.aborted !== undefined) return lease.aborted
     const { logStart, log } = this.#partition
-    const start = logStart.tiers?.isRemote(from) ? Math.max(from, batchBaseOffset(parts[0]!, 0)) : from
+    const start = logStart.tiers?.isRemote(from) ? Math.max(from, baseOffsetOf(lease)) : from
     // The local segment was deleted since the read, so the read must be repeated in the object store.
     if (logStart.tiers?.isRemote(start)) return Promise.resolve(null)
-    return log.abortedTransactions(start, endOffsetOf(parts.at(-1)!))
+    return log.abortedTransactions(start, endOffsetOfLease(lease))
   }
 
   /** Looks up records by timestamp, in both tiers if the partition is tiered. */
@@ -144,4 +177,8 @@ export class PartitionReads {
       error,
     })
   }
+}
+
+function baseOffsetOf(lease: FetchLease): number {
+  return lease instanceof RangeLease ? lease.parts[0].baseOffset : batchBaseOffset(lease.parts[0]!, 0)
 }

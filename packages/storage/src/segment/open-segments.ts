@@ -7,6 +7,8 @@
  */
 import { assert, ByteBudget, deferred, FreeList, freeBuffer } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile } from '@ottla/base/disk'
+import type { FileSender } from '@ottla/base/sending'
+import { LentRanges } from './lent-ranges.ts'
 
 /** The two block sizes that are pooled for later reads. */
 export const SMALL_BLOCK_BYTES = 64 * 1024
@@ -19,6 +21,9 @@ export const LARGE_BLOCK_BYTES = 1024 * 1024
 export const OPEN_SEGMENTS_MAX = 12_000
 /** How many segments are closed when the process runs out of file descriptors, so that other parts of the broker can open files too. */
 const CLOSED_ON_FD_EXHAUSTION = 64
+
+/** The number of lent ranges is limited to this fraction of the open segments, because a range keeps its segment open. */
+const RANGES_SHARE = 1 / 2
 
 const REPLY_BYTES_DEFAULT = 96 * 1024 * 1024
 
@@ -63,6 +68,8 @@ export interface OpenSegmentsLimits {
 export interface OpenSegmentsOptions extends OpenSegmentsLimits {
   /** The response memory budget, to which blocks are charged while readers use them. */
   readonly replyBytes: ByteBudget
+  /** Null if no ranges of files are lent. */
+  readonly fileSender: FileSender | null
 }
 
 /**
@@ -78,6 +85,7 @@ export interface BlockPool {
 }
 
 export class OpenSegments implements BlockPool {
+  readonly ranges: LentRanges
   readonly #limits: OpenSegmentsLimits
   readonly #replyBytes: ByteBudget
   readonly #freeBlockBytesMax: number
@@ -88,8 +96,9 @@ export class OpenSegments implements BlockPool {
   readonly #freeLarge = new FreeList<Buffer>()
   #freeBytes = 0
 
-  constructor({ replyBytes, ...limits }: Partial<OpenSegmentsOptions> = {}) {
+  constructor({ replyBytes, fileSender = null, ...limits }: Partial<OpenSegmentsOptions> = {}) {
     this.#limits = { ...DEFAULT_LIMITS, ...limits }
+    this.ranges = new LentRanges({ sender: fileSender, rangesMax: this.#limits.filesMax * RANGES_SHARE })
     this.#replyBytes = replyBytes ?? new ByteBudget('replies', REPLY_BYTES_DEFAULT)
     this.#freeBlockBytesMax = Math.min(this.#limits.freeBlockBytesMax, this.#replyBytes.bytesMax / FREE_BLOCKS_DIVISOR)
     assert(this.#limits.filesMax >= 1, 'The limit must allow at least one open segment')

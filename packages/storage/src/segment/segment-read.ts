@@ -13,6 +13,7 @@ import {
 } from '@ottla/protocol/records'
 import { CorruptLogError } from '../log-errors.ts'
 import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
+import type { RangeBatches } from './lent-ranges.ts'
 import type { OffsetIndex } from './offset-index.ts'
 import { type BlockPool, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES } from './open-segments.ts'
 
@@ -151,13 +152,32 @@ function checkedSize(buffer: Buffer, at: number, { segment, position }: ReadLoca
 }
 
 /** Returns the reason why the batch header is invalid, or null. The body is not checked, because the client verifies the checksum. */
-function headerProblem(buffer: Buffer, at: number, { baseOffset }: ReadableSegment): string | null {
+export function headerProblem(
+  buffer: Buffer,
+  at: number,
+  { baseOffset }: Pick<ReadableSegment, 'baseOffset'>,
+): string | null {
   if (batchSize(buffer, at) < BATCH_OVERHEAD) return `its size is ${batchSize(buffer, at)}`
   if (batchMagic(buffer, at) !== MAGIC_V2) return `its version is ${batchMagic(buffer, at)}`
   if (batchLastOffsetDelta(buffer, at) < 0) return 'its last offset delta is negative'
   // Read the offset as two halves, because a corrupt value may exceed the safe integer range.
   const isOffset = buffer.readUInt32BE(at) <= OFFSET_HIGH_MAX && batchBaseOffset(buffer, at) >= baseOffset
   return isOffset ? null : 'its offset is outside its segment'
+}
+
+/** Whether the buffer holds exactly these batches. */
+export function areExpectedBatches(
+  buffer: Buffer,
+  { baseOffset, endOffset, leaderEpoch }: RangeBatches,
+  segment: Pick<ReadableSegment, 'baseOffset'>,
+): boolean {
+  let [at, offset] = [0, baseOffset]
+  for (; at + BATCH_OVERHEAD <= buffer.length; at += batchSize(buffer, at)) {
+    if (headerProblem(buffer, at, segment) !== null) return false
+    if (batchBaseOffset(buffer, at) !== offset || batchLeaderEpoch(buffer, at) !== leaderEpoch) return false
+    offset = batchLastOffset(buffer, at) + 1
+  }
+  return at === buffer.length && offset === endOffset
 }
 
 function corrupt({ segment, position }: ReadLocation, problem: string): CorruptLogError {

@@ -24,6 +24,7 @@ import { storedTimestamp } from '../legacy/clamped-timestamps.ts'
 import { CorruptLogError } from '../log-errors.ts'
 import { type BatchVisitor, type ScanRange, scanBatches } from './batch-scan.ts'
 import type { Span } from './batch-search.ts'
+import { CheckedSpans } from './checked-spans.ts'
 import { deletedAmong, renameToDeleted, SEGMENT_SUFFIXES } from './deleted-names.ts'
 import {
   appendChecksums,
@@ -83,9 +84,11 @@ export class Segment {
   countedIndexBytes = 0
   /**
    * The positions at which recent reads ended. Null until the segment is read, and again after it is truncated or unloaded. Only
-   * segment-read.ts uses it.
+   * segment-read.ts and segment-ranges.ts use it.
    */
   readEnds: ReadEnds | null = null
+  /** The bytes whose batch headers a consumer's range need not check: see segment-ranges.ts. Null until there are some. */
+  checked: CheckedSpans | null = null
   /** The number of reads, syncs and scans that need the file open. */
   #pins = 0
   #file: DiskFile | null = null
@@ -201,6 +204,11 @@ export class Segment {
     return this.#pins > 0
   }
 
+  /** Whether the segment has left its log, or its log is closed, and only readers keep its file open. */
+  get isClosing(): boolean {
+    return this.#closesWhenUnpinned
+  }
+
   path(suffix: string): string {
     const path = `${this.#logFiles.directory}/${fileName(this.baseOffset, suffix)}`
     return this.#stage === 'swap' ? path + SWAP_SUFFIX : path
@@ -240,6 +248,11 @@ export class Segment {
     if (this.bytes === 0) this.#firstTimestamp = batch.maxTimestamp
     this.activeIndexes.add(batch, this.bytes, indexIntervalBytes)
     this.bytes += batch.bytes
+  }
+
+  markChecked(from: number, to: number): void {
+    this.checked ??= new CheckedSpans()
+    this.checked.add(from, to)
   }
 
   /** Adds the batch at this position of the segment to the header checksums. */
@@ -424,11 +437,13 @@ export class Segment {
   endAt(position: number): void {
     const file = this.open()
     assert(position <= this.bytes || position <= file.size(), 'Truncation must not extend a segment')
+    this.#logFiles.openSegments.ranges.truncating(this.path(LOG_SUFFIX), position)
     if (position < file.size()) {
       file.truncate(position)
       this.#logFiles.changed(this)
     }
     this.readEnds = null
+    this.checked?.forgetFrom(position)
     this.bytes = position
     this.writtenBytes = position
     if (position === 0) this.#firstTimestamp = null

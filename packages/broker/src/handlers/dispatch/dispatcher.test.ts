@@ -59,7 +59,7 @@ function dispatcherWith(
 
 function bodyOf(reply: EncodedReply | null): Buffer {
   assert.ok(reply)
-  return Buffer.concat(reply.parts).subarray(4)
+  return Buffer.concat(reply.parts as Buffer[]).subarray(4)
 }
 
 function header(apiKey: number, version: number): Buffer {

@@ -7,11 +7,13 @@
  */
 import { Counter, Histogram } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
+import type { MessagePart } from '@ottla/base/sending'
 import type { Clock, Timers } from '@ottla/base/time'
 import {
   type AnyApi,
   DecodeError,
   encodeResponse,
+  encodeResponseWithRanges,
   errorCode,
   ProtocolError,
   Reader,
@@ -40,7 +42,7 @@ type Reply = ResponseInputOf<AnyApi>
 
 /** An encoded response. `release` is called once, when the parts are no longer needed. */
 export interface EncodedReply {
-  readonly parts: readonly Buffer[]
+  readonly parts: readonly MessagePart[]
   readonly release: (() => void) | null
 }
 
@@ -356,8 +358,8 @@ export class RequestDispatcher {
     }
   }
 
-  #partsOf({ route, header }: Call, reply: Reply): Buffer[] {
-    return encodeResponse(route.api, header.apiVersion, header.correlationId, reply, this.#writer)
+  #partsOf({ route, header }: Call, reply: Reply): MessagePart[] {
+    return encodeResponseWithRanges(route.api, header.apiVersion, header.correlationId, reply, this.#writer)
   }
 
   /** Charges a Produce request's bytes, and returns when the throttling ends. The connection is muted until then. */

@@ -68,7 +68,7 @@ function fixture({ partitions = 0 } = {}) {
     const { reply } = send(api, request)
     let parts: readonly Buffer[] | undefined
     const done = Promise.resolve(reply).then((encoded) => {
-      parts = encoded!.parts
+      parts = encoded!.parts as Buffer[]
     })
     while (parts === undefined) await time.settle()
     await done

@@ -7,14 +7,13 @@
  * Until its response is sent, the operation holds leases on the records that it has read. The leases are charged to the broker's response
  * budget, so a client that fetches but does not read its socket holds a bounded part of that budget. Memory for records from files is
  * reserved from the budget before it is allocated. If no memory is free, the operation waits for memory, but only while it holds none
- * itself, because operations could otherwise deadlock.
+ * itself, because operations could otherwise deadlock. A lease on a range of a file needs no memory.
  */
 
 import { assert, deferred } from '@ottla/base'
 import type { Timer } from '@ottla/base/time'
 import { errorCode } from '@ottla/protocol'
-import { endOffsetOf } from '@ottla/protocol/records'
-import { LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES, type WhenFull } from '@ottla/storage'
+import { endOffsetOfLease, LARGE_BLOCK_BYTES, SMALL_BLOCK_BYTES, type WhenFull } from '@ottla/storage'
 import type { FetchPartitionName, SessionPartition } from '../fetch-session/session-partitions.ts'
 import { LeaderHints } from '../partitions/leader-hint.ts'
 import type { BrokerParts } from '../request/broker-parts.ts'
@@ -228,7 +227,7 @@ export class FetchOperation implements PartitionFetch {
     }
     if (lease.isMirrorEnd !== true && lease.served !== undefined) return true
     const readableEnd = this.isFollower ? partition!.logEndOffset : partition!.highWatermark
-    return endOffsetOf(lease.parts.at(-1)!) < readableEnd
+    return endOffsetOfLease(lease) < readableEnd
   }
 
   /**
@@ -432,7 +431,7 @@ export class FetchOperation implements PartitionFetch {
       target.logStartOffset = partition.logStartOffset ?? -1
       if (lease.bytes === 0) continue
       if (!this.isFollower) from!.traffic.outBytes += lease.bytes
-      lease.served?.(endOffsetOf(lease.parts.at(-1)!))
+      lease.served?.(endOffsetOfLease(lease))
       session.partitions.served(target)
       this.throttle?.sent(from!, lease.bytes)
     }

@@ -10,7 +10,14 @@ import type { MetadataImage } from '@ottla/metadata'
 import { type ErrorName, errorCode, type ResponseInputOf } from '@ottla/protocol'
 import type { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { batchRecordCount, endOffsetOf, nextBatchAt } from '@ottla/protocol/records'
-import { type AbortedTransaction, forClients, noRecords, type ReadLease, type WhenFull } from '@ottla/storage'
+import {
+  type AbortedTransaction,
+  type FetchLease,
+  forClients,
+  noRecords,
+  type ReadLease,
+  type WhenFull,
+} from '@ottla/storage'
 import type { ReadRequest } from '../../partition/leader/partition-requests.ts'
 import type { Partition } from '../../partition/partition.ts'
 import type { Reader } from '../../partition/partition-reads.ts'
@@ -178,6 +185,9 @@ function readRecords(fetch: PartitionFetch, found: Partition, target: SessionPar
 
 function readLog(fetch: PartitionFetch, target: SessionPartition, partition: Partition, read: ReadRequest): Reading {
   try {
+    const range = partition.reads.lend(read, readerOf(fetch))
+    // A range begins with data of its only leader epoch, so it needs none of the changes of `skipEmptyBatches`.
+    if (range !== null) return withAborted(fetch, target, partition, { read, lease: range })
     const lease = partition.reads.read(read, readerOf(fetch))
     if (!(lease instanceof Promise)) return skipEmptyBatches(fetch, target, partition, { read, lease })
     const reading = lease.then((loaded) => revalidateAfterRead(fetch, target, partition, { read, lease: loaded }))
@@ -243,7 +253,7 @@ function withAborted(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
-  loaded: { read: ReadRequest; lease: ReadLease },
+  loaded: { read: ReadRequest; lease: FetchLease },
 ): Reading {
   const { lease } = loaded
   if (!fetch.request.readCommitted || lease.parts.length === 0) return resultOf(fetch, target, partition, lease)
@@ -267,7 +277,7 @@ function withAbortedOf(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
-  { read, lease, aborted }: { read: ReadRequest; lease: ReadLease; aborted: AbortedTransaction[] | null },
+  { read, lease, aborted }: { read: ReadRequest; lease: FetchLease; aborted: AbortedTransaction[] | null },
 ): Reading {
   const rejection = currentError(fetch, partition, target.requested)
   if (rejection === null && aborted !== null) return resultOf(fetch, target, partition, lease, { aborted })
@@ -357,7 +367,7 @@ function resultOf(
   fetch: PartitionFetch,
   target: SessionPartition,
   partition: Partition,
-  lease: ReadLease,
+  lease: FetchLease,
   {
     aborted = [],
     divergingEpoch,
@@ -376,7 +386,7 @@ function resultOf(
     abortedTransactions: readCommitted
       ? aborted.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }))
       : null,
-    records: lease.parts as Buffer[],
+    records: lease.parts,
   }
   if (divergingEpoch) response.divergingEpoch = divergingEpoch
   return { target, partition, response, lease }
@@ -509,7 +519,7 @@ export interface PartitionResult {
   readonly target: SessionPartition
   readonly partition: Partition | null
   readonly response: PartitionResponse
-  readonly lease: ReadLease
+  readonly lease: FetchLease
 }
 
 /** The errors for partitions that exist but are not open on this broker. */

@@ -87,6 +87,11 @@ export class Tiers {
     return offset < this.#log.logStartOffset
   }
 
+  /** Whether the local log has the record itself, and not a reference to it. */
+  isInLog(offset: number): boolean {
+    return !this.isRemote(offset) && !this.#partition.rules.isDiskless
+  }
+
   /** Like `Log.read`, for readers other than followers. A read whose records have moved continues where they are now. */
   read(request: ReadRequest): ReadLease | Promise<ReadLease> {
     const reading = this.#tierOf(request.offset).read(request)

@@ -1,0 +1,107 @@
+/**
+ * Shares the event loop among the connections that send large responses, so that requests are served in between. At the end of each turn,
+ * the waiting connections send in rotation until the turn's budget is spent.
+ *
+ * The budget is as long as the time since the previous sends, within two bounds. So a broker that is busy with producers still gives
+ * its readers a share of the loop, and a follower can catch up. Costs are estimated from the bytes, so that the simulator replays them.
+ */
+import { Counter, FreeList, freeBuffer } from '@ottla/base'
+import type { FileSender } from '@ottla/base/sending'
+import type { Clock, Timers } from '@ottla/base/time'
+
+const KIB = 1024
+export const SEND_TURN_MS_MIN = 0.5
+export const SEND_TURN_MS_MAX = 4
+/** A connection's share of a turn is at least this long, because smaller pieces would need more system calls. */
+const SHARE_MS_MIN = 0.25
+
+/** How many bytes each way of sending moves in a millisecond. */
+export const BYTES_PER_MS = { sendfile: 4096 * KIB, copy: 2048 * KIB, encrypted: 512 * KIB } as const
+
+/** The sizes of the buffers into which ranges are read, from the largest to the smallest. */
+const SLICE_SIZES = [1024 * KIB, 256 * KIB, 16 * KIB]
+export const SLICE_BYTES_MIN = SLICE_SIZES.at(-1)!
+/** While the slices in use are larger than this in total, further slices have the smallest size. A connection uses one at a time. */
+export const SLICES_BYTES_MAX = 8192 * KIB
+
+export interface ScheduledSender {
+  /** Sends for about `shareMs`, and returns the estimated time that it has used. */
+  send(shareMs: number): number
+}
+
+export interface SendSchedulerOptions {
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly files: FileSender | null
+}
+
+export class SendScheduler {
+  /** Null if no response contains a range of a file. */
+  readonly files: FileSender | null
+  /** The bytes of ranges that were sent by sendfile, copied from the page cache, or read in the thread pool. */
+  readonly rangeBytes = { sendfile: new Counter(), copy: new Counter(), disk: new Counter() }
+  readonly slices = new SlicePool()
+  /** The monotonic time at which the current sends began. */
+  turnStartMs = 0
+  readonly #clock: Clock
+  readonly #timers: Timers
+  /** The connections that can send, in the order of their turns. Each appears at most once. */
+  readonly #ready: ScheduledSender[] = []
+  #isScheduled = false
+  #lastEndMs = Number.NEGATIVE_INFINITY
+
+  constructor({ clock, timers, files }: SendSchedulerOptions) {
+    this.files = files
+    this.#clock = clock
+    this.#timers = timers
+  }
+
+  /** Calls `send` once. A sender that can continue afterwards adds itself again. */
+  add(sender: ScheduledSender): void {
+    this.#ready.push(sender)
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#ready.length === 0) return
+    this.#isScheduled = true
+    this.#timers.endOfTurn(this.#run)
+  }
+
+  readonly #run = (): void => {
+    const ready = this.#ready
+    this.turnStartMs = this.#clock.monotonicMs()
+    const sinceMs = this.turnStartMs - this.#lastEndMs
+    let leftMs = Math.min(SEND_TURN_MS_MAX, Math.max(SEND_TURN_MS_MIN, sinceMs))
+    while (leftMs > 0 && ready.length > 0) {
+      const shareMs = Math.max(SHARE_MS_MIN, leftMs / ready.length)
+      leftMs -= ready.shift()!.send(shareMs)
+    }
+    this.#lastEndMs = this.#clock.monotonicMs()
+    this.#isScheduled = false
+    this.#schedule()
+  }
+}
+
+class SlicePool {
+  readonly #free = new Map(SLICE_SIZES.map((size) => [size, new FreeList<Buffer>()]))
+  #usedBytes = 0
+
+  /** Returns the smallest slice that holds these bytes. It is smaller than that if there is no such size, or if memory is short. */
+  take(bytes: number): Buffer {
+    const allowed = SLICE_SIZES.filter((one) => this.#usedBytes + one <= SLICES_BYTES_MAX)
+    const size = allowed.findLast((one) => one >= bytes) ?? allowed[0] ?? SLICE_BYTES_MIN
+    this.#usedBytes += size
+    return this.#free.get(size)!.take() ?? Buffer.allocUnsafeSlow(size)
+  }
+
+  give(slice: Buffer): void {
+    this.#usedBytes -= slice.length
+    this.#free.get(slice.length)!.give(slice)
+  }
+
+  /** Frees the slices that were not used since the last call. */
+  freeIdle(): void {
+    for (const free of this.#free.values()) for (const slice of free.takeIdle()) freeBuffer(slice)
+  }
+}

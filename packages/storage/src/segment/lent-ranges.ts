@@ -1,0 +1,167 @@
+/**
+ * Owns the ranges of segment files that responses are about to send, for all logs of a broker.
+ *
+ * Invariant: until a range is released or revoked, its file is open and has the bytes that it had when it was lent. A range pins its
+ * segment, so retention, compaction, a move and the deletion of a topic only take away the file's name. Only a truncation changes written
+ * bytes, and it first revokes the ranges beyond the new end. Ranges are matched by path, because the truncation may come from the recovery
+ * of a log that was closed and opened again.
+ *
+ * A range of a segment that has left its log keeps disk space in use. It is revoked by the second call of `revokeOverdue`.
+ */
+import { assert, Counter } from '@ottla/base'
+import type { DiskFile } from '@ottla/base/disk'
+import type { FileRange, FileSender, FileSpan } from '@ottla/base/sending'
+import { LOG_SUFFIX } from '../files/file-names.ts'
+import { CorruptLogError } from '../log-errors.ts'
+
+export interface LendingSegment {
+  readonly file: DiskFile
+  readonly bytes: number
+  /** Whether the segment has left its log, or its log is closed, and only readers keep its file open. */
+  readonly isClosing: boolean
+  path(suffix: string): string
+  pin(): void
+  unpin(): void
+}
+
+/** The batches of a range. They have consecutive offsets and one leader epoch. */
+export interface RangeBatches extends FileSpan {
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly leaderEpoch: number
+}
+
+/** What a range needs from the log that has lent it. */
+export interface RangeLender {
+  readEvicted(into: Buffer, position: number): Promise<void>
+  failed(error: Error): void
+  released(): void
+}
+
+const HEADER_WINDOW_BYTES = 16 * 1024
+
+const TRUNCATED = 'their log was truncated'
+const OVERDUE = 'the client reads too slowly, and their file was deleted'
+
+export class LentRanges {
+  /** Null if responses are sent from memory only. */
+  readonly sender: FileSender | null
+  readonly revocations = { truncated: new Counter(), overdue: new Counter() }
+  /** The buffer that all searches for a range share (range-search.ts). */
+  readonly headerWindow = Buffer.allocUnsafeSlow(HEADER_WINDOW_BYTES)
+  readonly #rangesMax: number
+  readonly #ranges = new Set<LentRange>()
+  /** The ranges whose segments were closing at the last call of `revokeOverdue`. */
+  #closing: LentRange[] = []
+
+  constructor({ sender, rangesMax }: { readonly sender: FileSender | null; readonly rangesMax: number }) {
+    this.sender = sender
+    this.#rangesMax = rangesMax
+  }
+
+  get count(): number {
+    return this.#ranges.size
+  }
+
+  /** Whether another range may be lent. The number is limited because each range may keep a file open. */
+  get canLend(): boolean {
+    return this.sender !== null && this.#ranges.size < this.#rangesMax
+  }
+
+  /** The size of the deleted segments that ranges keep on the disk. */
+  get pinnedBytes(): number {
+    const segments = new Set(this.#ofClosingSegments().map(({ segment }) => segment))
+    return segments.values().reduce((sum, { bytes }) => sum + bytes, 0)
+  }
+
+  lend(segment: LendingSegment, batches: RangeBatches, lender: RangeLender): LentRange {
+    const range = new LentRange(segment, batches, { lender, ranges: this.#ranges })
+    this.sender?.lent?.(range)
+    return range
+  }
+
+  /** Must be called before the segment file at this path is truncated to `position`. */
+  truncating(path: string, position: number): void {
+    for (const range of this.#ranges) {
+      const isCut = range.position + range.length > position && range.segment.path(LOG_SUFFIX) === path
+      if (isCut && range.revoke(TRUNCATED)) this.revocations.truncated.add()
+    }
+  }
+
+  revokeOverdue(): void {
+    for (const range of this.#closing) {
+      if (this.#ranges.has(range) && range.revoke(OVERDUE)) this.revocations.overdue.add()
+    }
+    this.#closing = this.#ofClosingSegments()
+  }
+
+  #ofClosingSegments(): LentRange[] {
+    return [...this.#ranges].filter(({ segment }) => segment.isClosing)
+  }
+}
+
+export class LentRange implements FileRange, RangeBatches {
+  readonly segment: LendingSegment
+  readonly position: number
+  readonly length: number
+  readonly baseOffset: number
+  readonly endOffset: number
+  readonly leaderEpoch: number
+  cachedMs = Number.NEGATIVE_INFINITY
+  revocation: string | null = null
+  onRevoked: (() => void) | null = null
+  readonly #file: DiskFile
+  readonly #lender: RangeLender
+  readonly #ranges: Set<LentRange>
+
+  constructor(
+    segment: LendingSegment,
+    batches: RangeBatches,
+    { lender, ranges }: { readonly lender: RangeLender; readonly ranges: Set<LentRange> },
+  ) {
+    this.segment = segment
+    this.position = batches.position
+    this.length = batches.length
+    this.baseOffset = batches.baseOffset
+    this.endOffset = batches.endOffset
+    this.leaderEpoch = batches.leaderEpoch
+    this.#file = segment.file
+    this.#lender = lender
+    this.#ranges = ranges
+    ranges.add(this)
+    segment.pin()
+  }
+
+  get file(): DiskFile {
+    assert(this.#ranges.has(this), 'A range must not be used after it was released')
+    return this.#file
+  }
+
+  readEvicted(into: Buffer, position: number): Promise<void> {
+    return this.#lender.readEvicted(into, position)
+  }
+
+  failed(error: Error): void {
+    this.#lender.failed(error)
+  }
+
+  /** Returns false if the range was revoked before. Its borrower must still release it. */
+  revoke(reason: string): boolean {
+    if (this.revocation !== null) return false
+    this.revocation = reason
+    this.onRevoked?.()
+    return true
+  }
+
+  release(): void {
+    assert(this.#ranges.delete(this), 'A range must be released only once')
+    this.segment.unpin()
+    this.#lender.released()
+  }
+}
+
+/** Fills `into` in the thread pool. Rejects with DiskError or CorruptLogError. */
+export async function readFully(file: DiskFile, into: Buffer, position: number): Promise<void> {
+  if ((await file.read(into, position)) === into.length) return
+  throw new CorruptLogError(`Cannot read "${file.path}" at position ${position}: the file is truncated`)
+}

@@ -1,0 +1,176 @@
+/**
+ * Finds the batches that a read would return as a range of a segment file, by reading only headers, and only from the page cache.
+ *
+ * The search handles only the ordinary case: consecutive offsets in the expected leader epoch, beginning with data. It gives up on
+ * anything else, such as a gap, a damaged header or a page that is not in memory. The caller then reads the bytes (segment-read.ts), which
+ * decides what is damage.
+ */
+import { DiskError, type DiskFile } from '@ottla/base/disk'
+import type { FileSpan } from '@ottla/base/sending'
+import {
+  BATCH_OVERHEAD,
+  batchAttributes,
+  batchBaseOffset,
+  batchLastOffset,
+  batchLeaderEpoch,
+  batchRecordCount,
+  batchSize,
+  isControl,
+  isTransactional,
+} from '@ottla/protocol/records'
+import type { ReadRequest } from '../read-lease.ts'
+import type { RangeBatches } from './lent-ranges.ts'
+import type { OffsetIndex } from './offset-index.ts'
+import { headerProblem } from './segment-read.ts'
+
+/** The headers of smaller batches are read together, and those of larger batches one by one. */
+const SMALL_BATCH_BYTES = 4 * 1024
+
+export interface SearchedSegment {
+  readonly baseOffset: number
+  readonly writtenBytes: number
+  readonly offsetIndex: Pick<OffsetIndex, 'lookup' | 'batchStartAtOrBefore'>
+  readonly file: Pick<DiskFile, 'readSync'>
+}
+
+export interface RangeSearch {
+  /** The position of a batch at or before the requested one. */
+  readonly start: number
+  /** The leader epoch of the requested offset. The request's `maxOffset` must not be beyond the end of this epoch. */
+  readonly leaderEpoch: number
+  /** The headers before this position need no check, so the offset index leads from the first batch to the last ones before it. */
+  readonly skipsTo: number
+  readonly isCached: (span: FileSpan) => boolean
+  /** The buffer into which headers are read. */
+  readonly window: Buffer
+}
+
+type Limits = Pick<ReadRequest, 'offset' | 'maxOffset' | 'maxBytes' | 'minOneBatch'>
+
+/** Returns null if the records must be read as bytes. */
+export function findRange(segment: SearchedSegment, request: Limits, search: RangeSearch): RangeBatches | null {
+  const headers = new CachedHeaders(segment, search, request.maxBytes)
+  let position = search.start
+  let header = headers.at(position)
+  while (header !== null && header.lastOffset < request.offset) {
+    position += header.bytes
+    header = headers.at(position)
+  }
+  if (header?.baseOffset !== request.offset) return null
+  const bytesMax = request.minOneBatch ? Math.max(request.maxBytes, header.bytes) : request.maxBytes
+  const limit = Math.min(segment.writtenBytes, position + bytesMax)
+  const { offsetIndex } = segment
+  const nearEnd = Math.min(
+    offsetIndex.batchStartAtOrBefore(Math.min(limit, search.skipsTo) - 1),
+    offsetIndex.lookup(request.maxOffset - 1),
+  )
+  const { leaderEpoch } = search
+  const end = findEnd(headers, request, { position, limit, nearEnd, leaderEpoch })
+  if (end === null || !headers.areCachedUpTo(end.position)) return null
+  return { position, length: end.position - position, baseOffset: request.offset, endOffset: end.offset, leaderEpoch }
+}
+
+interface Walk {
+  readonly position: number
+  readonly limit: number
+  /** The position to which the walk skips once it has found data. */
+  readonly nearEnd: number
+  readonly leaderEpoch: number
+}
+
+function findEnd(headers: CachedHeaders, request: Limits, walk: Walk): { position: number; offset: number } | null {
+  let [position, offset, hasData] = [walk.position, request.offset, false]
+  while (position < walk.limit && offset < request.maxOffset) {
+    const skips = hasData && walk.nearEnd > position
+    if (skips) position = walk.nearEnd
+    const header = headers.at(position)
+    if (header === null || header.leaderEpoch !== walk.leaderEpoch) return null
+    const isNext = skips
+      ? header.baseOffset > offset && header.baseOffset < request.maxOffset
+      : header.baseOffset === offset
+    if (!isNext || (!hasData && header.kind === 'other')) return null
+    offset = header.baseOffset
+    if (position + header.bytes > walk.limit) break
+    hasData ||= header.kind === 'data'
+    position += header.bytes
+    offset = header.lastOffset + 1
+  }
+  return hasData ? { position, offset } : null
+}
+
+interface Header {
+  readonly bytes: number
+  readonly baseOffset: number
+  readonly lastOffset: number
+  readonly leaderEpoch: number
+  /**
+   * `other` is an empty batch or one of Ottla's own control records. Before the first data, these need the bytes: see `forClients`, and
+   * the handling of emptied batches in a fetch.
+   */
+  readonly kind: 'data' | 'transaction marker' | 'other'
+}
+
+/** Reads headers at increasing positions, without waiting for the disk. */
+class CachedHeaders {
+  readonly #segment: SearchedSegment
+  readonly #search: RangeSearch
+  /** How many bytes one question to the page cache covers. */
+  readonly #aheadBytes: number
+  /** The bytes from the start of the search up to this position are in the page cache. */
+  #cachedTo: number
+  readonly #oneHeader: Buffer
+  #windowFrom = 0
+  #windowTo = 0
+  #lastBatchBytes = Number.POSITIVE_INFINITY
+
+  constructor(segment: SearchedSegment, search: RangeSearch, maxBytes: number) {
+    this.#segment = segment
+    this.#search = search
+    this.#aheadBytes = maxBytes + search.window.length
+    this.#cachedTo = search.start
+    this.#oneHeader = search.window.subarray(0, BATCH_OVERHEAD)
+  }
+
+  /** Returns null if the header is not in memory, cannot be read, or is invalid. */
+  at(position: number): Header | null {
+    if (position + BATCH_OVERHEAD > this.#windowTo && !this.#read(position)) return null
+    const [{ window }, at] = [this.#search, position - this.#windowFrom]
+    if (headerProblem(window, at, this.#segment) !== null) return null
+    this.#lastBatchBytes = batchSize(window, at)
+    return {
+      bytes: this.#lastBatchBytes,
+      baseOffset: batchBaseOffset(window, at),
+      lastOffset: batchLastOffset(window, at),
+      leaderEpoch: batchLeaderEpoch(window, at),
+      kind: kindOf(window, at),
+    }
+  }
+
+  areCachedUpTo(end: number): boolean {
+    if (end <= this.#cachedTo) return true
+    const position = this.#cachedTo
+    const to = Math.min(this.#segment.writtenBytes, Math.max(end, position + this.#aheadBytes))
+    if (to < end || !this.#search.isCached({ position, length: to - position })) return false
+    this.#cachedTo = to
+    return true
+  }
+
+  #read(position: number): boolean {
+    if (!this.areCachedUpTo(position + BATCH_OVERHEAD)) return false
+    const isSmall = this.#lastBatchBytes < SMALL_BATCH_BYTES
+    const into = isSmall ? this.#search.window.subarray(0, this.#cachedTo - position) : this.#oneHeader
+    try {
+      this.#windowFrom = position
+      this.#windowTo = position + this.#segment.file.readSync(into, position)
+    } catch (error) {
+      if (!(error instanceof DiskError)) throw error
+    }
+    return position + BATCH_OVERHEAD <= this.#windowTo
+  }
+}
+
+function kindOf(buffer: Buffer, at: number): Header['kind'] {
+  const attributes = batchAttributes(buffer, at)
+  if (isControl(attributes)) return isTransactional(attributes) ? 'transaction marker' : 'other'
+  return batchRecordCount(buffer, at) > 0 ? 'data' : 'other'
+}
