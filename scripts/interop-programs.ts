@@ -41,6 +41,14 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     isNightly: true,
   },
   {
+    name: 'file-ranges',
+    path: 'compat/file-ranges.ts',
+    usage: '[sendfile|disabled|oldest …]',
+    summary:
+      'Compares the records that readers get with and without sendfile, while segments are deleted, compacted and truncated',
+    needs: ['npm run build', 'etcd', 'kcat', KAFKA],
+  },
+  {
     name: 'gateway-load',
     path: 'e2e/gateway-load.ts',
     usage: '[SECONDS_PER_CASE [flood]]',

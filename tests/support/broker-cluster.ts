@@ -73,6 +73,10 @@ export class BrokerCluster implements AsyncDisposable {
     return member.process
   }
 
+  dataDirectory(id: number): string {
+    return this.#members.get(id)!.directory.path
+  }
+
   /**
    * Restarts a broker with its existing data, optionally as another version. Resolves when the broker is ready. Without `listen` it gets a
    * new port, which idle clients do not discover.

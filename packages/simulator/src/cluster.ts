@@ -7,7 +7,9 @@ import { assert, seededRandom } from '@ottla/base'
 import type { MemoryDisk } from '@ottla/base/disk'
 import { MemoryNetwork } from '@ottla/base/network'
 import type { ObjectStore } from '@ottla/base/objects'
+import type { OpenedFileSender } from '@ottla/base/sending'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { MemoryFileSender } from '@ottla/base/testing/memory-file-sender.ts'
 import type { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import { MemoryObjectStore } from '@ottla/base/testing/memory-object-store.ts'
 import { EventLoopThreads } from '@ottla/base/threads'
@@ -47,6 +49,8 @@ export interface ClusterOptions {
   /** Whether a broker enables the journal in the given incarnation, starting at 1. Default: false. */
   readonly hasJournal?: (id: number, incarnation: number) => boolean
   readonly journalLimits?: JournalLimits
+  /** Whether fetches lend ranges of files. Default: the trial decides, and false without one. */
+  readonly hasSendfile?: boolean
   /** Brokers with two log directories. Default: none. */
   readonly twoDirectories?: readonly number[]
   /** Makes every disk acknowledge fsyncs without performing them, to test that the checkers detect the missing fsyncs. */
@@ -251,6 +255,7 @@ export class SimulatedCluster implements AsyncDisposable {
           connect: (options) => this.network.join(incarnation.isReplaced ? REPLACED_HOST : host).connect(options),
         },
         openTail: () => tail,
+        openFileSender: this.#fileSenderOf(machine),
         journalLimits: { ...JOURNAL_LIMITS, ...this.#options.journalLimits },
         openThreads: (ports) => new EventLoopThreads({ ...ports, disk: threadDisk }),
         memoryBytesMax: () => MEMORY_BYTES,
@@ -263,6 +268,14 @@ export class SimulatedCluster implements AsyncDisposable {
         openObjects: async () => objects,
       },
     })
+  }
+
+  #fileSenderOf({ id, incarnations }: Machine): (() => OpenedFileSender) | undefined {
+    const { seed, trial, hasSendfile = trial?.has('sendfile') } = this.#options
+    if (hasSendfile !== true) return undefined
+    const sender = new MemoryFileSender({ random: seededRandom(`page cache ${incarnations} of ${id} in ${seed}`) })
+    sender.isEncrypting = trial?.has('ranges-in-slices', 4) === true
+    return () => ({ sender })
   }
 
   #settingsOf({ id, incarnations }: Machine): { readonly [name: string]: string } {

@@ -12,6 +12,7 @@ import { LINK_BUGS } from './link-bugs.ts'
 import { MISTAKE_BUGS } from './mistake-bugs.ts'
 import type { Edit, PlantedBug } from './plant.ts'
 import { QUEUE_BUGS } from './queue-bugs.ts'
+import { RANGE_BUGS } from './range-bugs.ts'
 import { SAFEGUARD_BUGS } from './safeguard-bugs.ts'
 import { STREAMS_BUGS } from './streams-bugs.ts'
 import { TIERED_BUGS } from './tiered-bugs.ts'
@@ -985,6 +986,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LINK_BUGS,
   ...MISTAKE_BUGS,
   ...QUEUE_BUGS,
+  ...RANGE_BUGS,
   ...SAFEGUARD_BUGS,
   ...TIERED_BUGS,
 ]

@@ -5,6 +5,7 @@ import { COPY_SCENARIO } from '../copy-scenario.ts'
 import { LOG_SCENARIO } from '../log-scenario.ts'
 import { MISTAKES_SCENARIO } from '../mistakes/mistakes-scenario.ts'
 import { QUEUE_SCENARIO } from '../queues/queue-scenario.ts'
+import { SLOW_READERS_SCENARIO } from '../ranges/slow-readers-scenario.ts'
 import { RESTORE_SCENARIO } from '../restore-scenario.ts'
 import { SAFEGUARDS_SCENARIO } from '../safeguards/safeguards-scenario.ts'
 import { STREAMS_SCENARIO } from '../streams/streams-scenario.ts'
@@ -20,6 +21,7 @@ export const SCENARIOS: readonly Scenario[] = [
   LOG_SCENARIO,
   COPY_SCENARIO,
   SAFEGUARDS_SCENARIO,
+  SLOW_READERS_SCENARIO,
   RESTORE_SCENARIO,
   MISTAKES_SCENARIO,
   CONSUMER_SCENARIO,
