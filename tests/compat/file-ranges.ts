@@ -201,8 +201,8 @@ for (const name of NAMES) {
     args: () => ['--http', '127.0.0.1:0'],
     settings: [...SETTINGS, `socket.sendfile.enable=${name !== 'disabled'}`],
   })
-  const { logLines } = cluster.broker(LEADER)
-  console.log(`${name}: ${JSON.parse(logLines.find((line) => line.includes('"sendfile.'))!).message}`)
+  const { logLines, sendfileLine } = cluster.broker(LEADER)
+  console.log(`${name}: ${JSON.parse(sendfileLine!).message}`)
   assert.ok(!logLines.some((line) => line.includes('FFI')), 'The broker has printed a warning')
   const hasSendfile = name === 'sendfile'
   assert.equal(await metricOf({ cluster }, 'ottla_sendfile_enabled'), Number(hasSendfile))

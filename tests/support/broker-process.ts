@@ -22,6 +22,7 @@ export interface BrokerProcessOptions {
 /** The startup timeout. It only guards against hangs. */
 const READY_MS_MAX = 30_000
 const LOG_LINES_MAX = 100_000
+const SENDFILE = /\bevent\W+sendfile\.(enabled|disabled)\b/
 const READY = /^ready kafka:\/\/(.+):(\d+)$/m
 
 /**
@@ -143,9 +144,17 @@ export class BrokerProcess implements AsyncDisposable {
     return this.#output
   }
 
-  /** The complete log lines so far. */
+  /** The log line with which every startup states whether it uses sendfile. */
+  get sendfileLine(): string | undefined {
+    return this.#log.split('\n').find((line) => SENDFILE.test(line))
+  }
+
+  /** The complete log lines so far, except `sendfileLine`. */
   get logLines(): string[] {
-    return this.#log.split('\n').slice(0, -1)
+    return this.#log
+      .split('\n')
+      .slice(0, -1)
+      .filter((line) => !SENDFILE.test(line))
   }
 
   /** Resolves with the log lines after the first `from` lines, when there are at least `count` of them. */
