@@ -10,6 +10,7 @@ import { ByteBudget, randomUuid } from '@ottla/base'
 import type { BrokerConfig } from '@ottla/config'
 import { type ChangeSet, DeletedTopics, endpointOf, MetadataWatcher, partitionCounter } from '@ottla/metadata'
 import { DescribeClock } from '@ottla/protocol/apis/10021-describe-clock.ts'
+import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import {
   BatchDecoder,
   IdleLogUnloader,
@@ -23,6 +24,7 @@ import { DeletionClock } from '../cluster/clock/deletion-clock.ts'
 import { ForwardingClient } from '../cluster/commands/forwarding-client.ts'
 import { ProducerIds } from '../cluster/commands/producer-ids.ts'
 import { Controller } from '../cluster/controller/controller.ts'
+import { LeaderTransfers } from '../cluster/controller/leader-transfers.ts'
 import { ReplicaLogQueries } from '../cluster/controller/replica-log-queries.ts'
 import { LeasedSession } from '../cluster/membership/broker-session.ts'
 import { ControllerWatch } from '../cluster/membership/controller-watch.ts'
@@ -45,6 +47,7 @@ import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics
 import { ConnectionLimits } from '../network/connection-limits.ts'
 import { SendScheduler } from '../network/send-scheduler.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
+import { drainForTransfer } from '../partition/leader/transfer-hold.ts'
 import { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
 import { ownReplicaLog } from '../partition/own-replica-log.ts'
 import { Partitions, type PartitionsOptions } from '../partition/partitions.ts'
@@ -222,7 +225,9 @@ export async function assemble(
   const watcher = await lifetime.open(openWatcher(basis))
   // Deletion stops before the watcher, because the rest of a shutdown can take seconds, during which a limit may be raised.
   lifetime.parts.defer(() => partitions.stopDeleting())
-  const controller = lifetime.parts.use(makeController(basis, { watcher, quotas, network, partitions }))
+  const controller = lifetime.parts.use(
+    makeController(basis, { watcher, quotas, network, partitions, lines: () => handling.lines }),
+  )
   const revocation = new SessionRevocation({ store, watcher, logger, isStopping: () => lifetime.isStopping })
   const unresponsiveLeaders = new UnresponsiveLeaders({ brokerId, store, watcher, logger, lease: () => session.lease })
   lifetime.parts.use(session)
@@ -407,7 +412,13 @@ function openWatcher({ lifetime, storage, current }: CommonParts): Promise<Metad
 
 function makeController(
   { ports, lifetime, storage, brokerId, config, image }: CommonParts,
-  { watcher, quotas, network, partitions }: Pick<Assembly, 'watcher' | 'partitions'> & Peers & { quotas: ClientQuotas },
+  {
+    watcher,
+    quotas,
+    network,
+    partitions,
+    lines,
+  }: Pick<Assembly, 'watcher' | 'partitions'> & Peers & { quotas: ClientQuotas; lines: () => BrokerConnections },
 ): Controller {
   const mutations = new MutationQuotas({ quotas, windows: () => config().mutationQuotaWindows, clock: ports.clock })
   return new Controller({
@@ -418,6 +429,13 @@ function makeController(
     config,
     ignoresCase: storage.directories.some(({ ignoresCase }) => ignoresCase),
     usageOf: (quotaEntity) => mutations.usageOf(quotaEntity),
+    transfers: new LeaderTransfers({
+      ...ports,
+      drain: async (id, request) =>
+        id === brokerId
+          ? await drainForTransfer(request, { ...ports, partitions })
+          : (await lines().send(id, PrepareLeaderTransfer, request)).isDrained,
+    }),
     replicaLogs: new ReplicaLogQueries({
       ...ports,
       brokerId,

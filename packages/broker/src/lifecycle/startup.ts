@@ -7,6 +7,7 @@ import {
   encodeFirstUser,
   encodeScramUser,
   firstUserKey,
+  isEligible,
   type MetadataStore,
   type MetadataWatcher,
   retryWhileUnavailable,
@@ -14,6 +15,7 @@ import {
   scramKey,
   scramUserKey,
 } from '@ottla/metadata'
+import type { Registration } from '../cluster/membership/registration.ts'
 import { missingStoreProblem } from '../partition/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
@@ -24,6 +26,8 @@ import { openStorage } from './open-storage.ts'
 
 /** How long a stopping broker waits for other brokers to take over the partitions that it leads. */
 const LEAVE_TIMEOUT_MS = 30_000
+/** How long it then keeps its connections open, so that producers learn of the new leaders from a response instead of a disconnect. */
+const REDIRECT_MS = 500
 
 /** The components that `Broker` needs after startup. */
 export interface Serving
@@ -74,7 +78,7 @@ export async function startServing(
   await lifetime.step(registration.serve())
   // This runs first at shutdown, so that other brokers take over the partitions while this broker still serves them. A hold leaves no
   // broker to take over.
-  lifetime.parts.defer(() => (lifetime.isRestarting ? undefined : registration.leave(LEAVE_TIMEOUT_MS)))
+  lifetime.parts.defer(() => (lifetime.isRestarting ? undefined : leave(parts, registration)))
   parts.listeners.serve()
   lifetime.serves()
   parts.links.publish(parts.current.image)
@@ -82,6 +86,15 @@ export async function startServing(
   lifetime.parts.use(parts.transactions.hanging).start()
   if (parts.checked !== null) lifetime.parts.use(parts.checked.clock).start()
   return serving
+}
+
+/** The first step of a controlled shutdown. */
+async function leave(parts: Assembly, registration: Registration): Promise<void> {
+  const { partitions, image, config, brokerId, limits, ports } = parts
+  const written = [...partitions.all()].filter(({ isLeader, traffic }) => isLeader && traffic.inBytes > 0)
+  await registration.leave(LEAVE_TIMEOUT_MS)
+  const hasMoved = written.some(({ image: { leader } }) => leader !== brokerId && isEligible(image(), leader))
+  if (hasMoved && limits.hasClients(config())) await ports.timers.sleep(REDIRECT_MS)
 }
 
 /** Binds the listeners and the HTTP endpoint. */

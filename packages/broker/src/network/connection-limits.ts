@@ -21,6 +21,11 @@ export class ConnectionLimits {
     return this.#count
   }
 
+  /** Whether a connection is open on a listener that serves clients. */
+  hasClients(config: BrokerConfig): boolean {
+    return this.#byListener.entries().some(([listener, count]) => count > 0 && !config.isOnlyForBrokers(listener))
+  }
+
   newId(): number {
     return ++this.#lastId
   }

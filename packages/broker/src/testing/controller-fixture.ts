@@ -79,6 +79,7 @@ export async function controllerFixture(
     brokerId: 1,
     features: SUPPORTED_FEATURES,
     replicaLogs: options.replicaLogs ?? equalLogs,
+    transfers: { prepare: () => null },
     config,
     random,
     clock: timers,

@@ -58,6 +58,19 @@ export interface FailedLog {
   readonly isMoved?: boolean
 }
 
+/** What the controller sends to a leader before a planned change of leader. */
+export interface TransferRequest {
+  readonly timeoutMs: number
+  readonly partitions: readonly LeaderTransfer[]
+}
+
+export interface LeaderTransfer {
+  readonly topicId: Uuid
+  readonly index: number
+  /** The leader epoch that is about to end. */
+  readonly leaderEpoch: number
+}
+
 export interface AlterReassignments {
   /** Whether the replication factor may change. */
   readonly allowsFactorChange: boolean

@@ -543,7 +543,7 @@ async function secondController({ store, config, timers }: ControllerFixture) {
   const [random, logger] = [seededRandom('second'), new MemoryLogger()]
   const features = SUPPORTED_FEATURES
   const shared = { store, watcher, features, config, random, clock: timers, timers, logger, onFailure }
-  const options = { ...shared, brokerId: 2, replicaLogs: equalLogs }
+  const options = { ...shared, brokerId: 2, replicaLogs: equalLogs, transfers: { prepare: () => null } }
   const controller = new Controller(options)
   controller.joinElection()
   return { watcher, controller }

@@ -63,6 +63,7 @@ import { planUpdateFeatures } from './feature-plans.ts'
 import { planAlterPartitions } from './isr-plans.ts'
 import { IsrRequests } from './isr-requests.ts'
 import { planBalanceLeaders, planElectLeaders, type Recovery } from './leader-election-plans.ts'
+import type { LeaderTransfers } from './leader-transfers.ts'
 import { planUnregisterBroker } from './liveness-plans.ts'
 import { MetadataWriter } from './metadata-writer.ts'
 import type { PartitionChangeCounters } from './partition-change-counters.ts'
@@ -91,6 +92,8 @@ export interface ControllerOptions extends WithProbes {
   readonly config: () => BrokerConfig
   /** Queries brokers for the state of their replicas' logs, before an unclean recovery or election. */
   readonly replicaLogs: Pick<ReplicaLogQueries, 'query'>
+  /** Prepares planned changes of leader. */
+  readonly transfers: Pick<LeaderTransfers, 'prepare'>
   readonly random: Random
   readonly clock: Clock
   readonly timers: Timers
@@ -99,6 +102,12 @@ export interface ControllerOptions extends WithProbes {
   readonly onFailure: (error: unknown) => void
 }
 
+interface OperationOptions extends MutationOptions {
+  /** Whether the operation may take partitions from a working leader. Its planner may then be called twice. */
+  readonly transfersLeaders?: boolean
+}
+
+const TRANSFERRING: OperationOptions = { validateOnly: false, transfersLeaders: true }
 const OPERATIONS_WAITING_MAX = 1000
 /** The maximum delay of a timer: 24 days. */
 const TIMER_MS_MAX = 2 ** 31 - 1
@@ -224,12 +233,12 @@ export class Controller implements ControllerClient, AsyncDisposable {
       return this.#electUncleanly(elections.partitions, { recovery: 'unclean', ended: this.#stop.signal })
     }
     const config = this.#options.config
-    return this.#operateOne((image) => planElectLeaders(image, elections, { config: config() }))
+    return this.#operateOne((image) => planElectLeaders(image, elections, { config: config() }), TRANSFERRING)
   }
 
   alterReassignments(command: AlterReassignments): Promise<Outcome<AlteredReassignment[]>> {
     const config = this.#options.config
-    return this.#operateOne((image) => planAlterReassignments(image, command, config()))
+    return this.#operateOne((image) => planAlterReassignments(image, command, config()), TRANSFERRING)
   }
 
   /** This operation is read-only, but it is queued like the others, so that its result reflects all earlier operations. */
@@ -272,7 +281,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
 
   #alterIsr(requests: readonly AlterPartitions[]): Promise<Outcome<Outcome<AlteredPartition[]>[]>> {
     const config = this.#options.config
-    return this.#operateOne((image) => planAlterPartitions(image, requests, config()))
+    return this.#operateOne((image) => planAlterPartitions(image, requests, config()), TRANSFERRING)
   }
 
   /** Runs an operation that is charged to the client's mutation quota. The throttle time is computed after the operation has completed. */
@@ -287,7 +296,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
 
   async #operateOne<Success>(
     plan: (image: MetadataImage) => Plan<Success> | ProtocolError,
-    options?: MutationOptions,
+    options?: OperationOptions,
   ): Promise<Outcome<Success>> {
     const [outcome] = await this.#operate([null], (image) => [plan(image)], options)
     return outcome!
@@ -297,7 +306,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   async #operate<Success>(
     commands: readonly unknown[],
     plan: (image: MetadataImage) => (Plan<Success> | ProtocolError)[],
-    { validateOnly }: MutationOptions = { validateOnly: false },
+    { validateOnly, transfersLeaders }: OperationOptions = { validateOnly: false },
   ): Promise<Outcome<Success>[]> {
     if (this.#operationsWaiting >= OPERATIONS_WAITING_MAX) return commands.map(timedOut)
     return this.#serialized(async () => {
@@ -306,7 +315,15 @@ export class Controller implements ControllerClient, AsyncDisposable {
       if (term === null) return commands.map(notController)
       // Reconcile first, so that a leaderless partition waits for at most one operation, however many operations are queued.
       if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
-      const plans = plan(this.#options.watcher.image)
+      const { watcher, transfers } = this.#options
+      let plans = plan(watcher.image)
+      const preparing = transfersLeaders ? transfers.prepare(watcher.image, plans.flatMap(setsOf)) : null
+      if (preparing !== null) {
+        await preparing
+        // A broker may have failed during the wait, and must then not be elected.
+        if (term.isDue && !(await term.reconcile())) return commands.map(timedOut)
+        plans = plan(watcher.image)
+      }
       assert(plans.length === commands.length, 'The planner must return a plan or an error for each command')
       return validateOnly ? plans.map(successOf) : this.#commitPlans(plans, term)
     })
@@ -332,7 +349,7 @@ export class Controller implements ControllerClient, AsyncDisposable {
   ): Promise<Outcome<Success>[]> {
     const outcomes = plans.map(successOf)
     const waiting = new Set<number>()
-    const commits = pack(plans.map((plan) => (plan instanceof ProtocolError ? [] : plan.sets)))
+    const commits = pack(plans.map(setsOf))
     for (const { finishes } of commits) for (const i of finishes) waiting.add(i)
     for (const { set, finishes } of commits) {
       const outcome = term.isOver ? CONFLICT : await this.#writer.commit(set, term.epoch)
@@ -380,27 +397,25 @@ export class Controller implements ControllerClient, AsyncDisposable {
     const { config } = this.#options
     if (!config().boolean('auto.leader.rebalance.enable')) return
     const intervalMs = config().int('leader.imbalance.check.interval.seconds') * 1000
-    await this.#atIntervals(intervalMs, ended, (image) => planBalanceLeaders(image, config()))
+    const plan = (image: MetadataImage) => ({ sets: planBalanceLeaders(image, config()), success: null })
+    await this.#atIntervals(intervalMs, ended, () => this.#operateOne(plan, TRANSFERRING))
   }
 
   async #removeTokens(ended: AbortSignal): Promise<void> {
     const { config, clock } = this.#options
     const intervalMs = config().int('delegation.token.expiry.check.interval.ms')
-    await this.#atIntervals(intervalMs, ended, (image) => planRemoveExpiredTokens(image, deletionMs(clock)))
+    const plan = (image: MetadataImage) => ({ sets: planRemoveExpiredTokens(image, deletionMs(clock)), success: null })
+    await this.#atIntervals(intervalMs, ended, () => this.#operateOne(plan))
   }
 
-  async #atIntervals(
-    intervalMs: number,
-    ended: AbortSignal,
-    plan: (image: MetadataImage) => readonly ChangeSet[],
-  ): Promise<void> {
+  async #atIntervals(intervalMs: number, ended: AbortSignal, operate: () => Promise<unknown>): Promise<void> {
     while (!ended.aborted) {
       const due = deferred<void>()
       const timer = this.#options.timers.after(Math.min(intervalMs, TIMER_MS_MAX), due.resolve)
       await Promise.race([due.promise, aborted(ended)])
       timer.cancel()
       if (ended.aborted) return
-      await this.#operateOne((image) => ({ sets: plan(image), success: null }))
+      await operate()
     }
   }
 
@@ -424,6 +439,10 @@ export class Controller implements ControllerClient, AsyncDisposable {
     }
     return bill === undefined ? planning : { ...planning, bill }
   }
+}
+
+function setsOf(plan: Plan<unknown> | ProtocolError): readonly ChangeSet[] {
+  return plan instanceof ProtocolError ? [] : plan.sets
 }
 
 function successOf<Success>(plan: Plan<Success> | ProtocolError): Outcome<Success> {

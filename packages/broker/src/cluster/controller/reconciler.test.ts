@@ -24,6 +24,7 @@ import {
 import { plaintext } from '../../testing/controller-fixture.ts'
 import { FlakyStore } from '../../testing/flaky-store.ts'
 import { clusterImage, partitionIn, TOPIC_ID } from '../../testing/plan-image.ts'
+import { transfersIn } from './leader-transfers.ts'
 import { MetadataWriter } from './metadata-writer.ts'
 import { Reconciler } from './reconciler.ts'
 
@@ -34,8 +35,8 @@ const READS_MAX = 100
 const registered = (id: number, { fenced = false } = {}) => ({
   [brokerKey(id)]: encodeBroker({ ...plaintext(id), fenced, epoch: null, lostData: false }),
 })
-const session = (id: number) => ({
-  [sessionKey(id)]: encodeSession({ incarnation: plaintext(id).incarnation, stopping: false }),
+const session = (id: number, { stopping = false } = {}) => ({
+  [sessionKey(id)]: encodeSession({ incarnation: plaintext(id).incarnation, stopping }),
 })
 const partition = (fields: object) => ({
   [partitionsKey(TOPIC_ID, 0)]: encodePartitions([
@@ -79,6 +80,12 @@ async function newTerm() {
     config: () => (++reads <= READS_MAX ? CONFIG : assert.fail('The reconciler does not rest')),
     serialized: (operation) => (++rounds <= READS_MAX ? operation() : assert.fail('The reconciler does not rest')),
     electUncleanly: (_, recovery) => timers.sleep(election.takesMs).then(() => Promise.reject(`${recovery} recovery`)),
+    transfers: {
+      prepare: (image, sets) => {
+        note('inspected')
+        return transfersIn(image, sets).size === 0 ? null : timers.sleep(100)
+      },
+    },
     onFailure: (error) => note(String(error)),
   })
   return { ...shared, term, stop, epoch, election, reconciler, seen, note, rounds: () => rounds }
@@ -97,6 +104,7 @@ const sessionEndsAnd =
     fault(world)
     return written
   }
+const stops = writes(session(1, { stopping: true }))
 const commitIsLost: Event = ({ store }) => (store.lostCommits = 1)
 const storeFails: Event = (world) => {
   commitIsLost(world)
@@ -116,6 +124,21 @@ const TERMS: readonly [rule: string, timeline: { [atMs: number]: Event }, seen: 
   ['a broker that returns in time keeps its partitions', { 2000: returns }, []],
   ['a broker whose session ends is replaced at once', { 1000: returns, 2000: dies }, ['2000: leader 2']],
   ['a lost commit is planned again at once', { 1000: returns, 2000: sessionEndsAnd(commitIsLost) }, ['2000: leader 2']],
+  [
+    'a stopping broker is replaced after it has drained',
+    { 1000: returns, 2000: stops },
+    ['2000: inspected', '2100: leader 2'],
+  ],
+  [
+    'a stopping broker drains again after a lost commit',
+    { 1000: returns, 2000: stops, 2050: commitIsLost },
+    ['2000: inspected', '2100: inspected', '2200: leader 2'],
+  ],
+  [
+    'a broker that fails during the drain is not elected',
+    { 1000: returns, 2000: stops, 2050: writes({ [sessionKey(2)]: null }) },
+    ['2000: inspected', '2100: inspected', '2100: leader -1'],
+  ],
   ['nothing is planned from a stale image', { 1000: returns, 2000: sessionEndsAnd(storeFails) }, ['2500: leader 2']],
   [
     'replicas in doubt are compared',

@@ -7,6 +7,7 @@ import { aborted } from '@ottla/base'
 import { type MetadataImage, type MetadataWatcher, STORE_RETRY_BACKOFF_MS } from '@ottla/metadata'
 import { ElectionScheduler, type ElectionSchedulerOptions } from './election-scheduler.ts'
 import { dueElections } from './leader-election-plans.ts'
+import type { LeaderTransfers } from './leader-transfers.ts'
 import { type LivenessOptions, needsReconciling, planLiveness } from './liveness-plans.ts'
 import type { MetadataWriter } from './metadata-writer.ts'
 import { pack } from './plan.ts'
@@ -16,6 +17,7 @@ export interface ReconcilerOptions extends ElectionSchedulerOptions {
   readonly epoch: number
   readonly writer: MetadataWriter
   readonly watcher: MetadataWatcher
+  readonly transfers: Pick<LeaderTransfers, 'prepare'>
   /** Aborted when the broker stops. */
   readonly stopping: AbortSignal
   /** Runs an operation after all earlier operations have completed. */
@@ -72,7 +74,8 @@ export class Reconciler {
    * the store is unavailable or rejects writes, as etcd does when it is full.
    */
   async reconcile(): Promise<boolean> {
-    const { writer, watcher, epoch } = this.#options
+    const { writer, watcher, epoch, transfers } = this.#options
+    let isPrepared = false
     for (let unknown = 0; unknown < UNKNOWN_MAX; ) {
       if (this.isOver) return true
       if (writer.isStale && !(await writer.catchUpInTime())) return false
@@ -82,6 +85,14 @@ export class Reconciler {
       if (sets.length === 0) {
         this.#reconciled = image
         return true
+      }
+      // A controlled shutdown is the only planned change here. After the wait for the stopping broker, the plan is computed again.
+      const isPlanned: boolean = !isPrepared && image.sessions.values().some(({ stopping }) => stopping)
+      const preparing: Promise<unknown> | null = isPlanned ? transfers.prepare(image, sets) : null
+      isPrepared = preparing !== null
+      if (isPrepared) {
+        await preparing
+        continue
       }
       for (const { set } of pack([sets])) {
         const outcome = await writer.commit(set, epoch)

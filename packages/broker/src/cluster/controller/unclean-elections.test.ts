@@ -162,6 +162,7 @@ test('an exception during an election ends the controller’s term, and the elec
     ended: ended.signal,
     writer: new MetadataWriter({ ...known, random: seededRandom('terms') }),
     serialized: (operation) => operation(),
+    transfers: { prepare: () => null },
     electUncleanly: async () => assert.fail('broken'),
     onFailure: (error) => failures.push(error),
   })

@@ -64,6 +64,7 @@ import { DescribeRemoteLogs } from '@ottla/protocol/apis/10002-describe-remote-l
 import { DescribeTaskFailures } from '@ottla/protocol/apis/10010-describe-task-failures.ts'
 import { VerifyLink } from '@ottla/protocol/apis/10011-verify-link.ts'
 import { FindTransactions } from '@ottla/protocol/apis/10020-find-transactions.ts'
+import { PrepareLeaderTransfer } from '@ottla/protocol/apis/10022-prepare-leader-transfer.ts'
 import { produce } from '../00-produce.ts'
 import { fetch } from '../01-fetch.ts'
 import { listOffsets } from '../02-list-offsets.ts'
@@ -232,6 +233,9 @@ export function servedApis(parts: PartsAtStart): (ServedApi | LazyApi)[] {
     ),
     lazy(VerifyLink, async () => (await import('../10011-verify-link.ts')).verifyLink(parts)),
     lazy(FindTransactions, async () => (await import('../10020-find-transactions.ts')).findTransactions(parts)),
+    lazy(PrepareLeaderTransfer, async () =>
+      (await import('../10022-prepare-leader-transfer.ts')).prepareLeaderTransfer(parts),
+    ),
   ]
   if (parts.reportTime) all.push(describeClock(parts.reportTime))
   const served = parts.config().unstableApiVersions ? all : all.map(withoutUnstable)

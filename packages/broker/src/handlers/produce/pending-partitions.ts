@@ -8,7 +8,8 @@
  * in-flight batch and accept the second. The second batch would then overtake the first, or fail with a sequence error that is fatal for
  * librdkafka before 2.3.
  *
- * Finally, batches wait while a move switches the leader's log to another directory (partition/leader/batch-hold.ts).
+ * Finally, batches wait while a move switches the leader's log to another directory (partition/leader/batch-hold.ts), and before a
+ * planned change of leader (partition/leader/transfer-hold.ts).
  */
 
 import { deferred } from '@ottla/base'
@@ -48,8 +49,8 @@ export class PendingPartitions {
 
   /**
    * Lets a batch of size `bytes` wait for a partition that is not usable yet. The promise resolves when the partition is available on this
-   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `isRecoveringBriefly` or a move
-   * holds its batches. Returns null if the batch should not wait.
+   * broker, or is known not to become available. The wait lasts at most a second, unless the partition `holdsBatches`.
+   * Returns null if the batch should not wait.
    */
   arrivalOf(requested: RequestedPartition, bytes: number): Promise<void> | null {
     if (this.#waitingBytes + bytes > WAITING_BYTES_MAX) return null
@@ -93,7 +94,7 @@ export class PendingPartitions {
     return partitions.find(topic.id, requested.index) === undefined && !partitions.isOffline(topic.id, requested.index)
   }
 
-  /** Whether this broker leads the partition, and a takeover or a move holds its batches. Each has its own time limit. */
+  /** Whether this broker leads the partition, and a takeover, a move or a transfer holds its batches. Each has its own time limit. */
   #isHeld(requested: RequestedPartition): boolean {
     const { brokerId, partitions } = this.#parts
     const { index } = requested
@@ -122,7 +123,8 @@ export class PendingPartitions {
 }
 
 export function holdsBatches(partition: Partition): boolean {
-  return partition.isRecoveringBriefly || partition.batchHold.isActive
+  if (partition.isRecoveringBriefly || partition.batchHold.isActive) return true
+  return partition.leaderRole?.transferHold.isActive === true
 }
 
 /** Whether the cluster has other brokers. If not, a topic that is missing from the local metadata cannot exist. */

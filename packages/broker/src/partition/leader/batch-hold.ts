@@ -1,7 +1,7 @@
 /**
  * Lets a move between log directories (maintenance/replica-moves.ts) hold back the producers of one partition. New batches wait in
- * handlers/produce/pending-partitions.ts. Batches that were admitted earlier are counted here until they reach the log, so that the move can
- * wait for them.
+ * handlers/produce/pending-partitions.ts. Batches that were admitted earlier are counted here until they reach the log, so that the move, or
+ * a planned change of leader (transfer-hold.ts), can wait for them.
  */
 import type { Clock } from '@ottla/base/time'
 

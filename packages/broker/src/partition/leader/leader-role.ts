@@ -23,6 +23,7 @@ import { LeaderAppends, type LeaderAppendsOptions, type LeaderRules } from './le
 import { type IsrProposal, type JoiningRules, type KnownBrokers, LeaderEpochState } from './leader-epoch-state.ts'
 import { LeadershipConfirmations } from './leadership-confirmations.ts'
 import type { AckRequest, FollowerProgress } from './partition-requests.ts'
+import { TransferHold } from './transfer-hold.ts'
 
 /** The cluster services that the leader of a partition depends on. */
 export interface LeaderCluster extends WithProbes {
@@ -54,6 +55,7 @@ export interface LeaderRoleOptions extends LeaderAppendsOptions {
 
 export class LeaderRole {
   readonly appends: LeaderAppends
+  readonly transferHold: TransferHold
   readonly #topicId: Uuid
   readonly #localBrokerId: number
   readonly #log: Log
@@ -89,6 +91,7 @@ export class LeaderRole {
     this.#timers = options.timers
     this.#removedTombstones = options.removedTombstones
     this.appends = new LeaderAppends(this, options)
+    this.transferHold = new TransferHold(options.clock)
     this.#acknowledgements = new Acknowledgements(options)
     this.#image = options.image
     this.#rules = options.rules

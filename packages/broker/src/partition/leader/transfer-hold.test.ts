@@ -1,0 +1,69 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FakeTime } from '@ottla/base/testing/fake-time.ts'
+import { drainForTransfer, TransferHold } from './transfer-hold.ts'
+
+/** A leader in epoch 4, with five uncommitted records. */
+function leader() {
+  const time = new FakeTime()
+  const partition = {
+    isLeader: true,
+    leaderEpoch: 4,
+    highWatermark: 5,
+    log: { logEndOffset: 10, releasedOffset: 10 },
+    batchHold: { hasAdmitted: false },
+    leaderRole: { transferHold: new TransferHold(time), isUnderMinIsr: false },
+  }
+  const drain = async (leaderEpoch = 4): Promise<[isDrained: boolean, tookMs: number]> => {
+    const startMs = time.monotonicMs()
+    const request = { timeoutMs: 1000, partitions: [{ topicId: 't', index: 0, leaderEpoch }] }
+    const isDrained = await drainForTransfer(request, {
+      partitions: { find: () => partition },
+      clock: time,
+      timers: time,
+    })
+    return [isDrained, time.monotonicMs() - startMs]
+  }
+  return { time, partition, drain, hold: partition.leaderRole.transferHold }
+}
+
+test('a drain waits for the admitted batches, their commit and their acknowledgement, but not for later records', async () => {
+  const { time, partition, drain } = leader()
+  partition.batchHold.hasAdmitted = true
+  partition.highWatermark = 10
+  time.after(99, () => {
+    partition.batchHold.hasAdmitted = false
+    partition.log.logEndOffset = 11
+  })
+  time.after(199, () => {
+    partition.log.logEndOffset = 20
+    partition.highWatermark = 11
+  })
+  time.after(299, () => (partition.log.releasedOffset = 11))
+  assert.deepEqual(await time.until(drain()), [true, 300])
+})
+
+test('a drain ends at its timeout, and at once if nothing can be committed', async () => {
+  const { time, partition, drain } = leader()
+  assert.deepEqual(await time.until(drain()), [false, 1000])
+  partition.leaderRole.isUnderMinIsr = true
+  assert.deepEqual(await time.until(drain()), [false, 0])
+})
+
+test('a request for an earlier epoch holds nothing', async () => {
+  const { drain, hold } = leader()
+  assert.deepEqual([await drain(3), hold.isActive], [[true, 0], false])
+})
+
+test('repeated requests hold the batches for three seconds in thirty', async () => {
+  const { time, partition, drain, hold } = leader()
+  partition.highWatermark = 10
+  const held: number[] = []
+  for (let second = 0; second < 40; second++) {
+    const [isDrained] = await drain()
+    assert.equal(isDrained, hold.isActive)
+    if (isDrained) held.push(second)
+    await time.run(1000)
+  }
+  assert.deepEqual(held, [0, 1, 2, 30, 31, 32])
+})

@@ -1,0 +1,226 @@
+/** Changes a leader by each planned operation while producers without idempotence are sending to it. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { batchOf } from '@ottla/broker/testing/broker-fixture.ts'
+import { RawClient } from '@ottla/broker/testing/raw-client.ts'
+import type { Client } from '@ottla/client'
+import { alterPartitionReassignments, createTopics, electLeaders } from '@ottla/client/admin'
+import { readValues } from '@ottla/client/testing/whole-topic.ts'
+import { errorName } from '@ottla/protocol'
+import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { SimulatedCluster } from './cluster.ts'
+
+const PRODUCE_VERSION = 9
+const SEND_INTERVAL_MS = 5
+
+interface Sent {
+  readonly value: string
+  /** The error name of the response, or `closed` if the connection ended first. */
+  readonly outcome: string
+  readonly waitMs: number
+}
+
+/** Four brokers, and the partition `t-0` on three of them. */
+class Transfer implements AsyncDisposable {
+  readonly cluster: SimulatedCluster
+  readonly client: Client
+  /** The replicas at the start. The first one leads. */
+  readonly replicas: readonly [number, number, number]
+  readonly spare: number
+  readonly sent: Sent[] = []
+  readonly #loads: Promise<void>[] = []
+  #isSending = true
+
+  static async start({ isOnController = false, settings = {} } = {}): Promise<Transfer> {
+    const cluster = await SimulatedCluster.start({ seed: 'leader transfer', brokers: 4, settings })
+    const transfer = new Transfer(cluster, { client: await cluster.client(), isOnController })
+    await cluster.time.until(createTopics(transfer.client, [{ name: 't', assignments: [transfer.replicas] }]))
+    await cluster.time.run(2000)
+    // With these delays, some batch is nearly always waiting for its fsyncs.
+    for (const id of cluster.ids) cluster.slowSyncs(id, 30)
+    return transfer
+  }
+
+  private constructor(cluster: SimulatedCluster, options: { client: Client; isOnController: boolean }) {
+    const { controllerId } = cluster.image
+    const [a, b, c] = cluster.ids.filter((id) => id !== controllerId) as [number, number, number]
+    this.cluster = cluster
+    this.client = options.client
+    this.replicas = [options.isOnController ? controllerId : a, b, c]
+    this.spare = options.isOnController ? a : controllerId
+  }
+
+  get leader(): number {
+    return this.cluster.image.topicsByName.get('t')!.partitions[0]!.leader
+  }
+
+  get undrainedCount(): number {
+    const lines = this.cluster.ids.flatMap((id) => this.cluster.logger(id).lines)
+    return lines.filter(({ fields }) => fields.event === 'election.leader-not-drained').length
+  }
+
+  async reassign(replicas: readonly number[]): Promise<void> {
+    await this.cluster.time.until(alterPartitionReassignments(this.client, [{ topic: 't', partition: 0, replicas }]))
+  }
+
+  /** Makes the second replica the preferred one, which changes no leader. */
+  async preferNext(): Promise<void> {
+    const [first, second, third] = this.replicas
+    await this.reassign([second, first, third])
+  }
+
+  /** Returns how long the election took. */
+  async elect(): Promise<number> {
+    const { time } = this.cluster
+    const startMs = time.monotonicMs()
+    await time.until(electLeaders(this.client, 'preferred', { partitions: [{ topic: 't', partition: 0 }] }))
+    return time.monotonicMs() - startMs
+  }
+
+  /** Starts a producer that pipelines its requests to the first leader, until a batch is rejected or the connection ends. */
+  produce(acks: -1 | 0 | 1): void {
+    this.#loads.push(this.#produce(acks))
+  }
+
+  async stopProducers(): Promise<void> {
+    this.#isSending = false
+    await this.cluster.time.until(Promise.all(this.#loads))
+  }
+
+  async storedValues(): Promise<string[]> {
+    await this.cluster.time.run(3000)
+    return (await this.cluster.time.until(readValues(this.client, 't'))).toSorted()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.cluster.time.until(Promise.resolve(this.client[Symbol.asyncDispose]()))
+    await this.cluster[Symbol.asyncDispose]()
+  }
+
+  async #produce(acks: -1 | 0 | 1): Promise<void> {
+    const { time, network, image } = this.cluster
+    const { host, port } = image.brokers.get(this.replicas[0])!.listeners[0]!
+    using connection = new RawClient(await network.join('producer').connect({ host, port, timeoutMs: 1000 }))
+    let responses = Promise.resolve()
+    let endMs = Number.POSITIVE_INFINITY
+    for (let number = 0; this.#isSending && !connection.ended && time.monotonicMs() < endMs; number++) {
+      const [value, sentMs] = [`${acks} ${number}`, time.monotonicMs()]
+      const records = batchOf({ records: [{ value, timestampMs: time.wallMs() }] })
+      const topicData = [{ name: 't', partitionData: [{ index: 0, records }] }]
+      connection.send(Produce, PRODUCE_VERSION, { acks, timeoutMs: 30_000, topicData })
+      const receive = async (): Promise<void> => {
+        const response = await connection.receive(Produce, PRODUCE_VERSION)
+        const outcome =
+          response === null ? 'closed' : errorName(response.responses[0]!.partitionResponses[0]!.errorCode)
+        this.sent.push({ value, outcome, waitMs: time.monotonicMs() - sentMs })
+        // A client continues to send until it has refreshed its metadata.
+        if (outcome !== 'NONE') endMs = Math.min(endMs, time.monotonicMs() + 250)
+      }
+      if (acks !== 0) responses = responses.then(receive)
+      await time.sleep(SEND_INTERVAL_MS)
+    }
+    await responses
+  }
+}
+
+const OPERATIONS: Readonly<Record<string, (transfer: Transfer) => Promise<unknown>>> = {
+  'a preferred election': (transfer) => transfer.preferNext().then(() => transfer.elect()),
+  'the periodic preferred election': (transfer) => transfer.preferNext(),
+  'a reassignment that only removes the leader': (transfer) => transfer.reassign(transfer.replicas.slice(1)),
+  'a reassignment to a new broker': (transfer) => transfer.reassign([transfer.spare]),
+  'a controlled shutdown': ({ cluster, replicas }) => cluster.stopBroker(replicas[0]),
+}
+
+for (const [name, operate] of Object.entries(OPERATIONS)) {
+  for (const isOnController of [false, true]) {
+    test(`after ${name}, the log has exactly the acknowledged batches${isOnController ? ' of the controller' : ''}`, async () => {
+      const periodic = { 'auto.leader.rebalance.enable': 'true', 'leader.imbalance.check.interval.seconds': '1' }
+      const settings = name.includes('periodic') ? periodic : {}
+      await using transfer = await Transfer.start({ isOnController, settings })
+      const { time } = transfer.cluster
+      for (const acks of [-1, 1] as const) transfer.produce(acks)
+      await time.run(200)
+      await operate(transfer)
+      await time.untilTrue(() => transfer.leader !== transfer.replicas[0])
+      await time.run(1000)
+      await transfer.stopProducers()
+      const byOutcome = Map.groupBy(transfer.sent, ({ outcome }) => outcome)
+      const acknowledged = byOutcome.get('NONE')!.map(({ value }) => value)
+      assert.deepEqual(await transfer.storedValues(), acknowledged.toSorted())
+      assert.deepEqual([...byOutcome.keys()], ['NONE', 'NOT_LEADER_OR_FOLLOWER'])
+      assert.equal(transfer.undrainedCount, 0)
+    })
+  }
+}
+
+const OBSTACLES: Readonly<Record<string, (transfer: Transfer) => () => void>> = {
+  'the leader is unresponsive': ({ cluster, replicas: [leader] }) => {
+    cluster.pauseBroker(leader)
+    return () => cluster.continueBroker(leader)
+  },
+  'a follower confirms nothing': ({ cluster, replicas: [, , follower] }) => {
+    cluster.disk(follower).holdSyncs()
+    return () => cluster.disk(follower).releaseSyncs()
+  },
+}
+
+for (const [name, obstruct] of Object.entries(OBSTACLES)) {
+  test(`an election waits for only a second if ${name}, and loses nothing that was committed`, async () => {
+    await using transfer = await Transfer.start()
+    const { cluster, replicas } = transfer
+    await transfer.preferNext()
+    transfer.produce(-1)
+    await cluster.time.run(200)
+    const repair = obstruct(transfer)
+    await cluster.time.run(50)
+    const startMs = cluster.time.monotonicMs()
+    const request = electLeaders(transfer.client, 'preferred', { partitions: [{ topic: 't', partition: 0 }] })
+    await cluster.time.untilTrue(() => transfer.leader === replicas[1])
+    const tookMs = cluster.time.monotonicMs() - startMs
+    repair()
+    await cluster.time.until(request)
+    await transfer.stopProducers()
+    assert.ok(tookMs >= 1000 && tookMs < 1300, `${tookMs} ms`)
+    assert.equal(transfer.undrainedCount, 1)
+    const stored = new Set(await transfer.storedValues())
+    assert.ok(transfer.sent.every(({ value, outcome }) => outcome !== 'NONE' || stored.has(value)))
+  })
+}
+
+test('the held batches are appended if the change cannot be committed', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, replicas } = transfer
+  await transfer.preferNext()
+  transfer.produce(-1)
+  await cluster.time.run(200)
+  cluster.storeIsDown(true)
+  const request = electLeaders(transfer.client, 'preferred').catch(() => null)
+  await cluster.time.run(4000)
+  await transfer.stopProducers()
+  assert.equal(transfer.leader, replicas[0])
+  cluster.storeIsDown(false)
+  await cluster.time.until(request)
+  assert.ok(transfer.sent.every(({ outcome }) => outcome === 'NONE'))
+  const longestMs = Math.max(...transfer.sent.map(({ waitMs }) => waitMs))
+  assert.ok(longestMs > 2900 && longestMs < 3300, `${longestMs} ms`)
+})
+
+test('a replica that fails during the wait is not elected', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, replicas } = transfer
+  await transfer.preferNext()
+  cluster.disk(replicas[1]).holdSyncs()
+  transfer.produce(-1)
+  await cluster.time.run(50)
+  const { leaderEpoch } = cluster.image.topicsByName.get('t')!.partitions[0]!
+  const request = electLeaders(transfer.client, 'preferred', { partitions: [{ topic: 't', partition: 0 }] })
+  await cluster.time.run(300)
+  cluster.loseLease(replicas[1])
+  cluster.pauseBroker(replicas[1])
+  await cluster.time.run(1000)
+  cluster.continueBroker(replicas[1])
+  await cluster.time.until(request)
+  cluster.disk(replicas[1]).releaseSyncs()
+  await transfer.stopProducers()
+  assert.equal(cluster.image.topicsByName.get('t')!.partitions[0]!.leaderEpoch, leaderEpoch)
+})
