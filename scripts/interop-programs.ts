@@ -268,7 +268,7 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     usage: '[ottla|kafka] [OPERATION…]',
     summary: 'Counts the duplicates, losses and errors that planned operations cause for producers without idempotence',
     needs: ['etcd', 'openssl', LIBRDKAFKA, `${KAFKA} for kafka`],
-    duration: '1 to 2 min',
+    duration: '2 to 3 min',
     isNightly: true,
   },
   {

@@ -26,6 +26,7 @@ export class PlannedCluster implements AsyncDisposable {
   readonly #directory = this.#stack.use(new TempDirectory('planned'))
   readonly #ports = new Map<number, Ports>()
   readonly #brokers = new Map<number, { stop(): Promise<unknown> }>()
+  #ottla: BrokerCluster | null = null
   #authority!: CertificateAuthority
   #client!: Client
 
@@ -56,6 +57,15 @@ export class PlannedCluster implements AsyncDisposable {
   /** Sends SIGTERM, and waits for the exit. Kafka's first broker is also its only controller, and must not be stopped. */
   async stop(id: number): Promise<void> {
     await this.#brokers.get(id)!.stop()
+    this.#brokers.delete(id)
+  }
+
+  /** Starts the brokers that are not running. */
+  async startStopped(): Promise<void> {
+    for (const id of IDS.filter((one) => !this.#brokers.has(one))) {
+      await this.#ottla?.restart(id)
+      this.#brokers.set(id, this.#ottla?.broker(id) ?? (await this.#startKafka(id)))
+    }
   }
 
   /** Replaces the certificate, and resolves when all brokers present the new one. Ottla watches the file; Kafka needs a request. */
@@ -86,7 +96,7 @@ export class PlannedCluster implements AsyncDisposable {
     this.#authority = this.#stack.use(await CertificateAuthority.make())
     await this.#certify()
     for (const id of IDS) this.#ports.set(id, await freePorts())
-    await (this.#kind === 'ottla' ? this.#startOttla() : this.#startKafka())
+    await (this.#kind === 'ottla' ? this.#startOttla() : this.startStopped())
     const bootstrap = `${HOST}:${this.#ports.get(1)!.port}`
     this.#client = this.#stack.use(await openClient({ bootstrap }))
   }
@@ -112,17 +122,16 @@ export class PlannedCluster implements AsyncDisposable {
     }
     const cluster = this.#stack.use(await BrokerCluster.start({ brokers: IDS.length, listen: () => null, args }))
     for (const id of IDS) this.#brokers.set(id, cluster.broker(id))
+    this.#ottla = cluster
   }
 
-  async #startKafka(): Promise<void> {
-    for (const id of IDS) {
-      const directory = this.#directory.of(`${id}`)
-      mkdirSync(directory)
-      const settings = { ...this.#tlsSettings, 'node.id': `${id}`, 'log.dirs': this.#logDirsOf(id) }
-      const controller = id === 1 ? undefined : { id: 1, port: this.#ports.get(1)!.controllerPort }
-      const options = { directory, settings, controller, ports: this.#ports.get(id), moreListener: 'SECURED' }
-      this.#brokers.set(id, this.#stack.use(await ApacheKafka.start({ ...options, jvm: KAFKA_JVM })))
-    }
+  async #startKafka(id: number): Promise<ApacheKafka> {
+    const directory = this.#directory.of(`${id}`)
+    mkdirSync(directory, { recursive: true })
+    const settings = { ...this.#tlsSettings, 'node.id': `${id}`, 'log.dirs': this.#logDirsOf(id) }
+    const controller = id === 1 ? undefined : { id: 1, port: this.#ports.get(1)!.controllerPort }
+    const options = { directory, settings, controller, ports: this.#ports.get(id), moreListener: 'SECURED' }
+    return this.#stack.use(await ApacheKafka.start({ ...options, jvm: KAFKA_JVM }))
   }
 
   /** Writes a new key and certificate, and returns the certificate's fingerprint. */

@@ -20,6 +20,8 @@ class Sender:
     def __init__(self, index, own):
         self.index, self.sent, self.failed, self.errors, self.longest_s = index, 0, [], [], 0
         common = {"bootstrap.servers": bootstrap, "security.protocol": "ssl", "ssl.ca.location": ca, "log_level": 0}
+        # By default the backoff doubles for ten seconds, so each round of an operation would depend on the previous ones.
+        common["reconnect.backoff.max.ms"] = 100
         self.producer = Producer({**common, "enable.idempotence": False, "error_cb": self.on_error, **own})
 
     def on_error(self, error):
@@ -54,11 +56,14 @@ for sender in senders:
     sender.flush()
     sender.longest_s, sender.errors = 0, []
 print("ready", flush=True)
-while not select.select([sys.stdin], [], [], INTERVAL_S)[0]:
+# The schedule is fixed, so that a busy machine does not lower the rate.
+due = time.monotonic()
+while not select.select([sys.stdin], [], [], max(0, due - time.monotonic()))[0]:
+    due += INTERVAL_S
     for sender in senders:
         sender.send()
 for sender in senders:
     sender.flush()
 # With acks=0, the delivery report precedes the append.
-time.sleep(1)
+time.sleep(0.5)
 print(json.dumps([sender.report() for sender in senders]), flush=True)

@@ -1,5 +1,4 @@
 /** The planned operations. Each uses only Kafka's Admin API and signals, so that it is the same for Ottla and Apache Kafka. */
-import { systemTimers } from '@ottla/base/time'
 import type { Client } from '@ottla/client'
 import {
   adminRequest,
@@ -19,57 +18,64 @@ export interface Operation {
   /** The name of the operation and of its topic. */
   readonly name: string
   readonly assignments: Assignments
-  /** Whether producers must see nothing. A change of leader may cost them duplicates and errors, and records with acks=0. */
+  /** Whether producers must see nothing. A change of leader may cost them connections, and records with acks=0. */
   readonly keepsLeaders: boolean
-  readonly run: (cluster: PlannedCluster, topic: string) => Promise<void>
+  /** How often the operation runs, so that chance does not decide the result. */
+  readonly rounds: number
+  /** Whether each round needs a new topic and new producers, because the operation stops a broker. */
+  readonly stopsBroker?: true
+  /** `round` counts from 1. */
+  readonly run: (cluster: PlannedCluster, topic: string, round: number) => Promise<void>
 }
 
-/** An operation that changes little is repeated, so that its rare effects show. */
-const ROUNDS = 3
-const ROUND_PAUSE_MS = 1000
-const POLL = { intervalMs: 200, timeoutMs: 60_000 }
+const POLL = { intervalMs: 100, timeoutMs: 60_000 }
 
 /** Three partitions, each led by another broker, after `shift` rotations. */
 function rotated(replicaCount: number, shift = 0): Assignments {
   return IDS.map((_, index) => Array.from({ length: replicaCount }, (_, at) => IDS[(index + at + shift) % IDS.length]!))
 }
 
-function repeated(round: (client: Client, topic: string, shift: number) => Promise<void>): Operation['run'] {
-  return async ({ client }, topic) => {
-    for (let shift = 1; shift <= ROUNDS; shift++) {
-      if (shift > 1) await systemTimers.sleep(ROUND_PAUSE_MS)
-      await round(client, topic, shift)
-    }
-  }
+/** Three partitions on the same two brokers. Each `shift` removes their leader. */
+function together(shift: number): Assignments {
+  return IDS.map(() => rotated(2, shift)[0]!)
 }
 
-/** The shutdown is last, because its broker is not started again. */
 export const OPERATIONS: readonly Operation[] = [
-  { name: 'move', assignments: rotated(3), keepsLeaders: true, run: repeated(moveLeaders) },
+  { name: 'move', assignments: rotated(3), keepsLeaders: true, rounds: 3, run: moveLeaders },
+  {
+    name: 'certificate',
+    assignments: rotated(3),
+    keepsLeaders: true,
+    rounds: 1,
+    run: (cluster) => cluster.renewCertificate(),
+  },
   {
     name: 'reassignment',
     assignments: rotated(2),
     keepsLeaders: false,
-    run: repeated((client, topic, shift) => reassign(client, { topic, assignments: rotated(2, shift) })),
+    rounds: 12,
+    run: ({ client }, topic, round) => reassign(client, { topic, assignments: rotated(2, round) }),
   },
-  { name: 'election', assignments: rotated(3), keepsLeaders: false, run: repeated(electNext) },
+  { name: 'election', assignments: rotated(3), keepsLeaders: false, rounds: 12, run: electNext },
   {
     name: 'drain',
-    assignments: [1, 2, 1].map((follower) => [3, follower]),
+    assignments: together(0),
     keepsLeaders: false,
-    run: ({ client }, topic) => reassign(client, { topic, assignments: [1, 2, 1].map((id) => [id, 3 - id]) }),
+    rounds: 12,
+    run: ({ client }, topic, round) => reassign(client, { topic, assignments: together(round) }),
   },
-  { name: 'certificate', assignments: rotated(3), keepsLeaders: true, run: (cluster) => cluster.renewCertificate() },
   {
     name: 'shutdown',
     assignments: [1, 2, 1].map((id) => [3, id, 3 - id]),
     keepsLeaders: false,
+    rounds: 4,
+    stopsBroker: true,
     run: (cluster) => cluster.stop(3),
   },
 ]
 
 /** Moves each leader's replica to the broker's other log directory. */
-async function moveLeaders(client: Client, topic: string): Promise<void> {
+async function moveLeaders({ client }: PlannedCluster, topic: string): Promise<void> {
   const moves = IDS.map(async (nodeId, partition) => {
     const topics = [{ topic, partitions: [partition] }]
     const emptyPaths = async (): Promise<string[]> => {
@@ -99,7 +105,7 @@ async function reassign(client: Client, target: { topic: string; assignments: As
 }
 
 /** Reorders the replicas, which changes no leader, and then elects the new first ones. */
-async function electNext(client: Client, topic: string, shift: number): Promise<void> {
+async function electNext({ client }: PlannedCluster, topic: string, shift: number): Promise<void> {
   await reassign(client, { topic, assignments: rotated(3, shift) })
   const partitions = IDS.map((_, partition) => ({ topic, partition }))
   for (const { error } of await electLeaders(client, 'preferred', { partitions })) if (error !== null) throw error

@@ -8,6 +8,7 @@ import { PYTHON } from '../../support/processes.ts'
 const PRODUCERS = {
   'acks=all': { acks: 'all' },
   'acks=all, retries=0': { acks: 'all', retries: 0 },
+  'acks=1': { acks: 1 },
   'acks=0': { acks: 0 },
 }
 
