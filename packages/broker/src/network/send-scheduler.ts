@@ -2,7 +2,7 @@
  * Shares the event loop among the connections that send large responses, so that requests are served in between. At the end of each turn,
  * the waiting connections send in rotation until the turn's budget is spent.
  *
- * The budget is as long as the time since the previous sends, within two bounds. So a broker that is busy with producers still gives
+ * The budget is a quarter of the time since the previous sends, within two bounds. So a broker that is busy with producers still gives
  * its readers a share of the loop, and a follower can catch up. Costs are estimated from the bytes, so that the simulator replays them.
  */
 import { Counter, FreeList, freeBuffer } from '@ottla/base'
@@ -12,6 +12,8 @@ import type { Clock, Timers } from '@ottla/base/time'
 const KIB = 1024
 export const SEND_TURN_MS_MIN = 0.5
 export const SEND_TURN_MS_MAX = 4
+/** The budget of a turn, as a fraction of the time since the previous sends. */
+const SEND_SHARE = 1 / 4
 /** A connection's share of a turn is at least this long, because smaller pieces would need more system calls. */
 const SHARE_MS_MIN = 0.25
 
@@ -72,7 +74,7 @@ export class SendScheduler {
     const ready = this.#ready
     this.turnStartMs = this.#clock.monotonicMs()
     const sinceMs = this.turnStartMs - this.#lastEndMs
-    let leftMs = Math.min(SEND_TURN_MS_MAX, Math.max(SEND_TURN_MS_MIN, sinceMs))
+    let leftMs = Math.min(SEND_TURN_MS_MAX, Math.max(SEND_TURN_MS_MIN, sinceMs * SEND_SHARE))
     while (leftMs > 0 && ready.length > 0) {
       const shareMs = Math.max(SHARE_MS_MIN, leftMs / ready.length)
       leftMs -= ready.shift()!.send(shareMs)
