@@ -165,8 +165,8 @@ test('the journal makes a batch durable, but only an fsync of its segment advanc
   const overheadBytes = testBatch({ valueBytes: 30_000 }).length - 30_000
   // biome-ignore format: a table
   const rows: Row[] = [
-    ['a batch of 32 KiB', () => {}, 32_768, [1, 3, 3]],
-    ['a larger batch', () => {}, 32_769, [3, 3, 3]],
+    ['a batch of 96 KiB', () => {}, 98_304, [1, 3, 3]],
+    ['a larger batch', () => {}, 98_305, [3, 3, 3]],
     ['the first batch of a segment', (_, log) => log.roll(), 100, [3, 3, 3]],
     ['write caching', (_, log) => log.configure({ ...log.settings, writeCaching: true }), 100, [3, 3, 3]],
     ['the fsync of the journal fails', (fixture) => failNext(fixture, fixture.files[0]!), 100, [3, 3, 3]],

@@ -251,7 +251,7 @@ export const DECIDING_FILES: readonly DecidingFile[] = [
   {
     path: `${STORAGE}/journal/journal-files.ts`,
     decides: ['deleted'],
-    functions: ['removeUnneeded', 'directoriesOfLog'],
+    functions: ['removeUnneeded', '#remove', '#reuse', 'directoriesOfLog'],
   },
   {
     path: `${STORAGE}/journal/journal-reading.ts`,

@@ -26,6 +26,14 @@ export const JOURNAL_BUGS: readonly PlantedBug[] = [
     edits: [{ file: JOURNAL, from: 'if (log?.isOffline === false) for', to: 'for' }],
   },
   {
+    name: 'reused-journal-keeps-key',
+    focus: MODEL,
+    what: 'A reused journal file keeps its key, so the groups of its earlier use are still valid',
+    edits: [
+      { file: 'storage/src/journal/journal-files.ts', from: 'random.bytes(KEY_BYTES)', to: 'Buffer.alloc(KEY_BYTES)' },
+    ],
+  },
+  {
     name: 'truncated-batch-replayed',
     focus: MODEL,
     what: 'A log keeps its incarnation id after a truncation, so a journal replay restores the truncated batches',

@@ -58,6 +58,20 @@ test('verify reports both corruption in the journal and the resulting loss of re
   ])
 })
 
+test('verify reports a corrupt last group in a reused file, but not its earlier content', async () => {
+  const fixture = new JournalFixture()
+  await fixture.start({ fileBytesMax: 4 * 4096 })
+  const logs = await fixture.openLogs(1)
+  for (let i = 0; i < 10; i++) {
+    await fixture.append(logs)
+    await fixture.time.run(1)
+  }
+  fixture.losePower(logs)
+  assert.deepEqual([await damageIn(fixture), fixture.files.map((path) => /_(\d+)_/.exec(path)![1])], [[], ['03', '04']])
+  corruptGroup(fixture, 1)
+  assert.deepEqual(await damageIn(fixture), ['the journal has invalid bytes after its last valid group'])
+})
+
 test('dumps the batches of a journal with their partition, even from a .damaged file', async () => {
   const fixture = await crashed()
   const [path] = fixture.files

@@ -4,7 +4,14 @@ import { type Disk, DiskError } from '@ottla/base/disk'
 import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
 import { DAMAGED_SUFFIX } from '../files/file-names.ts'
 import { directoriesOfLog, journalFilesIn } from '../journal/journal-files.ts'
-import { type Entry, parseJournalFileName, parseLogKey } from '../journal/journal-format.ts'
+import {
+  type Entry,
+  GROUP_HEADER_BYTES,
+  groupBytesOf,
+  isReusedFileName,
+  parseJournalFileName,
+  parseLogKey,
+} from '../journal/journal-format.ts'
 import { type ReadableFile, readGroups } from '../journal/journal-reading.ts'
 import { batchLines } from './dump-segment.ts'
 import type { DumpedLine, DumpOptions } from './dumped-line.ts'
@@ -107,14 +114,29 @@ export async function* dumpJournal(file: ReadableFile, options: DumpOptions): As
 }
 
 async function* partsOf(disk: Disk, files: readonly ReadableFile[]): AsyncGenerator<Part> {
-  const ends = new Map(files.map(({ path }) => [path, 0]))
+  const ends = new Map(files.map((file) => [file, 0]))
   for await (const { file, position, bytes, number, entries, followsDamage } of readGroups(disk, files)) {
     if (followsDamage) yield { kind: 'problem', file: file.path, position, problem: LOST_GROUPS }
     for (const entry of entries) yield { kind: 'entry', group: number, entry }
-    ends.set(file.path, position + bytes)
+    ends.set(file, position + bytes)
   }
   for (const [file, position] of ends) {
-    if (!(await areZerosFrom(disk, file, position))) yield { kind: 'problem', file, position, problem: INVALID_END }
+    const isValid = isReusedFileName(basename(file.path))
+      ? !(await beginsGroup(disk, file, position))
+      : await areZerosFrom(disk, file.path, position)
+    if (!isValid) yield { kind: 'problem', file: file.path, position, problem: INVALID_END }
+  }
+}
+
+/** In a reused file, only the key in its header distinguishes an invalid group from the earlier content. */
+async function beginsGroup(disk: Disk, { path, key }: ReadableFile, position: number): Promise<boolean> {
+  const file = disk.open(path, { readOnly: true })
+  try {
+    const header = Buffer.alloc(GROUP_HEADER_BYTES)
+    await file.read(header, position)
+    return groupBytesOf(header, key) > 0
+  } finally {
+    file.close()
   }
 }
 

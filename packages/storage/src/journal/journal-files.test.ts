@@ -63,6 +63,51 @@ for (const [name, logs, isDamaged, expected, offline] of ROWS) {
   })
 }
 
+test('only a file that could be removed is reused, and only one at a time', async () => {
+  for (const [name, logs, isDamaged, expected] of ROWS) {
+    const { fixture, disk, files } = setUp()
+    const both = await fixture.finished(Promise.all([files.create(), files.create()]))
+    for (const [index, file] of both.entries()) {
+      disk.replaceFile(file.path, Buffer.from(`content ${index}`))
+      file.isDamaged = isDamaged
+      for (const [index, one] of logs.entries()) file.logs.set(`t-${index}`, one)
+    }
+    await fixture.finished(files.removeUnneeded(both, { reuses: true }))
+    const next = await fixture.finished(files.create())
+    assert.deepEqual(
+      [next.number, `${disk.readFile(next.path)}`, files.all],
+      [3, expected === 'removed' ? 'content 0' : '', expected === 'retained' ? [...both, next] : [next]],
+      name,
+    )
+  }
+})
+
+test('a reused file has a new key, and its name is durable before it takes groups', async () => {
+  for (let seed = 0; seed < 8; seed++) {
+    const { fixture, disk, files, reserved } = setUp(seed)
+    const first = await fixture.finished(files.create())
+    const [, next] = await fixture.finished(
+      Promise.all([files.removeUnneeded([first], { reuses: true }), files.create()]),
+    )
+    disk.crash()
+    assert.deepEqual(
+      [journalFilesIn(disk, '/data'), reserved],
+      [[{ number: 2, key: next.key, path: next.path }], [true]],
+    )
+    assert.notDeepEqual(next.key, first.key)
+  }
+})
+
+test('a file whose new name could not be fsynced takes no groups, and both names stay listed for removal', async () => {
+  const { fixture, disk, files } = setUp()
+  const first = Object.assign(await fixture.finished(files.create()), { isEnded: true })
+  disk.failNext({ operation: 'syncDirectory', code: 'EIO' })
+  await assert.rejects(fixture.finished(files.removeUnneeded([first], { reuses: true })), { code: 'EIO' })
+  const next = await fixture.finished(files.create())
+  await fixture.finished(files.removeUnneeded(files.all.filter(({ isEnded }) => isEnded)))
+  assert.deepEqual([next.number, journalFilesIn(disk, '/data').map(({ number }) => number)], [3, [3]])
+})
+
 test('removing a file twice leaves the other files listed, and the directory reserved', async () => {
   const { fixture, files, reserved } = setUp()
   const [first, second, third] = await fixture.finished(Promise.all([files.create(), files.create(), files.create()]))

@@ -1,6 +1,9 @@
 /**
  * Manages the files of a journal: creates, writes and removes them, and tracks which logs need each file. The files are independent of each
  * other. A sealed file is removed as soon as every log with entries in it has been flushed or replayed.
+ *
+ * Instead of being removed, one such file may be renamed to become the spare, which `create` returns next. Its blocks are allocated and
+ * cached, so an fsync of its groups has no metadata to commit, and the file system neither frees nor discards them.
  */
 import type { Random } from '@ottla/base'
 import { type Disk, DiskError, type DiskFile, type SyncQueue } from '@ottla/base/disk'
@@ -56,6 +59,10 @@ export interface JournalFile extends JournalFileName {
   isEnded: boolean
   /** Whether the file is renamed and preserved for an operator instead of being removed. */
   isDamaged: boolean
+  /** Whether a write, an fsync or a rename of the file has failed. */
+  hasFailed: boolean
+  /** The monotonic time of the first group that this process wrote to the file, under this or an earlier name. Null if there is none. */
+  firstGroupMs: number | null
 }
 
 export class JournalFiles {
@@ -63,6 +70,8 @@ export class JournalFiles {
   readonly all: JournalFile[]
   readonly #options: JournalFilesOptions
   #lastNumber: number
+  /** The reused file that takes groups next. It is the last of `all`, so groups are always written in the order of the file numbers. */
+  #spare: JournalFile | null = null
   /** Serializes file creation and removal, so that `reserve` is called in the same order as those operations. */
   #changing: Promise<unknown> = Promise.resolve()
 
@@ -88,12 +97,24 @@ export class JournalFiles {
     return this.all.some(({ logs }) => needsReplay(logs.get(logKey)))
   }
 
-  /** Creates the next journal file and fsyncs the directory. Rejects with DiskError, which may leave behind a sealed file. */
+  /** Seals the spare unless it is still reusable, so that the next checkpoint removes it. */
+  checkSpare(isReusable: (file: JournalFile) => boolean): void {
+    if (this.#spare === null || isReusable(this.#spare)) return
+    this.#spare.isEnded = true
+    this.#spare = null
+  }
+
+  /**
+   * Returns the spare, or creates the next journal file and fsyncs the directory. Rejects with DiskError, which may leave behind a sealed
+   * file.
+   */
   create(): Promise<JournalFile> {
-    const { disk, directory, random, reserve } = this.#options
+    const { disk, directory, reserve } = this.#options
     return this.#change(async () => {
-      const name = { number: ++this.#lastNumber, key: random.bytes(KEY_BYTES) }
-      const file = fileOf({ ...name, path: `${directory}/${journalFileName(name)}` })
+      const spare = this.#spare
+      this.#spare = null
+      if (spare !== null) return spare
+      const file = this.#nextFile({ isReused: false })
       disk.open(file.path, { create: true }).close()
       this.all.push(file)
       try {
@@ -108,21 +129,53 @@ export class JournalFiles {
     })
   }
 
-  /** Removes the given files, except for those that a log still needs. The files must be sealed and closed. Rejects with DiskError. */
-  removeUnneeded(files: readonly JournalFile[]): Promise<void> {
-    const { disk, directory, reserve } = this.#options
+  /**
+   * Removes the given files, except for those that a log still needs. With `reuses`, a file becomes the spare if there is none. The files
+   * must be sealed and closed. Rejects with DiskError.
+   */
+  removeUnneeded(files: readonly JournalFile[], { reuses = false } = {}): Promise<void> {
+    const { reserve } = this.#options
     return this.#change(async () => {
       // Durably remove the oldest file first, because in a legacy journal later entries can cancel earlier ones.
       for (const file of files) {
         if (!this.all.includes(file) || file.logs.values().some((log) => log?.isFlushed !== true)) continue
-        if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
-        else await disk.removeTree(file.path)
-        await disk.syncNames(directory)
+        if (reuses && !file.isDamaged && this.#spare === null) this.#spare = await this.#reuse(file)
+        else await this.#remove(file)
         this.all.splice(this.all.indexOf(file), 1)
       }
       // Releasing the reservation may fail on a full disk. The directory then stays reserved until the next clean shutdown.
       if (this.all.length === 0) await reserve?.(false).catch(ignoreDiskError)
     })
+  }
+
+  async #remove(file: JournalFile): Promise<void> {
+    const { disk, directory } = this.#options
+    if (file.isDamaged && disk.exists(file.path)) disk.rename(file.path, file.path + DAMAGED_SUFFIX)
+    else await disk.removeTree(file.path)
+    await disk.syncNames(directory)
+  }
+
+  /** Durably gives the file the next number and a new key, which invalidates its groups. After a failure, both names are sealed files. */
+  async #reuse(file: JournalFile): Promise<JournalFile> {
+    const { disk, directory } = this.#options
+    const next = this.#nextFile({ isReused: true })
+    this.all.push(next)
+    try {
+      await disk.replaceName(file.path, next.path)
+      await disk.syncNames(directory)
+    } catch (error) {
+      file.hasFailed = true
+      next.isEnded = true
+      throw error
+    }
+    next.firstGroupMs = file.firstGroupMs
+    return next
+  }
+
+  #nextFile(options: { readonly isReused: boolean }): JournalFile {
+    const { directory, random } = this.#options
+    const name = { number: ++this.#lastNumber, key: random.bytes(KEY_BYTES) }
+    return fileOf({ ...name, path: `${directory}/${journalFileName(name, options)}` })
   }
 
   #change<T>(change: () => Promise<T>): Promise<T> {
@@ -175,7 +228,8 @@ export function ignoreDiskError(error: unknown): void {
 }
 
 function fileOf(name: JournalFileName & { readonly path: string }): JournalFile {
-  return { ...name, bytes: 0, logs: new Map(), writer: null, isEnded: false, isDamaged: false }
+  const state = { isEnded: false, isDamaged: false, hasFailed: false }
+  return { ...name, ...state, bytes: 0, logs: new Map(), writer: null, firstGroupMs: null }
 }
 
 function needsReplay(log: FlushableLog | null | undefined): boolean {
@@ -196,13 +250,14 @@ export class GroupWriter {
   readonly file: DiskFile
   readonly #zeros: Buffer
   #position = 0
-  /** The end of the zero-filled region. */
-  #filledTo = 0
+  /** The end of the region that is filled with zeros, or with the earlier content of a reused file. */
+  #filledTo: number
 
-  /** The file must be empty. `zeros` is the block of zeros that each preallocation writes. */
-  constructor(file: DiskFile, zeros: Buffer) {
+  /** The file has `filledBytes`, and no valid group. `zeros` is the block of zeros that each preallocation writes. */
+  constructor(file: DiskFile, zeros: Buffer, filledBytes = 0) {
     this.file = file
     this.#zeros = zeros
+    this.#filledTo = filledBytes
   }
 
   /** Writes a group. Throws DiskError. After a failed write or fsync, no further group may be written to the file. */

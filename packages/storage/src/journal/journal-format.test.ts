@@ -37,6 +37,11 @@ test('the name of a journal file encodes its number and key', () => {
   const name = journalFileName({ number: 12, key: KEY })
   assert.equal(name, '.ottla_journal_12_0123456789abcdef')
   assert.deepEqual(parseJournalFileName(name), { number: 12, key: KEY })
+  const reused = journalFileName({ number: 12, key: KEY }, { isReused: true })
+  assert.deepEqual(
+    [reused, parseJournalFileName(reused)],
+    ['.ottla_journal_012_0123456789abcdef', { number: 12, key: KEY }],
+  )
   for (const other of ['.ottla_journal_12', `${name}.damaged`, '.ottla_logs', 't-0'])
     assert.equal(parseJournalFileName(other), null)
 })

@@ -33,6 +33,9 @@
  *
  * Crash rule: only the last group of a file can be torn, and nothing in it was acknowledged. If a valid group follows invalid bytes, or
  * a group number is skipped, the disk has lost groups that were durable.
+ *
+ * A file whose number begins with 0 is reused: it is an earlier file under a new name. Its last group is followed by the earlier content
+ * instead of zeros. That content was written before the new key was chosen, so it has no valid group.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import { crc32c, readInt64, writeInt64 } from '@ottla/protocol/records'
@@ -46,11 +49,12 @@ const KEY_AT = 8
 const CHECKED_FROM = 8
 const NUMBER_AT = KEY_AT + KEY_BYTES
 const SIZE_AT = NUMBER_AT + 8
-const GROUP_HEADER_BYTES = SIZE_AT + 4
+export const GROUP_HEADER_BYTES = SIZE_AT + 4
 const ENTRY_HEADER_BYTES = 28
 const BATCHES = 3
 
 const NAME = /^(\d{1,15})_([0-9a-f]{16})$/
+const REUSED_PREFIX = `${JOURNAL_PREFIX}0`
 /** The maximum buffer sizes that a journal retains after writing a small group and a large group, respectively. */
 const RETAINED_BYTES = 64 * 1024
 const RETAINED_BYTES_MAX = 2 * 1024 * 1024
@@ -75,9 +79,13 @@ export interface JournalFileName {
   readonly key: Buffer
 }
 
-export function journalFileName({ number, key }: JournalFileName): string {
+export function journalFileName({ number, key }: JournalFileName, { isReused = false } = {}): string {
   assert(key.length === KEY_BYTES, 'The key of a journal file must have 8 bytes')
-  return `${JOURNAL_PREFIX}${number}_${key.toString('hex')}`
+  return `${isReused ? REUSED_PREFIX : JOURNAL_PREFIX}${number}_${key.toString('hex')}`
+}
+
+export function isReusedFileName(name: string): boolean {
+  return name.startsWith(REUSED_PREFIX)
 }
 
 /** Returns null if the name is not that of a journal file. */

@@ -201,7 +201,57 @@ test('a full file is checkpointed even if the files were checked during its last
   await bench.checkAfter(1)
   assert.equal(bench.disk.stat(bench.files[0]!)!.size, 3 * BLOCK_BYTES, 'at least two blocks are preallocated')
   await bench.time.run(SYNC_MS)
-  assert.equal(bench.numbers, '2')
+  assert.equal(bench.numbers, '03 2')
+})
+
+test('a full file is reused until its first group is ten seconds old', async () => {
+  for (const [ageMs, numbers] of [
+    [9_999, '03 2'],
+    [10_000, '2'],
+  ] as const) {
+    const { bench, a } = await started({ fileBytesMax: 2 * BLOCK_BYTES })
+    await bench.commit(a)
+    await bench.time.run(ageMs - 2 * SYNC_MS)
+    await bench.commit(a)
+    assert.equal(bench.numbers, numbers)
+  }
+})
+
+test('a reused file keeps its age, so its earlier content is removed after ten seconds, or a minute if it is in use', async () => {
+  const { bench, a } = await started({ fileBytesMax: BLOCK_BYTES })
+  for (let count = 0; count < 2; count++) await bench.commit(a)
+  // File 1 has become the current file 03. File 2, whose first group is one fsync younger, has become the spare 04.
+  // biome-ignore format: a table
+  const rows: [laterMs: number, numbers: string][] = [
+    [10_000 - SYNC_MS - 1, '03 04'], [1, '03'], [50_000 - SYNC_MS - 1, '03'], [1, '5'],
+  ]
+  for (const [laterMs, numbers] of rows) {
+    await bench.checkAfter(laterMs)
+    assert.equal(bench.numbers, numbers, `${laterMs}`)
+  }
+})
+
+test('groups overwrite a reused file without preallocation', async () => {
+  const { bench, a } = await started({ fileBytesMax: BLOCK_BYTES })
+  for (let count = 0; count < 2; count++) await bench.commit(a)
+  const { disk } = bench
+  disk.open(bench.files[0]!).write(Buffer.from('earlier'), BLOCK_BYTES)
+  await bench.commit(a)
+  assert.deepEqual([bench.numbers, disk.readFile(bench.files[1]!).indexOf('earlier')], ['04 05', BLOCK_BYTES])
+})
+
+test('a file is removed instead of reused if its fsync or its rename has failed', async () => {
+  for (const [operation, numbers] of [
+    ['sync', ''],
+    ['rename', '2'],
+  ] as const) {
+    const { bench, a } = await started({ fileBytesMax: 2 * BLOCK_BYTES })
+    await bench.commit(a)
+    bench.disk.failNext({ operation, code: 'EIO' })
+    await bench.commit(a)
+    await bench.checkAfter(1_000)
+    assert.deepEqual([bench.numbers, bench.events, a.isFlushed], [numbers, ['journal.write-failed'], true], operation)
+  }
 })
 
 test('the end of a checkpoint starts no second write', async () => {

@@ -4,6 +4,11 @@ import type { Log } from '../log.ts'
 import { JournalFixture, segmentOf } from '../testing/journal-fixture.ts'
 import { testBatch } from '../testing/log-fixture.ts'
 import type { JournalOptions } from './journal.ts'
+import { journalFilesIn } from './journal-files.ts'
+import { readGroups } from './journal-reading.ts'
+
+/** Long enough for the journal to remove its spare file. */
+const REUSE_MS = 11_000
 
 async function started(count: number, options: Partial<JournalOptions> = {}) {
   const fixture = new JournalFixture()
@@ -27,7 +32,7 @@ test('a single journal fsync makes the batches of all logs durable', async () =>
 test('small appends are made durable through the journal, and large appends bypass it', async () => {
   const { fixture, logs } = await started(1)
   const outcomes = []
-  for (const valueBytes of [10, 30_000, 40_000, 10]) {
+  for (const valueBytes of [10, 90_000, 100_000, 10]) {
     await fixture.append(logs, testBatch({ valueBytes }))
     outcomes.push(isJournaled(logs[0]!))
   }
@@ -55,9 +60,28 @@ test('a checkpoint flushes the logs that have entries in a full journal file, an
   await fixture.append(logs)
   await fixture.append(logs.slice(1))
   await fixture.time.run(10)
-  assert.deepEqual(logs.map(isJournaled), [false, false])
+  assert.deepEqual([logs.map(isJournaled), fixture.journal.bytes], [[false, false], 0])
+  await fixture.time.run(REUSE_MS)
   assert.equal(fixture.files.length, 1)
   assert.match(fixture.files[0]!, /_2_/)
+})
+
+test('a reused file replays its new groups, and none of those that remain from its earlier use', async () => {
+  const { fixture, logs } = await started(1, { fileBytesMax: 4 * 4096 })
+  for (let i = 0; i < 9; i++) {
+    await fixture.append(logs)
+    await fixture.time.run(1)
+  }
+  fixture.losePower(logs)
+  const files = journalFilesIn(fixture.disk, '/data')
+  const groups = await Array.fromAsync(readGroups(fixture.disk, files))
+  assert.deepEqual(
+    [files.map(({ path }) => fixture.disk.readFile(path).includes('OJG1', 4096)), groups.map(({ number }) => number)],
+    [[true, true], [8]],
+  )
+  await fixture.start()
+  assert.deepEqual([logs[0]!.flushedOffset, (await fixture.open('t-0')).logEndOffset], [9, 10])
+  assert.deepEqual([fixture.files, fixture.messages], [[], []])
 })
 
 test('a journal file is removed after a minute, even on an idle broker', async () => {
@@ -189,7 +213,7 @@ test('an offline log pins only the journal files that contain its entries, so th
   logs[0]!.takeOffline(new Error('failed'))
   fixture.isUnreadable = (path) => path.includes('t-0')
   for (let i = 0; i < 100; i++) await fixture.append(logs.slice(1))
-  await fixture.time.run(2_000)
+  await fixture.time.run(REUSE_MS)
   assert.deepEqual([fixture.files.length, fixture.journal.offlineCount, fixture.journal.fullMs.value], [2, 1, 0])
   await fixture.until(fixture.journal.close())
   assert.equal(fixture.journal.isEmpty, false)
@@ -209,7 +233,7 @@ test('a log that continuously fsyncs its segment does not delay a journal checkp
   await fixture.append(logs)
   fixture.syncMs = () => 10
   for (let i = 0; i < 300; i++) {
-    void fixture.send(logs[0]!, testBatch({ valueBytes: 70_000 }))
+    void fixture.send(logs[0]!, testBatch({ valueBytes: 100_000 }))
     await fixture.time.run(4)
   }
   assert.equal(fixture.journal.bytes, 0)

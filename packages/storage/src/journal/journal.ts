@@ -10,6 +10,8 @@
  * pass over all logs. A checkpoint releases space as it progresses. If the logs fill the journal faster than space is released, their syncs
  * are delayed.
  *
+ * A file that filled up within seconds is reused instead of being removed (journal-files.ts).
+ *
  * After a failed write or fsync, the logs in the group fsync their segment files directly, and the next group starts a new file.
  */
 
@@ -33,7 +35,7 @@ import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery
 export interface JournalLimits {
   /**
    * The maximum number of new bytes for which a log uses the journal. Above this size, the log fsyncs its segment file, which costs less
-   * than writing the bytes twice.
+   * than writing the bytes twice. The default covers the five batches of 16 KiB that a Java producer has in flight.
    */
   readonly rangeBytesMax?: number
   /** A checkpoint begins when the current file reaches this size, scaled by the ratio of the file's log count to `LOGS_PER_FILE`. */
@@ -45,7 +47,7 @@ export interface JournalLimits {
 }
 
 const MEBIBYTE = 1024 * 1024
-const DEFAULT_LIMITS = { rangeBytesMax: 32 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
+const DEFAULT_LIMITS = { rangeBytesMax: 96 * 1024, fileBytesMax: 16 * MEBIBYTE, fileMsMax: 60_000 }
 /** The capacity is a fraction of the disk size. The upper bound limits the replay time. */
 const CAPACITY = { share: 0.1, bytesMin: 64 * MEBIBYTE, bytesMax: 4096 * MEBIBYTE }
 const LOGS_PER_FILE = 256
@@ -57,6 +59,11 @@ const INITIAL_SHARE = 0.25
 const GROUP_BYTES_MAX = 4 * 1024 * 1024
 /** The fraction of `fileBytesMax` that is preallocated at a time. Preallocation adds latency to the group commit that triggers it. */
 const FILL_SHARE = 1 / 64
+/**
+ * A file is reused only until it reaches this fraction of `fileMsMax`. Its age includes its earlier uses, whose records it may still hold,
+ * so an older file would soon cause a checkpoint before it is full.
+ */
+const REUSE_AGE_SHARE = 1 / 6
 /** After two failures within this time, the journal backs off for the same duration before it creates a new file. */
 const RETRY_BACKOFF_MS = 1000
 /** The minimum interval between log messages about failures or about a full journal. */
@@ -107,7 +114,6 @@ export class Journal {
   /** The logs that are waiting for the next group commit, in request order. */
   readonly #due = new Set<JournaledLog>()
   #current: JournalFile | null = null
-  #firstGroupMs = 0
   #zeros: Buffer | null = null
   #isScheduled = false
   #writing: Promise<void> | null = null
@@ -205,8 +211,8 @@ export class Journal {
     } catch (error) {
       this.#fail(error, current)
     }
-    const isOld =
-      current !== null && current.bytes > 0 && clock.monotonicMs() - this.#firstGroupMs >= this.limits.fileMsMax
+    this.#files.checkSpare(this.#isReusable)
+    const isOld = current?.firstGroupMs != null && clock.monotonicMs() - current.firstGroupMs >= this.limits.fileMsMax
     const hasEnded = this.#files.all.some(({ isEnded }) => isEnded)
     if (hasEnded && this.#checkpointing === null) void this.#recovery.replayOffline({ isUrgent: false })
     if (isOld || hasEnded) this.#startCheckpoint({ rolls: isOld })
@@ -217,6 +223,7 @@ export class Journal {
     this.#isClosed = true
     await Promise.all([this.#recovery.replayOffline({ isUrgent: true }), this.#rolling])
     while ((this.#writing ?? this.#checkpointing) !== null) await (this.#writing ?? this.#checkpointing)
+    this.#files.checkSpare(this.#isReusable)
     this.#startCheckpoint({ rolls: true })
     await this.#checkpointing
   }
@@ -270,14 +277,13 @@ export class Journal {
 
   /** Writes and fsyncs the group. Returns whether it is durable. */
   async #commit(file: JournalFile): Promise<boolean> {
-    const { clock, disk, syncs, probes } = this.#options
+    const { clock, syncs, probes } = this.#options
     try {
       const group = this.#group.seal({ key: file.key, number: this.#recovery.nextGroup })
-      if (file.bytes === 0) this.#firstGroupMs = clock.monotonicMs()
+      file.firstGroupMs ??= clock.monotonicMs()
       file.bytes += group.length
       if (this.#checkpoint !== null) this.#checkpoint.bytes += group.length
-      this.#zeros ??= Buffer.alloc(Math.max(2 * BLOCK_BYTES, this.limits.fileBytesMax * FILL_SHARE))
-      file.writer ??= new GroupWriter(disk.open(file.path), this.#zeros)
+      file.writer ??= this.#openWriter(file)
       file.writer.write(group)
       probes?.reach('journal.group-written')
       await syncs.syncAtOnce(file.writer.file)
@@ -289,6 +295,13 @@ export class Journal {
     } finally {
       this.#group.clear()
     }
+  }
+
+  #openWriter({ path }: JournalFile): GroupWriter {
+    const { disk } = this.#options
+    this.#zeros ??= Buffer.alloc(Math.max(2 * BLOCK_BYTES, this.limits.fileBytesMax * FILL_SHARE))
+    const filledBytes = disk.stat(path)?.size
+    return new GroupWriter(disk.open(path), this.#zeros, filledBytes)
   }
 
   /** Seals the current file, and creates the next one if possible. Writes continue to go to the old file during the roll. */
@@ -344,13 +357,18 @@ export class Journal {
 
   async #remove(file: JournalFile): Promise<void> {
     file.writer?.file.close()
-    await this.#files.removeUnneeded([file])
+    await this.#files.removeUnneeded([file], { reuses: this.#isReusable(file) })
+  }
+
+  readonly #isReusable = ({ hasFailed, firstGroupMs }: JournalFile): boolean => {
+    if (!this.isOn || hasFailed || firstGroupMs === null) return false
+    return this.#options.clock.monotonicMs() - firstGroupMs < this.limits.fileMsMax * REUSE_AGE_SHARE
   }
 
   /** Stops writing groups to `file` after an error. The next `checkFiles` starts the checkpoint that removes the file. */
   #fail(error: unknown, file: JournalFile | null): void {
     this.#report(error)
-    if (file !== null) file.isEnded = true
+    if (file !== null) Object.assign(file, { isEnded: true, hasFailed: true })
     if (file === this.#current) this.#current = null
     const nowMs = this.#options.clock.monotonicMs()
     if (nowMs - this.#failedMs <= RETRY_BACKOFF_MS) this.#retryMs = nowMs + RETRY_BACKOFF_MS

@@ -170,7 +170,8 @@ function injectFault({ disk, random, files }: JournalFixture, { name }: LogModel
   const segment = disk.exists(directory)
     ? disk.list(directory).findLast((file) => file.name.endsWith('.log'))
     : undefined
-  const path = random.below(2) === 0 ? files.at(-1) : segment && `${directory}/${segment.name}`
+  const path =
+    random.below(2) === 0 ? files[random.below(Math.max(1, files.length))] : segment && `${directory}/${segment.name}`
   const operation = (['write', 'sync', 'sync', 'open'] as const)[random.below(4)]!
   const code = random.below(2) === 0 ? 'EIO' : 'ENOSPC'
   disk.failNext(path === undefined ? { operation: 'syncDirectory', code } : { operation, path, code })
