@@ -98,6 +98,34 @@ test('a reused file has a new key, and its name is durable before it takes group
   }
 })
 
+test('a spare that is no longer reusable is sealed, and only the name of a reused file is marked', async () => {
+  // biome-ignore format: a table
+  const rows: [isReusable: boolean, expected: [name: string, isEnded: boolean, hasFailed: boolean][]][] = [
+    [true, [['02', false, false]]],
+    [false, [['02', true, false], ['3', false, false]]],
+  ]
+  for (const [isReusable, expected] of rows) {
+    const { fixture, files } = setUp()
+    const first = await fixture.finished(files.create())
+    files.checkSpare(() => isReusable)
+    await fixture.finished(files.removeUnneeded([first], { reuses: true }))
+    files.checkSpare(() => isReusable)
+    await fixture.finished(files.create())
+    assert.deepEqual(
+      files.all.map(({ path, isEnded, hasFailed }) => [/_(\d+)_/.exec(path)![1], isEnded, hasFailed]),
+      expected,
+    )
+  }
+})
+
+test('a file that could not be renamed is marked as failed, and does not become the spare', async () => {
+  const { fixture, disk, files } = setUp()
+  const first = await fixture.finished(files.create())
+  disk.failNext({ operation: 'rename', code: 'EIO' })
+  await assert.rejects(fixture.finished(files.removeUnneeded([first], { reuses: true })), { code: 'EIO' })
+  assert.deepEqual([first.hasFailed, (await fixture.finished(files.create())).number], [true, 3])
+})
+
 test('a file whose new name could not be fsynced takes no groups, and both names stay listed for removal', async () => {
   const { fixture, disk, files } = setUp()
   const first = Object.assign(await fixture.finished(files.create()), { isEnded: true })

@@ -114,7 +114,7 @@ export class JournalFiles {
       const spare = this.#spare
       this.#spare = null
       if (spare !== null) return spare
-      const file = this.#nextFile({ isReused: false })
+      const file = this.#nextFile()
       disk.open(file.path, { create: true }).close()
       this.all.push(file)
       try {
@@ -172,7 +172,7 @@ export class JournalFiles {
     return next
   }
 
-  #nextFile(options: { readonly isReused: boolean }): JournalFile {
+  #nextFile(options: { readonly isReused?: boolean } = {}): JournalFile {
     const { directory, random } = this.#options
     const name = { number: ++this.#lastNumber, key: random.bytes(KEY_BYTES) }
     return fileOf({ ...name, path: `${directory}/${journalFileName(name, options)}` })
