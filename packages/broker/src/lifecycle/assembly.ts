@@ -45,7 +45,7 @@ import { servedApis } from '../handlers/dispatch/served.ts'
 import { FetchSessions } from '../handlers/fetch-session/fetch-sessions.ts'
 import { deadlineOf, respondOnceOpened } from '../handlers/request/usable-topics.ts'
 import { ConnectionLimits } from '../network/connection-limits.ts'
-import { SendScheduler } from '../network/send-scheduler.ts'
+import type { SendScheduler } from '../network/send-scheduler.ts'
 import { BatchInspector } from '../partition/leader/batch-inspector.ts'
 import { drainForTransfer } from '../partition/leader/transfer-hold.ts'
 import { LogCleaner } from '../partition/maintenance/log-cleaner.ts'
@@ -58,7 +58,7 @@ import { AclAuthorizer } from '../security/acl-authorizer.ts'
 import { type Authorizer, allowAll } from '../security/authorizer.ts'
 import { type BrokerPorts, bracketed, type HttpServices } from '../start-options.ts'
 import { CurrentImage, type ImageReceiver } from './current-image.ts'
-import { openFileSender } from './file-sending.ts'
+import { openSends } from './file-sending.ts'
 import { BrokerLinks } from './lazy-links.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { BrokerListeners } from './listeners.ts'
@@ -155,7 +155,7 @@ export async function assemble(
   const [config, image] = [() => current.config, () => current.image]
   const { nodeId: brokerId } = storage.config
   const basis: CommonParts = {
-    sends: new SendScheduler({ clock, timers, files: openFileSender(storage.config, ports) }),
+    sends: openSends(storage.config, ports),
     ports,
     checked,
     lifetime,

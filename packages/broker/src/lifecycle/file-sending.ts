@@ -1,18 +1,22 @@
 /** Decides at startup whether fetches send ranges of files, and logs the decision. */
-import type { FileSender } from '@ottla/base/sending'
+import type { Logger } from '@ottla/base/logging'
 import type { BrokerConfig } from '@ottla/config'
+import { SendScheduler } from '../network/send-scheduler.ts'
 import type { BrokerPorts } from '../start-options.ts'
 
 const SETTING = 'socket.sendfile.enable'
 
-/** Returns null if fetches must read their records into memory. */
-export function openFileSender(config: BrokerConfig, ports: BrokerPorts): FileSender | null {
+export function openSends(config: BrokerConfig, { clock, timers, openFileSender }: BrokerPorts): SendScheduler {
   // A broker whose storage is in memory has no files to send.
-  if (ports.openFileSender === undefined) return null
+  if (openFileSender === undefined) return new SendScheduler({ clock, timers, files: null })
   const { sender, reason } = config.boolean(SETTING)
-    ? ports.openFileSender()
+    ? openFileSender()
     : { sender: null, reason: `${SETTING} is false` }
-  if (sender !== null) ports.logger.info('Fetches send records with sendfile', { event: 'sendfile.enabled' })
-  else ports.logger.info(`Fetches copy records instead of using sendfile: ${reason}`, { event: 'sendfile.disabled' })
-  return sender
+  return new SendScheduler({ clock, timers, files: sender, whyNoFiles: reason })
+}
+
+export function logFileSending({ files, whyNoFiles }: SendScheduler, logger: Logger): void {
+  if (files !== null) logger.info('Fetches send records with sendfile', { event: 'sendfile.enabled' })
+  else if (whyNoFiles !== undefined)
+    logger.info(`Fetches copy records instead of using sendfile: ${whyNoFiles}`, { event: 'sendfile.disabled' })
 }

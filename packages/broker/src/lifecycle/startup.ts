@@ -19,6 +19,7 @@ import type { Registration } from '../cluster/membership/registration.ts'
 import { missingStoreProblem } from '../partition/hosted-tiered-topic.ts'
 import type { BrokerPorts, StartOptions } from '../start-options.ts'
 import { type Assembly, assemble } from './assembly.ts'
+import { logFileSending } from './file-sending.ts'
 import { beginGeneration, openLogs, register, watchDisks } from './join-cluster.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { isMemoryShort, memoryPools } from './memory-pools.ts'
@@ -121,6 +122,7 @@ async function listen(parts: Assembly, { services }: StartOptions, boundBefore: 
   current.setReceivers(parts.withoutLogs)
   lifetime.parts.use(listeners)
   await listeners.open(requests, { frames, replyBytes, boundBefore, ...(services && { services }) })
+  logFileSending(parts.sends, ports.logger)
   const bytesMax = ports.memoryBytesMax()
   if (isMemoryShort(bytesMax)) {
     ports.logger.info('Reduced the memory pool sizes (shown in bytes) because this process has a low memory limit', {

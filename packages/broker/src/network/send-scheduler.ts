@@ -34,12 +34,15 @@ export interface ScheduledSender {
 export interface SendSchedulerOptions {
   readonly clock: Clock
   readonly timers: Timers
+  readonly whyNoFiles?: string | undefined
   readonly files: FileSender | null
 }
 
 export class SendScheduler {
   /** Null if no response contains a range of a file. */
   readonly files: FileSender | null
+  /** Why `files` is null, if the broker has files that it could send. */
+  readonly whyNoFiles: string | undefined
   /** The bytes of ranges that were sent by sendfile, copied from the page cache, or read in the thread pool. */
   readonly rangeBytes = { sendfile: new Counter(), copy: new Counter(), disk: new Counter() }
   readonly slices = new SlicePool()
@@ -52,8 +55,9 @@ export class SendScheduler {
   #isScheduled = false
   #lastEndMs = Number.NEGATIVE_INFINITY
 
-  constructor({ clock, timers, files }: SendSchedulerOptions) {
+  constructor({ clock, timers, files, whyNoFiles }: SendSchedulerOptions) {
     this.files = files
+    this.whyNoFiles = whyNoFiles
     this.#clock = clock
     this.#timers = timers
   }
