@@ -120,3 +120,73 @@ test("the GUID of a schema with rules hashes the rules' fields in Confluent's or
     registry.ok<{ aliases: string[] }[]>(`GET /contexts/.rules/schemas?aliases=true&ruleType=${type}`)
   assert.deepEqual([(await listed('CEL'))[0]?.aliases, await listed('JSONATA')], [[':.rules:nickname'], []])
 })
+
+const owned = (owner: string) => ({ properties: { owner } })
+const RULES = { domainRules: [{ name: 'positive', kind: 'CONDITION', expr: 'message.a > 0' }] }
+const registered = (subject: string, request: object) => versionOf(`POST /subjects/${subject}/versions`, request)
+const found = (subject: string, request: object) => versionOf(`POST /subjects/${subject}`, request)
+
+for (const [setting, value, field] of [
+  ['defaultMetadata', owned('ann'), 'metadata'],
+  ['overrideMetadata', owned('ann'), 'metadata'],
+  ['defaultRuleSet', RULES, 'ruleSet'],
+  ['overrideRuleSet', RULES, 'ruleSet'],
+] as const) {
+  test(`after ${setting} is set, the same schema becomes one new version, and a lookup still finds the first`, async () => {
+    await registry.register(setting, V1)
+    await registry.ok(`PUT /config/${setting}`, { [setting]: value })
+    const again = await registry.ok(`POST /subjects/${setting}/versions`, V1)
+    assert.deepEqual([again['version'], again[field]], [2, value])
+    assert.deepEqual([await registered(setting, V1), await found(setting, V1)], [2, 1])
+    await registry.ok(`DELETE /subjects/${setting}/versions/1`)
+    assert.deepEqual([await found(setting, V1), await found(`${setting}?deleted=true`, V1)], [2, 1])
+  })
+}
+
+test('a changed override makes a new version, but a changed default yields to the inherited value', async () => {
+  const versions = []
+  for (const config of [
+    { defaultMetadata: owned('ann') },
+    { defaultMetadata: owned('bob') },
+    { overrideMetadata: owned('cy') },
+  ]) {
+    await registry.ok('PUT /config/layers', config)
+    versions.push(await registered('layers', V1))
+  }
+  assert.deepEqual(versions, [1, 1, 2])
+  assert.equal(await found('layers', { ...V1, metadata: owned('ann') }), 1)
+  assert.equal(await registered('layers', { ...V1, metadata: owned('ann') }), 2)
+})
+
+test('without defaults, the version that equals the request precedes the one with inherited parts', async () => {
+  await registry.register('as-sent', V1)
+  await registry.register('as-sent', { ...V1, metadata: owned('ann') })
+  await registry.register('as-sent', { ...V1, ruleSet: RULES })
+  for (const ask of [registered, found]) {
+    const requests = [V1, { ...V1, metadata: owned('ann') }, { ...V1, ruleSet: RULES }]
+    assert.deepEqual(await Promise.all(requests.map((request) => ask('as-sent', request))), [1, 2, 3])
+  }
+})
+
+test('a version without confluent:version precedes a later one that has it', async () => {
+  for (const request of [V1, V2, { ...V1, version: -1 }]) await registry.register('numbered', request)
+  assert.deepEqual([await found('numbered', V1), await registered('numbered', V1)], [1, 1])
+})
+
+test('normalization applies to a lookup with default metadata', async () => {
+  const json = (schema: object) => ({ ...body(schema), schemaType: 'JSON' })
+  await registry.ok('PUT /config/normal', { normalize: true, defaultMetadata: owned('ann') })
+  await registry.register('normal', json({ type: 'string', title: 'a' }))
+  assert.equal(await registered('normal', json({ title: 'a', type: 'string' })), 1)
+})
+
+test('an earlier schema inherits the latest metadata as a new version, but keeps its version if none can be added', async () => {
+  await registry.register('inherit', { ...V1, metadata: owned('ann') })
+  await registry.register('inherit', { ...V2, metadata: owned('bob') })
+  await registry.ok('PUT /mode/inherit', { mode: 'READONLY' })
+  // Confluent's registry rejects these two requests.
+  assert.deepEqual([await found('inherit', V1), await registered('inherit', V1)], [1, 1])
+  await registry.ok('PUT /mode/inherit', { mode: 'READWRITE' })
+  const again = await registry.ok('POST /subjects/inherit/versions', V1)
+  assert.deepEqual([again['version'], again['metadata']], [3, owned('bob')])
+})

@@ -24,6 +24,11 @@ export function contractOf(given: Contract, previous: Contract | undefined, conf
   return { metadata: merged(metadata, mergeMetadata), ruleSet: merged(ruleSets, mergeRuleSets) }
 }
 
+export function hasDefaultsOrOverrides(config: Config): boolean {
+  const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = config
+  return [defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet].some((part) => part != null)
+}
+
 export function versionIn({ metadata }: Contract): string | undefined {
   return metadata?.properties?.[VERSION_PROPERTY]
 }

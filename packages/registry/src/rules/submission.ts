@@ -1,6 +1,6 @@
 /** The three operations on a submitted schema: lookup in a subject, compatibility test, and registration. */
 import { getOrInsert } from '@ottla/base'
-import { RegistryError } from '../errors.ts'
+import { RegistryError, type RegistryErrorKind } from '../errors.ts'
 import { nextId } from '../store/id-gap.ts'
 import { type Entry, INT32_MAX, type StoredSchema } from '../store/records.ts'
 import { guidOf, type Reference, type SchemaContent, sortedByName } from '../store/schema-content.ts'
@@ -8,7 +8,14 @@ import type { RegistryState, Version } from '../store/state.ts'
 import type { Decision } from '../store/store.ts'
 import { checkSubject, contextOf, qualify } from '../subject-names.ts'
 import { Candidate, type Checking, type CompatibilityResult } from './candidate.ts'
-import { type Contract, contractOf, isSamePart, versionIn, withVersion } from './data-contract.ts'
+import {
+  type Contract,
+  contractOf,
+  hasDefaultsOrOverrides,
+  isSamePart,
+  versionIn,
+  withVersion,
+} from './data-contract.ts'
 import { tombstoneOf } from './deletion.ts'
 import { reservedFieldErrors, strictFault } from './field-validation.ts'
 import { clashOf } from './id-clashes.ts'
@@ -54,6 +61,8 @@ interface Resolved extends Pick<SchemaContent, 'type' | 'references'> {
 
 /** An error lists at most this many incompatibilities. */
 const REPORTED_ERRORS_MAX = 10
+/** The errors with which a subject rejects a new version. */
+const REJECTIONS: readonly RegistryErrorKind[] = ['OPERATION_NOT_PERMITTED', 'INCOMPATIBLE_SCHEMA', 'INVALID_SCHEMA']
 
 export class Submission {
   readonly #options: SubmissionOptions
@@ -68,7 +77,10 @@ export class Submission {
 
   async lookUp(state: RegistryState, visibility: Visibility): Promise<Version> {
     const versions = requireVersions(state, this.#options.subject, visibility)
-    const found = await this.#findVersion(state, this.#resolve(state), versions)
+    const resolved = this.#resolve(state)
+    const found =
+      (await this.#findSame(state, resolved, { versions, triesAsSent: true })) ??
+      (await this.#findSimilar(state, resolved, versions))
     if (found === undefined) throw new RegistryError('SCHEMA_NOT_FOUND', 'Schema not found')
     return found
   }
@@ -101,8 +113,21 @@ export class Submission {
       ({ version, schema }) => (request.id ?? schema.id) === schema.id && (request.version ?? version) === version,
     )
     // Serializers register their schema at every startup, so registering an existing schema succeeds in every mode.
-    const existing = await this.#findVersion(state, resolved, requested)
+    const triesAsSent = !hasDefaultsOrOverrides(resolved.config)
+    const existing = await this.#findSame(state, resolved, { versions: requested, triesAsSent })
     if (existing !== undefined) return { entries: [], result: existing }
+    try {
+      return await this.#added(state, resolved, idGap)
+    } catch (error) {
+      const isRejected = error instanceof RegistryError && REJECTIONS.includes(error.kind)
+      const similar = isRejected ? await this.#findSimilar(state, resolved, requested) : undefined
+      if (similar === undefined) throw error
+      return { entries: [], result: similar }
+    }
+  }
+
+  async #added(state: RegistryState, resolved: Resolved, idGap: number): Promise<Decision<Version>> {
+    const { subject } = this.#options
     checkWritable(state, subject)
     checkNotNamedAsAlias(state, subject)
     checkReferable(state, resolved.references, this.#context)
@@ -135,24 +160,52 @@ export class Submission {
     return { type, references, candidate, contract, config, live }
   }
 
-  /** Metadata and rules that the request omits match any version, because a serializer sends only the schema. */
-  async #findVersion(
+  /**
+   * Finds a version in the order of Confluent's registry: with the metadata and rules as they were sent, then likewise apart from the
+   * version number in the metadata, and then with those that a new version would get.
+   */
+  async #findSame(
+    state: RegistryState,
+    { candidate, contract }: Resolved,
+    { versions, triesAsSent }: { versions: readonly Version[]; triesAsSent: boolean },
+  ): Promise<Version | undefined> {
+    const { request } = this.#options
+    const has = (wanted: Contract) => (one: Version) =>
+      this.#hasMetadata(one, wanted) && isSamePart(one.schema.ruleSet, wanted.ruleSet)
+    const asSent = [({ schema }: Version) => hasContract(schema, request), has(request)]
+    const steps = [...(triesAsSent && request.text !== null ? asSent : []), has(contract)]
+    const byStep = Map.groupBy(versions, (one) => steps.findIndex((matches) => matches(one)))
+    for (const step of steps.keys()) {
+      const possible = byStep.get(step)
+      const found = possible && (await findSchema(state, candidate, possible))
+      if (found !== undefined) return found
+    }
+    return undefined
+  }
+
+  /**
+   * The last resort, where Confluent's registry responds with an error: metadata and rules that the request omits match any version. A
+   * serializer sends only the schema, and must still find its version after the subject's metadata or rules have changed.
+   */
+  async #findSimilar(
     state: RegistryState,
     { candidate, contract }: Resolved,
     versions: readonly Version[],
   ): Promise<Version | undefined> {
     const { request } = this.#options
-    const hasMetadata = ({ schema, version }: Version): boolean => {
-      const number = versionIn(schema) ?? `${version}`
-      if ((versionIn(request) ?? number) !== number) return false
-      return isSamePart(withVersion(schema, version).metadata, withVersion(contract, version).metadata)
-    }
     const possible = versions.filter(
       (one) =>
-        (request.metadata === null || hasMetadata(one)) &&
+        (request.metadata === null || this.#hasMetadata(one, contract)) &&
         (request.ruleSet === null || isSamePart(one.schema.ruleSet, contract.ruleSet)),
     )
-    return (await candidate.findAmong(state, possible)) ?? (await candidate.findInlined(state, possible))
+    return await findSchema(state, candidate, possible)
+  }
+
+  /** The version number in the metadata counts only if the request has one. */
+  #hasMetadata({ schema, version }: Version, wanted: Contract): boolean {
+    const number = versionIn(schema) ?? `${version}`
+    if ((versionIn(this.#options.request) ?? number) !== number) return false
+    return isSamePart(withVersion(schema, version).metadata, withVersion(wanted, version).metadata)
   }
 
   async #evolved(state: RegistryState, resolved: Resolved, idGap: number): Promise<Version> {
@@ -248,6 +301,14 @@ function comparedVersions({ live, config, contract }: Resolved): readonly Versio
     Object.entries(metadata?.properties ?? {}).find(([name]) => name === group)?.[1]
   const versions = live.filter(({ schema }) => groupOf(schema) === groupOf(contract))
   return compatibilityLevel.endsWith('_TRANSITIVE') ? versions : versions.slice(-1)
+}
+
+async function findSchema(
+  state: RegistryState,
+  candidate: Candidate,
+  versions: readonly Version[],
+): Promise<Version | undefined> {
+  return (await candidate.findAmong(state, versions)) ?? (await candidate.findInlined(state, versions))
 }
 
 async function contentOf(
