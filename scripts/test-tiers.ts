@@ -63,6 +63,8 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     // These tests need their own process because they inspect that process: the first counts its timers and sockets, and the second
     // searches its heap.
     { files: [`${BROKER}/integration/lifetime`, 'packages/client/src/consumer/fetch-buffer'] },
+    // This test takes over the warnings of its process.
+    { files: ['packages/ottla/src/ignored-options'] },
     {
       name: 'tools',
       files: [

@@ -3,6 +3,8 @@
  * producers and consumers.
  */
 
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import { type Random, systemRandom } from '@ottla/base'
 import type { Network } from '@ottla/base/network'
 import { type Clock, systemClock, type Timers } from '@ottla/base/time'
@@ -11,7 +13,9 @@ import type { Caller } from './api-versions.ts'
 import { parseBootstrap } from './bootstrap.ts'
 import { type ClientEvent, ClientEvents, type ClientMetrics } from './client-events.ts'
 import { Connections } from './connections.ts'
+import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from './ignored-options.ts'
 import { Metadata } from './metadata.ts'
+import { MissingTopics } from './missing-topics.ts'
 import { checkOptions } from './option-names.ts'
 import type { NewCompress } from './producer/compressor.ts'
 import { type Backoff, DEFAULT_BACKOFF, retryRequest } from './retry.ts'
@@ -76,6 +80,8 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   if (options.tracing !== undefined && typeof options.tracing.startSends !== 'function')
     throw new TypeError("Invalid tracing: pass new Tracing(api), where api is the module '@opentelemetry/api'")
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
+  warnOfOptions(client, 'openClient', options)
+  warnOfUnknown(client, 'openClient', { options: abort, known: SIGNAL })
   try {
     await retryRequest(client, () => client.metadata.refresh(abort), {
       timeoutMs: options.waitForBrokersMs ?? 0,
@@ -105,6 +111,8 @@ export class Client {
   /** @internal */
   readonly metadata: Metadata
   /** @internal */
+  readonly missingTopics: MissingTopics
+  /** @internal */
   readonly events: ClientEvents
   /** @internal */
   readonly tracing: Tracing | null
@@ -133,7 +141,9 @@ export class Client {
     })
     const { clock, timers } = ports
     const age = metadataAgeMsMax === undefined ? {} : { ageMsMax: metadataAgeMsMax }
-    this.metadata = new Metadata({ connections: this.connections, clock, timers, ...age })
+    const onFound = (name: string): void => this.missingTopics.found(name)
+    this.metadata = new Metadata({ connections: this.connections, clock, timers, onFound, ...age })
+    this.missingTopics = new MissingTopics(this.metadata, timers)
   }
 
   /** Returns counters for monitoring. Cheap to call. */
@@ -143,6 +153,12 @@ export class Client {
   }
 
   /** Closes all connections. Pending requests fail. Idempotent. */
+  async close(): Promise<void> {
+    warnOfUnknown(this, 'Client.close', { options: arguments[0], known: NO_OPTIONS })
+    await this[Symbol.asyncDispose]()
+  }
+
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.metadata[Symbol.asyncDispose]()
     await this.connections[Symbol.asyncDispose]()

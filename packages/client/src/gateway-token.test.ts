@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { createHmac } from 'node:crypto'
 import { test } from 'node:test'
 import { systemClock } from '@ottla/base/time'
-import { type GatewayGrant, gatewayToken, isJwt, permits, verifyGatewayToken } from './gateway-token.ts'
+import { type GatewayGrant, gatewayToken, holderOf, isJwt, permits, verifyGatewayToken } from './gateway-token.ts'
 
 const secret = 's'.repeat(32)
 const CLAIMS = { aud: 'ottla-gateway', exp: 100, scope: 'read:a' }
@@ -27,7 +27,11 @@ test('a token permits exactly the named operations and names', () => {
 
 test('accepts a token of another library until it expires', () => {
   const token = signed({ ...CLAIMS, aud: ['shop', 'ottla-gateway'], sub: 'ann' })
-  assert.deepEqual(verifyGatewayToken(token, { secret, nowMs: 99_999 }), { scope: ['read:a'], expiresMs: 100_000 })
+  assert.deepEqual(verifyGatewayToken(token, { secret, nowMs: 99_999 }), {
+    scope: ['read:a'],
+    expiresMs: 100_000,
+    subject: 'ann',
+  })
   assert.deepEqual(verifyGatewayToken(token, { secret, nowMs: 100_000 }), { problem: 'has expired' })
 })
 
@@ -102,6 +106,19 @@ for (const [rule, token, afterMs, problem] of [
   test(`a token ${rule} is ${problem === null ? 'accepted' : 'rejected'}`, () => {
     const outcome = verifyGatewayToken(token, { secret, nowMs: NOW_SECONDS * 1000 + afterMs })
     assert.deepEqual(outcome, problem === null ? GRANT : { problem })
+  })
+}
+
+for (const [claims, holder] of [
+  [{ sub: 'ann' }, 'sub ann'],
+  [{ sub: 0 }, 'sub 0'],
+  [{ sub: '' }, 'scope read:a'],
+  [{ sub: { id: 1 } }, 'scope read:a'],
+  [{ scope: 'work:b read:a work:b' }, 'scope read:a work:b'],
+] as const) {
+  test(`the holder of a token with ${JSON.stringify(claims)} is "${holder}"`, () => {
+    const grant = verifyGatewayToken(signed({ ...CLAIMS, ...claims }), { secret, nowMs: 0 })
+    assert.equal(holderOf(grant as GatewayGrant), holder)
   })
 }
 

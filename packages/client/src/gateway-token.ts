@@ -5,8 +5,10 @@
  *
  * Any JWT library can therefore issue one. The audience keeps a token of another application with the same secret from being accepted.
  */
+
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { systemClock } from '@ottla/base/time'
+import { warnOfUnknown } from './ignored-options.ts'
 
 const AUDIENCE = 'ottla-gateway'
 /** RFC 7518 requires a key of 256 bits for HS256. */
@@ -37,6 +39,8 @@ export interface GatewayGrant {
   readonly scope: readonly string[]
   /** In ms since the Unix epoch. */
   readonly expiresMs: number
+  /** The claim `sub`, which names the holder. */
+  readonly subject?: string
 }
 
 /**
@@ -44,6 +48,8 @@ export interface GatewayGrant {
  * which keeps the secret. Throws RangeError if the secret has fewer than 32 characters, or if the token would permit nothing.
  */
 export function gatewayToken(options: GatewayTokenOptions): string {
+  const known = { secret: true, expiresInMs: true, read: true, write: true, work: true }
+  warnOfUnknown(null, 'gatewayToken', { options, known: known satisfies Record<keyof GatewayTokenOptions, boolean> })
   const { secret, expiresInMs } = options
   if (typeof secret !== 'string' || secret.length < SECRET_LENGTH_MIN)
     throw new RangeError(`The secret must have at least ${SECRET_LENGTH_MIN} characters`)
@@ -89,13 +95,20 @@ export function verifyGatewayToken(
   if (given.length !== expected.length || !timingSafeEqual(given, expected))
     return { problem: 'is not signed with HS256 and gateway.jwt.secret' }
   const { alg, crit } = fieldsOf(header)
-  const { aud, exp, nbf = 0, scope } = fieldsOf(payload)
+  const { aud, exp, nbf = 0, scope, sub } = fieldsOf(payload)
   if (alg !== 'HS256' || crit !== undefined) return { problem: 'has an unsupported header' }
   if (![aud].flat().includes(AUDIENCE)) return { problem: `lacks the claim "aud": "${AUDIENCE}"` }
   if (typeof exp !== 'number' || typeof scope !== 'string') return { problem: 'lacks the claim "exp" or "scope"' }
   if (nowMs >= exp * 1000) return { problem: 'has expired' }
   if (typeof nbf !== 'number' || nowMs < nbf * 1000) return { problem: 'is not valid yet' }
-  return { scope: scope.split(' '), expiresMs: exp * 1000 }
+  // The claim should be a string, but some libraries pass a numeric user id through.
+  const isNamed = (typeof sub === 'string' && sub !== '') || typeof sub === 'number'
+  return { scope: scope.split(' '), expiresMs: exp * 1000, ...(isNamed && { subject: `${sub}` }) }
+}
+
+/** Identifies the holder of a token, so that a renewed token has the same holder: by its subject, or else by what it permits. */
+export function holderOf({ subject, scope }: GatewayGrant): string {
+  return subject === undefined ? `scope ${[...new Set(scope)].sort().join(' ')}` : `sub ${subject}`
 }
 
 export function permits({ scope }: GatewayGrant, [operation, name]: readonly [GatewayOperation, string]): boolean {

@@ -14,6 +14,7 @@ export {
   type RecordPart,
   type StandardSchema,
 } from './formats.ts'
+export { type Reporter, warnOfUnknown } from './ignored-options.ts'
 export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.ts'
 export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'

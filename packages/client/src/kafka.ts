@@ -1,4 +1,5 @@
 /** The `Kafka` class, a facade that shares one client across an application and shuts its components down in the right order. */
+
 import { aborted } from '@ottla/base'
 import { pause, systemTimers, type Timers } from '@ottla/base/time'
 import { checkTimeout, type WaitOptions, withinLimits } from './abort.ts'
@@ -10,6 +11,7 @@ import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import { ShareConsumer, type ShareConsumerOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
+import { SIGNAL, warnOfOptions, warnOfUnknown } from './ignored-options.ts'
 import { checkOptions } from './option-names.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { Producer } from './producer/producer.ts'
@@ -80,7 +82,9 @@ export class Kafka {
       this.#opening = null
       throw error
     })
+    const isFirst = this.#opened === null
     this.#opened = await this.#opening
+    if (isFirst) warnOfOptions(this.#opened, 'Producer', this.#producerOptions)
     return this.#opened
   }
 
@@ -104,6 +108,7 @@ export class Kafka {
       const sent = this.#unsent.begin(signal)
       try {
         const client = await this.client()
+        warnOfOptions(client, 'send', options)
         signal?.throwIfAborted()
         this.#producer ??= new Producer(client, this.#producerOptions)
         return this.#producer.sendSoon(topic, coming)
@@ -188,6 +193,7 @@ export class Kafka {
     const limits = typeof options === 'object' && options !== null ? options : {}
     const { signal, timeoutMs } = limits
     checkTimeout(timeoutMs)
+    warnOfUnknown(this.#opened, 'Kafka.close', { options: limits, known: { ...SIGNAL, timeoutMs: true } })
     this.#closing.abort(new DisposedError('client'))
     if (signal === undefined && timeoutMs === undefined) await this.#closeParts(null)
     else await this.#closePartsWithin(limits)

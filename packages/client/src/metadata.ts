@@ -56,6 +56,8 @@ export interface MetadataOptions {
   readonly timers: Timers
   /** The metadata age, in ms, after which it is refreshed in the background. Default: 300,000. */
   readonly ageMsMax?: number
+  /** Called when a topic that was missing or not cached is reported with its partitions. */
+  readonly onFound?: (name: string) => void
 }
 
 const AGE_MS_MAX = 300_000
@@ -93,6 +95,7 @@ export class Metadata {
   readonly #clock: Clock
   readonly #timers: Timers
   readonly #ageMsMax: number
+  readonly #onFound: MetadataOptions['onFound']
   /** Unconfirmed new topic ids, and when they were first reported. */
   readonly #unconfirmedIds = new Map<string, { readonly topicId: string; readonly sinceMs: number }>()
   readonly #topics = new Map<string, TopicMetadata>()
@@ -108,6 +111,7 @@ export class Metadata {
     this.#connections = options.connections
     this.#clock = options.clock
     this.#timers = options.timers
+    this.#onFound = options.onFound
     this.#ageMsMax = options.ageMsMax ?? AGE_MS_MAX
   }
 
@@ -206,7 +210,12 @@ export class Metadata {
   /** Fetches the metadata of all unknown topics in one request. A nonexistent topic is not an error here: `find` reports it. */
   async findAll(names: readonly string[], options: { signal?: AbortSignal } = {}): Promise<void> {
     const unknown = names.filter((name) => !this.#topics.has(name))
-    if (unknown.length > 0) await this.#learn(await this.#request(unknown, { autoCreate: false, ...options }), options)
+    await this.lookUp(unknown, { autoCreate: false, ...options })
+  }
+
+  /** Fetches the metadata of these topics in one request, whether or not they are cached. */
+  async lookUp(names: readonly string[], options: { autoCreate: boolean; signal?: AbortSignal }): Promise<void> {
+    if (names.length > 0) await this.#learn(await this.#request(names, options), options)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -338,7 +347,13 @@ export class Metadata {
     else if (!this.#goneMs.has(name)) this.#goneMs.set(name, this.#clock.monotonicMs())
     const isSame = known !== undefined && known.topicId === next.topicId
     this.#topics.set(name, isSame ? { ...next, partitions: newerOf(known.partitions, next.partitions) } : next)
+    if (isUsable(next) && !isUsable(known)) this.#onFound?.(name)
   }
+}
+
+/** Whether the topic exists, and its partitions are known. */
+export function isUsable(topic: TopicMetadata | undefined): boolean {
+  return topic?.error === 'NONE' && topic.partitions.length > 0
 }
 
 /** Returns an error that names the topic and suggests a remedy. */

@@ -9,6 +9,7 @@ import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { abortOf } from './abort.ts'
 import { checkList } from './admin/forms.ts'
 import type { Client } from './client.ts'
+import { SIGNAL, warnOfUnknown } from './ignored-options.ts'
 import { backoffMs, isRetriable } from './retry.ts'
 
 /**
@@ -70,6 +71,7 @@ export async function listOffsets(
   queries: readonly OffsetQuery[],
   options: OffsetOptions = {},
 ): Promise<OffsetAnswer[]> {
+  warnOfUnknown(client, 'listOffsets', { options, known: { ...SIGNAL, timeoutMs: true, isolation: true } })
   checkList('listOffsets', queries)
   for (const query of queries) checkSpec(query)
   const deadlineMs = client.ports.clock.monotonicMs() + (options.timeoutMs ?? TIMEOUT_MS)

@@ -74,7 +74,7 @@ const FETCH = {
   onPartitionError: true,
 }
 
-const SHARE = { group: true, topics: true, recordsMax: true }
+const SHARE = { group: true, topics: true, recordsMax: true, autoCreateTopics: true }
 const SHARE_FOR_EACH = { signal: true, concurrency: true, backoffMs: true }
 
 const ASSIGNED = { ...FETCH, assignments: true, addedPartitionsOf: true }
@@ -85,6 +85,7 @@ const GROUP = {
   group: true,
   topics: true,
   pattern: true,
+  autoCreateTopics: true,
   protocol: true,
   assignors: true,
   serverAssignor: true,
@@ -152,7 +153,13 @@ export const OPTION_NAMES = {
 } as const
 
 /** Options that only Ottla's own tools and tests use. */
-const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTopicMissing']
+export const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTopicMissing']
+
+/** Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an error. */
+const ADDED: Readonly<Record<string, readonly string[]>> = {
+  'GroupConsumer.join': ['autoCreateTopics'],
+  'ShareConsumer.join': ['autoCreateTopics'],
+}
 
 /** The names that other libraries, `Kafka` and `openClient` use for the broker list option. */
 const BROKERS = ['brokers', 'bootstrap', 'bootstrapservers']
@@ -206,13 +213,13 @@ const PREFIX_LENGTH_MIN = 3
  */
 export function checkOptions(of: keyof typeof OPTION_NAMES, options: object): string[] {
   const ignored: string[] = []
-  const known = Object.keys(OPTION_NAMES[of]).filter((name) => !INTERNAL.includes(name))
   const isStrict = of === 'Kafka' || of.startsWith('Queue')
   for (const [name, value] of Object.entries(options)) {
     if (Object.hasOwn(OPTION_NAMES[of], name)) {
       checkChoice(name, value)
       continue
     }
+    const known = Object.keys(OPTION_NAMES[of]).filter((one) => !INTERNAL.includes(one) && !ADDED[of]?.includes(one))
     const advice = adviceFor(name, { of, known }) ?? (isStrict ? `its options are ${known.join(', ')}` : null)
     if (advice !== null) throw new TypeError(`${of} has no option "${name}": ${advice}`)
     ignored.push(name)
@@ -242,7 +249,12 @@ function adviceFor(
   if (BROKERS.includes(plain) && of === 'openClient')
     return "specify the bootstrap servers as bootstrap: 'HOST:PORT,HOST:PORT'"
   const habit = FOREIGN_OPTION_HINTS.get(plain)
-  if (habit !== undefined) return habit
+  return habit ?? guessFor(name, known)
+}
+
+/** Suggests the option that a name resembles, or returns null. */
+export function guessFor(name: string, known: readonly string[]): string | null {
+  const plain = plainName(name)
   // Prefixes are matched separately, because the edit distance of a name without its unit suffix is too large for `nearest`.
   const isBeginning = (of: string): boolean => plain.length >= PREFIX_LENGTH_MIN && plainName(of).startsWith(plain)
   const meant = known.find(isBeginning) ?? nearest(name, known)

@@ -2,12 +2,14 @@
  * A topic with typed keys and values. It encodes for any producer or transaction, and decodes the records of any consumer. A decoding
  * failure is returned as a result, and never stops a consumer.
  */
+
 import { errorMessageOf } from '@ottla/base'
 import type { RecordBytes } from '@ottla/protocol/records'
 import type { WaitOptions } from './abort.ts'
 import type { ConsumerRecord } from './consumer/fetched-batch.ts'
 import { SchemaRegistryError } from './errors.ts'
 import { type Format, formats, type NewRecordPart, type RecordPart } from './formats.ts'
+import { warnOfUnknown } from './ignored-options.ts'
 import type { RecordMetadata } from './producer/delivery-reports.ts'
 import { copyOf, headerList, type NewRecord, ownBytes, type ProducerRecord } from './producer/producer-record.ts'
 
@@ -76,7 +78,10 @@ export class TypedTopic<VIn, VOut = VIn, KIn = string, KOut = KIn> {
   /** Settles when all earlier records are encoded. Null if no encoding is in progress. */
   #earlier: Promise<void> | null = null
 
-  constructor(name: string, { key, value }: TopicFormats<KIn, KOut, VIn, VOut>) {
+  constructor(name: string, options: TopicFormats<KIn, KOut, VIn, VOut>) {
+    // `formats` of another topic may be passed, which includes `isAsync`.
+    const { key, value, isAsync: _, ...others } = options as typeof options & { isAsync?: boolean }
+    warnOfUnknown(null, 'TypedTopic', { options: others, known: { key: true, value: true } })
     this.name = name
     this.#key = key ?? (formats.text as unknown as Format<KIn, KOut>)
     this.#value = value

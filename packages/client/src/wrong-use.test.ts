@@ -5,6 +5,7 @@ import { NetworkError } from '@ottla/base/network'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { ListGroups } from '@ottla/protocol/apis/16-list-groups.ts'
 import type { WaitOptions } from './abort.ts'
+import type { OWN_OPTIONS } from './admin/option-names.ts'
 import { alterGroupOffsets, createTopics, deleteTopics, listGroups, listOffsets } from './admin.ts'
 import { type ClientOptions, openClient } from './client.ts'
 import type { AssignedConsumerOptions } from './consumer/assigned-consumer.ts'
@@ -13,7 +14,7 @@ import { GroupConsumer } from './consumer/group-consumer.ts'
 import type { ForEachOptions, GroupConsumerOptions } from './consumer/group-consumer-options.ts'
 import type { ShareConsumerOptions, ShareForEachOptions } from './consumer/share-consumer.ts'
 import { DisposedError } from './errors.ts'
-import type { KafkaOptions } from './kafka.ts'
+import type { Admin, KafkaOptions } from './kafka.ts'
 import { Kafka } from './kafka.ts'
 import { checkOptions, OPTION_NAMES } from './option-names.ts'
 import { Producer } from './producer/producer.ts'
@@ -101,6 +102,15 @@ type NamesOfTypes = { [Of in keyof OptionTypes]: Record<keyof OptionTypes[Of], b
 // The first line fails to compile if an option is missing from `OPTION_NAMES`. The second fails if `OPTION_NAMES` lists an unknown option.
 OPTION_NAMES satisfies NamesOfTypes
 OPTION_NAMES as NamesOfTypes satisfies typeof OPTION_NAMES
+
+type Last<List> = List extends readonly [...unknown[], infer Item] ? Item : never
+type Listed<Name> = Name extends keyof typeof OWN_OPTIONS ? (typeof OWN_OPTIONS)[Name][number] : never
+type Unlisted = {
+  [Name in keyof Admin]: Exclude<keyof Last<Required<Parameters<Admin[Name]>>>, Listed<Name> | keyof WaitOptions>
+}[Exclude<keyof Admin, 'listOffsets'>]
+
+// This fails to compile if an option of an admin operation is missing from `OWN_OPTIONS`.
+void ([] as Unlisted[] satisfies never[])
 
 test('unknown producer and SASL options are ignored, but unknown options of the Kafka constructor are rejected', async () => {
   const { open } = await fakeCluster()

@@ -8,7 +8,9 @@
  * Messages, patterns, replies and errors behave as in NestJS's own transport, because its classes still handle them. This module implements
  * only the part of the kafkajs API that these classes use.
  */
+
 import { ClientKafka, type KafkaOptions as NestKafkaOptions, ServerKafka } from '@nestjs/microservices'
+import { warnOfUnknown } from '@ottla/client'
 import type { DeadLetterOptions, ForEachOptions, GroupConsumerOptions } from '@ottla/client/consumer'
 import type { Kafka, KafkaOptions } from '@ottla/client/kafka'
 import type { ProducerOptions } from '@ottla/client/producer'
@@ -47,6 +49,16 @@ export interface OttlaTransportOptions extends NestOptions {
   readonly ottla?: OttlaOptions
 }
 
+const TRANSPORT_NAMES: Record<keyof OttlaTransportOptions, boolean> = {
+  ...{ postfixId: true, client: true, consumer: true, run: true, subscribe: true, producer: true, send: true },
+  ...{ serializer: true, deserializer: true, parser: true, producerOnlyMode: true, gracePeriod: true, ottla: true },
+}
+const OTTLA_NAMES: Record<keyof OttlaOptions, boolean> = {
+  ...{ client: true, consumer: true, producer: true },
+  ...{ attempts: true, backoff: true, deadLetters: true },
+}
+const RUN_NAMES = { autoCommit: true, autoCommitInterval: true, partitionsConsumedConcurrently: true }
+
 /** The default number of attempts with a dead-letter topic. */
 const ATTEMPTS = 5
 
@@ -62,6 +74,7 @@ export class OttlaServer extends ServerKafka {
 
   constructor(options: OttlaTransportOptions) {
     super(options)
+    warnOfIgnored('OttlaServer', options)
   }
 
   /** Returns the `Kafka` instance that this server uses. Throws if the server is not listening. */
@@ -97,6 +110,7 @@ export class OttlaClient extends ClientKafka {
 
   constructor(options: OttlaTransportOptions) {
     super(options)
+    warnOfIgnored('OttlaClient', options)
   }
 
   /** Returns the `Kafka` instance that this client uses. Throws if the client is not connected. */
@@ -118,6 +132,19 @@ export class OttlaClient extends ClientKafka {
 }
 
 type Given = Readonly<Record<string, unknown>>
+
+/** The options of the client, the consumer and the producer are passed on, and are checked there. */
+function warnOfIgnored(of: string, options: OttlaTransportOptions | undefined): void {
+  warnOfUnknown(null, of, { options, known: TRANSPORT_NAMES })
+  const parts = {
+    ottla: OTTLA_NAMES,
+    run: RUN_NAMES,
+    subscribe: { fromBeginning: true },
+    send: { acks: true, compression: true },
+  }
+  for (const [name, known] of Object.entries(parts))
+    warnOfUnknown(null, `"${name}" of ${of}`, { options: options?.[name as keyof typeof parts], known })
+}
 
 /** Returns the client itself, typed as a promise, because NestJS 12 awaits the result but NestJS 10 and 11 do not. */
 function notAwaited<T>(client: object): Promise<T> {

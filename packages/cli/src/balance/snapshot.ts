@@ -20,7 +20,8 @@ export function keyOf({ topic, partition }: { readonly topic: string; readonly p
   return `${topic}-${partition}`
 }
 
-export async function readCluster(client: Client, options: { readonly signal: AbortSignal }): Promise<Snapshot> {
+export async function readCluster(client: Client, { signal }: { readonly signal: AbortSignal }): Promise<Snapshot> {
+  const options = { signal }
   // Refresh the metadata first, because the client needs the address of a broker that has just joined.
   await client.metadata.refresh(options)
   const { brokers } = await describeCluster(client, options)

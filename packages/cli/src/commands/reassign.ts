@@ -193,8 +193,9 @@ async function cancelAll(
 /** Removes the throttle, including one that an earlier run left. Returns whether a throttle was set. */
 async function removeThrottle(context: CommandContext, client: Client): Promise<boolean> {
   const remove = async (): Promise<boolean> => {
-    const names = (await listTopics(client, context)).map(({ name }) => name)
-    return await new Throttle(client).removeLeftovers(names, [...(await presentBrokers(client, context))])
+    const { signal } = context
+    const names = (await listTopics(client, { signal })).map(({ name }) => name)
+    return await new Throttle(client).removeLeftovers(names, [...(await presentBrokers(client, { signal }))])
   }
   return await retryDuringOutage(client, remove, outageOptionsOf(context))
 }

@@ -181,3 +181,8 @@ export function errorOf(what: string, code: number, message: string | null = nul
 export function groupBounds(options: AdminOptions): { retryForMs: number; signal?: AbortSignal } {
   return { retryForMs: options.timeoutMs ?? ADMIN_TIMEOUT_MS, ...abortOf(options) }
 }
+
+/** Only the timeout and the signal, for one operation that calls another. */
+export function boundsOf(options: AdminOptions): AdminOptions {
+  return { timeoutMs: options.timeoutMs ?? ADMIN_TIMEOUT_MS, ...abortOf(options) }
+}

@@ -7,6 +7,7 @@ import { ListConfigResources } from '@ottla/protocol/apis/74-list-config-resourc
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, errorOf, RetryState } from './call.ts'
 import { checkList } from './forms.ts'
+import { warnOfCall, warnOfItems } from './option-names.ts'
 
 const RESOURCE_TYPES = { topic: 2, broker: 4, 'broker-logger': 8, 'client-metrics': 16, group: 32, link: 120 } as const
 const SOURCES = [
@@ -75,6 +76,8 @@ export async function describeConfigs(
   resources: readonly ConfigResource[],
   options: DescribeOptions = {},
 ): Promise<ConfigDescription[]> {
+  warnOfCall(client, 'describeConfigs', options)
+  warnOfItems(client, 'describeConfigs', resources)
   checkList('describeConfigs', resources)
   const descriptions: ConfigDescription[] = []
   // Each resource needs a separate request, because a broker can describe only its own settings.
@@ -91,6 +94,7 @@ export async function incrementalAlterConfigs(
   alterations: readonly { readonly resource: ConfigResource; readonly changes: readonly ConfigChange[] }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<{ readonly resource: ConfigResource; readonly error: ProtocolError | null }[]> {
+  warnOfCall(client, 'incrementalAlterConfigs', options)
   checkList('incrementalAlterConfigs', alterations)
   const outcomes = []
   for (const { resource, changes } of alterations) {

@@ -20,6 +20,7 @@ import { listOffsets, type OffsetSpec, startOffsets } from '../offsets.ts'
 import { type RetryRequestOptions, retryRequest } from '../retry.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, errorOf, groupBounds } from './call.ts'
 import { checkList } from './forms.ts'
+import { warnOfCall } from './option-names.ts'
 import { alterShareOffsets, deleteShareOffsets, hasShareSettings, listShareOffsets } from './share-group-offsets.ts'
 import { describeTopics } from './topics.ts'
 
@@ -51,6 +52,7 @@ export async function listGroupOffsets(
   groupId: string,
   options: AdminOptions = {},
 ): Promise<GroupOffset[]> {
+  warnOfCall(client, 'listGroupOffsets', options)
   const coordinator = new Coordinator(client, groupId)
   const own = await retryRequest(
     client,
@@ -81,6 +83,7 @@ export async function endOffsets(
   partitions: readonly GroupPartition[],
   options: AdminOptions = {},
 ): Promise<Map<string, number>> {
+  warnOfCall(client, 'endOffsets', options)
   const names = [...new Set(partitions.map(({ topic }) => topic))]
   for (const name of names) {
     const find = client.metadata.find(name, { timeoutMs: 0, autoCreate: false, ...abortOf(options) })
@@ -108,6 +111,7 @@ export async function alterGroupOffsets(
   groupId: string,
   { offsets, share = false, ...options }: AdminOptions & { offsets: readonly NewOffset[]; share?: boolean },
 ): Promise<PartitionOutcome[]> {
+  warnOfCall(client, 'alterGroupOffsets', options)
   checkList('alterGroupOffsets', offsets)
   checkOffsets(offsets, groupId)
   const coordinator = new Coordinator(client, groupId)
@@ -148,6 +152,7 @@ export async function resetGroupOffsets(
   groupId: string,
   { topics, to, ...options }: AdminOptions & { topics: readonly string[]; to: OffsetSpec },
 ): Promise<ResetOffset[]> {
+  warnOfCall(client, 'resetGroupOffsets', options)
   checkList('resetGroupOffsets', topics)
   const described = await describeTopics(client, topics, options)
   const topicPartitions = described.flatMap(({ name: topic, partitions, error }) => {
@@ -170,6 +175,7 @@ export async function deleteGroupOffsets(
   groupId: string,
   { partitions, ...options }: AdminOptions & { partitions: readonly GroupPartition[] },
 ): Promise<PartitionOutcome[]> {
+  warnOfCall(client, 'deleteGroupOffsets', options)
   checkList('deleteGroupOffsets', partitions)
   const topics = byTopic(partitions).map((row) => ({
     name: row.topic,

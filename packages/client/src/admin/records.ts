@@ -7,6 +7,7 @@ import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { ADMIN_TIMEOUT_MS, type AdminOptions, adminRequest, errorOf } from './call.ts'
 import { checkList } from './forms.ts'
+import { warnOfCall } from './option-names.ts'
 
 export interface RecordDeletion {
   readonly topic: string
@@ -34,6 +35,7 @@ export async function deleteRecords(
   deletions: readonly RecordDeletion[],
   options: AdminOptions = {},
 ): Promise<DeletedRecords[]> {
+  warnOfCall(client, 'deleteRecords', options)
   checkList('deleteRecords', deletions)
   // The leader may have changed since the last metadata refresh, and the old leader would reject the request.
   await client.metadata.refresh(abortOf(options))

@@ -12,6 +12,7 @@ import {
   ADMIN_TIMEOUT_MS,
   type AdminOptions,
   adminRequest,
+  boundsOf,
   controllerRequest,
   errorOf,
   type Outcome,
@@ -19,6 +20,7 @@ import {
   withinQuota,
 } from './call.ts'
 import { checkList } from './forms.ts'
+import { warnOfCall, warnOfItems } from './option-names.ts'
 
 export interface NewTopic {
   readonly name: string
@@ -74,6 +76,8 @@ export async function createTopics(
   topics: readonly NewTopic[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<CreatedTopic[]> {
+  warnOfCall(client, 'createTopics', options)
+  warnOfItems(client, 'createTopics', topics)
   checkList('createTopics', topics)
   return await withinQuota(client, topics, {
     options,
@@ -113,7 +117,7 @@ async function asCreated(
   options: AdminOptions,
 ): Promise<CreatedTopic[]> {
   const existing = outcomes.filter(({ error }) => error?.error === 'TOPIC_ALREADY_EXISTS').map(({ name }) => name)
-  const found = new Map((await describeTopics(client, existing, options)).map((topic) => [topic.name, topic]))
+  const found = new Map((await describeTopics(client, existing, boundsOf(options))).map((topic) => [topic.name, topic]))
   return outcomes.map((outcome) => {
     const topic = found.get(outcome.name)
     const requested = topics.find(({ name }) => name === outcome.name)
@@ -140,6 +144,7 @@ export async function deleteTopics(
   names: readonly string[],
   options: AdminOptions = {},
 ): Promise<Outcome[]> {
+  warnOfCall(client, 'deleteTopics', options)
   checkList('deleteTopics', names)
   return await withinQuota(client, names, { options, send: (some, left) => remove(client, some, left) })
 }
@@ -199,6 +204,7 @@ export async function createPartitions(
   topics: readonly { readonly name: string; readonly total: number }[],
   options: AdminOptions & { validateOnly?: boolean } = {},
 ): Promise<Outcome[]> {
+  warnOfCall(client, 'createPartitions', options)
   checkList('createPartitions', topics)
   return await withinQuota(client, topics, {
     options,
@@ -223,7 +229,7 @@ async function grow(
       : await describeTopics(
           client,
           topics.map(({ name }) => name),
-          options,
+          boundsOf(options),
         )
   const outcomes = response.results.map(({ name, errorCode, errorMessage }) => {
     const total = topics.find((topic) => topic.name === name)?.total
@@ -240,6 +246,7 @@ export async function describeTopics(
   names: readonly string[],
   options: AdminOptions = {},
 ): Promise<TopicDescription[]> {
+  warnOfCall(client, 'describeTopics', options)
   checkList('describeTopics', names)
   if (names.length === 0) return []
   return await describe(
@@ -251,6 +258,7 @@ export async function describeTopics(
 
 /** Returns all topics that this client may describe, sorted by name. */
 export async function listTopics(client: Client, options: AdminOptions = {}): Promise<TopicDescription[]> {
+  warnOfCall(client, 'listTopics', options)
   return await describe(client, null, options)
 }
 

@@ -1,4 +1,5 @@
 /** Lists, sets and deletes SCRAM credentials. Passwords never leave this client. */
+
 import { systemRandom } from '@ottla/base'
 import type { RequestInputOf, ResponseOf } from '@ottla/protocol'
 import { DescribeUserScramCredentials } from '@ottla/protocol/apis/50-describe-user-scram-credentials.ts'
@@ -12,6 +13,7 @@ import {
 } from '@ottla/protocol/sasl'
 import type { Client } from '../client.ts'
 import { type AdminOptions, adminRequest, controllerRequest, errorOf, errorUnlessDone, RetryState } from './call.ts'
+import { warnOfCall, warnOfItems } from './option-names.ts'
 
 export interface UserCredential {
   readonly user: string
@@ -32,6 +34,7 @@ const SALT_BYTES = 18
 
 /** Lists the users that have SCRAM credentials. Passwords are never returned. */
 export async function listUserCredentials(client: Client, options: AdminOptions = {}): Promise<UserCredential[]> {
+  warnOfCall(client, 'listUserCredentials', options)
   // An empty list requests all users. Null has the same meaning, but Apache Kafka fails to build an error response to such a request, and
   // then never responds on that connection again.
   const call = { api: DescribeUserScramCredentials, request: { users: [] }, reads: true }
@@ -52,6 +55,8 @@ export async function setUserCredential(
   credential: NewUserCredential,
   options: AdminOptions = {},
 ): Promise<void> {
+  warnOfCall(client, 'setUserCredential', options)
+  warnOfItems(client, 'setUserCredential', [credential])
   const { user, password, mechanism = 'SCRAM-SHA-256', iterations = SCRAM_ITERATIONS_MIN } = credential
   const salt = systemRandom.bytes(SALT_BYTES)
   const salted = saltedPassword(mechanism, { password, salt, iterations })
@@ -65,6 +70,8 @@ export async function deleteUserCredential(
   credential: Pick<UserCredential, 'user' | 'mechanism'>,
   options: AdminOptions = {},
 ): Promise<void> {
+  warnOfCall(client, 'deleteUserCredential', options)
+  warnOfItems(client, 'deleteUserCredential', [credential])
   const { user: name, mechanism } = credential
   await alter(client, { deletions: [{ name, mechanism: SCRAM_CODES[mechanism] }], upsertions: [] }, options)
 }

@@ -1,8 +1,11 @@
 /** Consumes manually assigned partitions without a group, between start and end positions. Records are fetched by fetcher.ts. */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import { assert } from '@ottla/base'
 import { abortOf } from '../abort.ts'
 import type { Client } from '../client.ts'
 import { DisposedError } from '../errors.ts'
+import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { type Isolation, listOffsets, type OffsetSpec } from '../offsets.ts'
 import { checkOptions } from '../option-names.ts'
 import type { FetchOptions } from './fetch-options.ts'
@@ -43,6 +46,8 @@ export class AssignedConsumer {
     abort: { signal?: AbortSignal } = {},
   ): Promise<AssignedConsumer> {
     checkOptions('AssignedConsumer.open', options)
+    warnOfOptions(client, 'AssignedConsumer.open', options)
+    warnOfUnknown(client, 'AssignedConsumer.open', { options: abort, known: SIGNAL })
     const { assignments, addedPartitionsOf = [], ...settings } = options
     for (const assignment of assignments) checkStart(assignment)
     const isolation = options.isolation ?? 'read_uncommitted'
@@ -75,6 +80,7 @@ export class AssignedConsumer {
    * errors are the same as for `batches`. The signal is checked between records.
    */
   async forEach(handler: (record: ConsumerRecord) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'AssignedConsumer.forEach', { options, known: SIGNAL })
     const traced = this.#client.tracing?.handler(null, handler) ?? handler
     for await (const read of this.#reads(options)) {
       for (let record = read.nextRecord(); record !== null; record = read.nextRecord()) {
@@ -94,6 +100,7 @@ export class AssignedConsumer {
 
   /** Like `forEach`, with whole batches. A batch whose handler throws is redelivered as a whole. */
   async forEachBatch(handler: (batch: FetchedBatch) => unknown, options: { signal?: AbortSignal } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'AssignedConsumer.forEachBatch', { options, known: SIGNAL })
     const traced = this.#client.tracing?.batchHandler(null, handler) ?? handler
     for await (const batch of this.#keptBatches(options)) {
       try {
@@ -112,6 +119,7 @@ export class AssignedConsumer {
    * it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
+    warnOfUnknown(this.#client, 'AssignedConsumer.batches', { options, known: SIGNAL })
     const batches = this.#keptBatches(options)
     return this.#client.tracing?.loop(null, batches) ?? batches
   }
@@ -121,6 +129,7 @@ export class AssignedConsumer {
    * the loop body throws, the record is treated as read, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
+    warnOfUnknown(this.#client, 'AssignedConsumer.records', { options, known: SIGNAL })
     const records = this.untracedRecords(options)
     return this.#client.tracing?.loop(null, records) ?? records
   }
@@ -200,6 +209,7 @@ export class AssignedConsumer {
 
   /** Stops fetching. An active read ends, with DisposedError if every partition has an `until`. Idempotent. */
   async close(): Promise<void> {
+    warnOfUnknown(this.#client, 'AssignedConsumer.close', { options: arguments[0], known: NO_OPTIONS })
     this.#disposing.abort()
     await this.#fetcher[Symbol.asyncDispose]()
   }

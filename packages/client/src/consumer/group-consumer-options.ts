@@ -12,6 +12,8 @@ export interface GroupConsumerOptions extends Omit<FetchOptions, 'onOutOfRange'>
   readonly topics?: readonly string[]
   /** A regular expression that must match the whole topic name. Internal topics are excluded. */
   readonly pattern?: string
+  /** Lets the broker create missing `topics` when the consumer subscribes, if the broker's settings allow that. Default: false. */
+  readonly autoCreateTopics?: boolean
   /** `consumer` is the protocol of KIP-848. `auto`, the default, uses it if the broker supports it. */
   readonly protocol?: 'consumer' | 'classic' | 'auto'
   /**

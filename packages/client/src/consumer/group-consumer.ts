@@ -4,9 +4,13 @@
  *
  * A batch or record is processed when its handler has returned, when a loop requests the next one, or when it is committed.
  */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
+import { NO_OPTIONS, SIGNAL, warnOfOption, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
+import { createMissing } from '../missing-topics.ts'
 import { checkOptions } from '../option-names.ts'
 import { EventLoopShare } from './event-loop-share.ts'
 import type { ConsumerRecord, FetchedBatch } from './fetched-batch.ts'
@@ -67,10 +71,17 @@ export class GroupConsumer {
     abort: { signal?: AbortSignal } = {},
   ): Promise<GroupConsumer> {
     checkOptions('GroupConsumer.join', options)
+    warnOfOptions(client, 'GroupConsumer.join', options)
+    warnOfUnknown(client, 'GroupConsumer.join', { options: abort, known: SIGNAL })
     const { group, topics, pattern } = options
     if ((topics !== undefined) === (pattern !== undefined)) throw new RangeError('Specify either topics or a pattern')
     if (typeof group !== 'string' || !Array.isArray(topics ?? []))
       throw new TypeError("Cannot join a group: the options group: 'NAME' and topics: ['NAME', …] are required")
+    if (options.autoCreateTopics === true) {
+      const advice = (): string => 'a pattern names no topic to create'
+      if (topics === undefined) warnOfOption(client, { of: 'GroupConsumer.join', name: 'autoCreateTopics', advice })
+      else await createMissing(client.metadata, topics, abort)
+    }
     const coordinator = new Coordinator(client, options.group)
     const protocol = await groupProtocol(client, coordinator, { requested: options.protocol ?? 'auto', ...abort })
     const isFromEnd = (options.from ?? 'end') === 'end'
@@ -108,6 +119,7 @@ export class GroupConsumer {
    * DisposedError, or with the signal's reason.
    */
   async ready(options: { signal?: AbortSignal } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.ready', { options, known: SIGNAL })
     await untilAssigned(this.#member, { ...options, ports: this.#client.ports, needsPositions: true })
   }
 
@@ -176,6 +188,7 @@ export class GroupConsumer {
    * whereas `forEachBatch` would redeliver it.
    */
   batches(options: { signal?: AbortSignal } = {}): AsyncGenerator<FetchedBatch, void, void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.batches', { options, known: SIGNAL })
     return this.#loop(this.#batches(options))
   }
 
@@ -184,6 +197,7 @@ export class GroupConsumer {
    * treated as processed when the application resumes reading, whereas `forEach` would redeliver it.
    */
   records(options: { signal?: AbortSignal } = {}): AsyncGenerator<ConsumerRecord, void, void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.records', { options, known: SIGNAL })
     const deliveries = this.#deliveries(options, () => 0)
     return this.#loop(new RecordIterator(deliveries, () => this.#share.next()))
   }
@@ -193,6 +207,7 @@ export class GroupConsumer {
    * if the consumer joined with a pattern, and also rejects if the brokers are unreachable. On failure the subscription is unchanged.
    */
   async subscribe(topics: readonly string[]): Promise<void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.subscribe', { options: arguments[1], known: NO_OPTIONS })
     const { pattern, group } = this.#joining.options
     if (pattern !== undefined)
       throw new RangeError(`Cannot subscribe to topics in group "${group}": the consumer has joined with a pattern`)
@@ -259,6 +274,7 @@ export class GroupConsumer {
    * lost partition makes the call reject, after it has committed the others. So drop such offsets in `onRevoked` and `onLost`.
    */
   async commit(offsets?: readonly NewOffset[]): Promise<void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.commit', { options: arguments[1], known: NO_OPTIONS })
     if (offsets !== undefined) checkOffsets(offsets, this.#joining.options.group)
     await this.#member.commit(offsets?.map((offset) => ({ ...offset })))
   }
@@ -275,12 +291,14 @@ export class GroupConsumer {
    * returns immediately, and the consumer leaves after the callback. Within a handler, the call does not wait for that handler.
    */
   async leave(): Promise<void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
     this.#hasLeft = true
     await this.#member.leave()
   }
 
   /** Like `leave`. */
   async close(): Promise<void> {
+    warnOfUnknown(this.#client, 'GroupConsumer.close', { options: arguments[0], known: NO_OPTIONS })
     await this.leave()
   }
 
@@ -292,6 +310,7 @@ export class GroupConsumer {
     const { client, options, atStart } = this.#joining
     const { topics: before, isolation = 'read_uncommitted' } = options
     const added = topics.filter((topic) => before?.includes(topic) !== true)
+    if (options.autoCreateTopics === true) await createMissing(client.metadata, added, {})
     // The end offsets are looked up before subscribing. Otherwise a new topic would be read from its beginning.
     if (added.length > 0) await atStart?.learn(client, { topics: added }, { isolation })
     this.#joining = { ...this.#joining, options: { ...options, topics } }
@@ -338,6 +357,7 @@ export class GroupConsumer {
     how: { recordsMax: () => number; process: (delivery: Delivery, handlers: Handlers) => Promise<void> },
   ): Promise<void> {
     checkOptions('forEach', options)
+    warnOfOptions(this.#client, 'forEach', options)
     const { signal, concurrency: requested = 1, ...ofRetries } = options
     const concurrency = checkedCount(typeof requested === 'number' ? requested : (requested.partitions ?? 1))
     const retries = new Retries(this.#client, { ...ofRetries, group: this.#joining.options.group })

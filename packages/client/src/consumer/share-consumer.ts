@@ -2,11 +2,14 @@
  * The share consumer's public API (KIP-932): queue semantics, in which each record goes to one member. The membership is in
  * share/share-membership.ts, and the requests to the brokers in share/share-session.ts.
  */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import { exponentialBackoffMs, pause, type Timer } from '@ottla/base/time'
 import { blameOf } from '../blame.ts'
 import type { Client } from '../client.ts'
 import { Coordinator } from '../coordinator.ts'
 import { DisposedError } from '../errors.ts'
+import { NO_OPTIONS, SIGNAL, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { topicError } from '../metadata.ts'
 import { checkOptions } from '../option-names.ts'
 import { messageOf } from './group/dead-letters.ts'
@@ -21,6 +24,8 @@ export interface ShareConsumerOptions {
   readonly group: string
   /** The topics to subscribe to. A topic that does not exist yet is consumed once it is created. */
   readonly topics: readonly string[]
+  /** Lets the broker create missing topics when the consumer joins, if the broker's settings allow that. Default: false. */
+  readonly autoCreateTopics?: boolean
   /**
    * The maximum number of records to acquire from a broker in one request. Default: 100. The consumer acquires only as many records as its
    * handlers can start immediately, or within 20 ms if the handlers are fast.
@@ -92,6 +97,7 @@ export class ShareConsumer {
   /** Starts joining the group. If joining fails, `forEach` and `records` reject. */
   static join(client: Client, options: ShareConsumerOptions): ShareConsumer {
     checkOptions('ShareConsumer.join', options)
+    warnOfOptions(client, 'ShareConsumer.join', options)
     const { group, topics, recordsMax = RECORDS_MAX } = options
     if (typeof group !== 'string' || !Array.isArray(topics) || topics.length === 0)
       throw new TypeError("Cannot join a share group: the options group: 'NAME' and topics: ['NAME', …] are required")
@@ -120,6 +126,7 @@ export class ShareConsumer {
       client,
       coordinator: new Coordinator(client, options.group),
       topics: [...new Set(options.topics)],
+      autoCreateTopics: options.autoCreateTopics === true,
       onAssigned: (partitions) => {
         this.#assigned = partitions
         this.#reconcileSessions()
@@ -173,6 +180,7 @@ export class ShareConsumer {
    */
   async forEach(handler: (record: ShareRecord) => unknown, options: ShareForEachOptions = {}): Promise<void> {
     checkOptions('ShareConsumer.forEach', options)
+    warnOfOptions(this.#client, 'ShareConsumer.forEach', options)
     const { signal = new AbortController().signal, concurrency = 1, backoffMs = doublingBackoffMs } = options
     if (!Number.isSafeInteger(concurrency) || concurrency < 1)
       throw new RangeError(`Invalid concurrency ${concurrency}: it must be a positive integer`)
@@ -199,6 +207,7 @@ export class ShareConsumer {
   }: {
     signal?: AbortSignal
   } = {}): AsyncGenerator<ShareRecord, void, void> {
+    warnOfUnknown(this.#client, 'ShareConsumer.records', { options: arguments[0], known: SIGNAL })
     const records = this.#records(signal)
     return this.#client.tracing?.loop(this.#options.group, records) ?? records
   }
@@ -221,6 +230,7 @@ export class ShareConsumer {
    * their locks were lost, or with another error if a broker's response is lost. The group may then redeliver these records.
    */
   async commit(): Promise<void> {
+    warnOfUnknown(this.#client, 'ShareConsumer.commit', { options: arguments[0], known: NO_OPTIONS })
     const flushed = await Promise.allSettled(
       this.#sessions.values().map(({ session }) => session.records.acknowledgements.flush()),
     )
@@ -233,12 +243,14 @@ export class ShareConsumer {
    * finish first, or the records that handlers are still processing are redelivered to other members.
    */
   async leave(): Promise<void> {
+    warnOfUnknown(this.#client, 'ShareConsumer.leave', { options: arguments[0], known: NO_OPTIONS })
     this.#leaving ??= this.#leave()
     await this.#leaving
   }
 
   /** Like `leave`. */
   async close(): Promise<void> {
+    warnOfUnknown(this.#client, 'ShareConsumer.close', { options: arguments[0], known: NO_OPTIONS })
     await this.leave()
   }
 

@@ -4,10 +4,13 @@
  *
  * Records of one topic are accepted in call order, even while the topic's metadata is missing or the buffer is full.
  */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import { unlessAborted, type WaitOptions, withinLimits } from '../abort.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
 import { DisposedError, OverloadError, UsageError } from '../errors.ts'
+import { NO_OPTIONS, SIGNAL, warnOfFields, warnOfOptions, warnOfUnknown } from '../ignored-options.ts'
 import { checkOptions, withDefaults } from '../option-names.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import type { Delivery } from './producer-batch.ts'
@@ -53,6 +56,8 @@ export class Producer {
   /** Throws RangeError for an unknown codec or level. */
   constructor(client: Client, options: ProducerOptions = {}) {
     checkOptions('Producer', options)
+    // The owner of a relay has already reported the application's options.
+    if (options.isRelay !== true) warnOfOptions(client, 'Producer', options)
     this.#client = client
     const settings = withDefaults(PRODUCER_DEFAULTS, options)
     // Accept −1 as an alias for `all`, as other Kafka clients do.
@@ -163,6 +168,7 @@ export class Producer {
    * DeliveryTimeoutError, and the transaction may have been committed.
    */
   async transaction<T>(act: (transaction: Transaction) => T | Promise<T>): Promise<T> {
+    warnOfUnknown(this.#client, 'Producer.transaction', { options: arguments[1], known: NO_OPTIONS })
     this.#closing.signal.throwIfAborted()
     if (this.#transactions !== null) return await this.#transactions.run(act)
     throw new UsageError('Cannot begin a transaction: the producer has no transactionalId')
@@ -170,11 +176,13 @@ export class Producer {
 
   /** Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use capacity. */
   async writable(options: { signal?: AbortSignal } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'Producer.writable', { options, known: SIGNAL })
     while (!this.hasCapacity) await this.#accumulator.waitForSpace(options)
   }
 
   /** Sends all buffered records without lingering. Resolves when each of them has been acknowledged or has failed. */
   async flush(options: { signal?: AbortSignal } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'Producer.flush', { options, known: SIGNAL })
     this.#sender.flushing++
     this.#sender.schedule()
     try {
@@ -191,6 +199,7 @@ export class Producer {
    * `timeoutMs` (default: 10,000) fail with DisposedError. An open transaction is aborted immediately. Idempotent.
    */
   async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
+    warnOfUnknown(this.#client, 'Producer.close', { options: arguments[0], known: { timeoutMs: true } })
     this.#closing.abort(new DisposedError('producer'))
     if (this.#transactions === null && !this.#disposing.signal.aborted) await this.#deliverFor(timeoutMs)
     await this.discard()
@@ -246,7 +255,7 @@ export class Producer {
       flush: async () => await this.flush(),
       abandon: async (error: Error) => await this.#abandon(error),
     }
-    return new Transactions({ protocol, records, waitingMax: this.#options.waitingSendsMax })
+    return new Transactions({ client: this.#client, protocol, records, waitingMax: this.#options.waitingSendsMax })
   }
 
   /** Deliberately not declared async, to avoid allocating an extra promise per record. */
@@ -271,7 +280,7 @@ export class Producer {
   }
 
   async #within<T>(options: WaitOptions, send: () => Promise<T>): Promise<T> {
-    checkOptions('send', options)
+    if (checkOptions('send', options).length > 0) warnOfOptions(this.#client, 'send', options)
     const what = 'an acknowledgement; the records may still be stored'
     return await withinLimits({ ...options, timers: this.#client.ports.timers, what }, send)
   }
@@ -279,6 +288,7 @@ export class Producer {
   #take(name: string, given: readonly NewRecord[], delivery: Report<unknown>): void {
     const records = withHeaderLists(given)
     for (const record of records) checkTypes(name, record)
+    if (this.#options.isRelay !== true) for (const record of given) warnOfFields(this.#client, record)
     const { tracing } = this.#client
     if (tracing === null) return this.#append(name, records, delivery)
     const sends = tracing.startSends(name, { records, isRelayed: this.#options.isRelay === true })

@@ -1,4 +1,6 @@
 /** The application's handle on a transaction. Tracks whether all of its sends and offset commits have succeeded. */
+// biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
+
 import { asError, Notifier } from '@ottla/base'
 import type { HandlerContext } from '../consumer/group/handler-call.ts'
 import {
@@ -10,11 +12,13 @@ import {
 import type { OffsetSource, PendingCommit } from '../consumer/group/pending-commit.ts'
 import type { GroupConsumer } from '../consumer/group-consumer.ts'
 import { UsageError } from '../errors.ts'
+import { NO_OPTIONS, type Reporter, warnOfUnknown } from '../ignored-options.ts'
 import { BatchReport, type BatchResult, type RecordMetadata, RecordReport, type Report } from './delivery-reports.ts'
 import { type NewRecord, notAnArray, type ProducerRecord } from './producer-record.ts'
 
 /** The producer operations that a transaction depends on. */
 export interface TransactionHost {
+  readonly client?: Reporter
   /** Buffers the records like a non-transactional `send`. Throws if they cannot be accepted. */
   take(topic: string, records: readonly NewRecord[], delivery: Report<unknown>): void
   commitOffsets(offsets: GroupOffsets, options: { readonly topicsMayGo: boolean }): Promise<void>
@@ -44,6 +48,7 @@ export class Transaction {
    * awaited: if the record cannot be stored, the transaction fails.
    */
   send(topic: string, record: NewRecord): Promise<RecordMetadata> {
+    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     this.#openCount++
@@ -55,6 +60,7 @@ export class Transaction {
    * and fails if encoding fails. @internal
    */
   sendSoon(topic: string, coming: Promise<ProducerRecord>): Promise<RecordMetadata> {
+    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
     coming.catch(() => {})
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
@@ -78,6 +84,7 @@ export class Transaction {
 
   /** Like `send`, but sends multiple records and returns a single promise. */
   sendBatch(topic: string, records: readonly NewRecord[]): Promise<BatchResult> {
+    if (arguments.length > 2) this.#warnOfOptions(arguments[2])
     if (this.#isOver) return rejectAfterEnd()
     if (this.#failure !== null) return handledRejection(this.#failure)
     if (!Array.isArray(records)) {
@@ -158,6 +165,10 @@ export class Transaction {
    */
   markCommitInDoubt(): void {
     for (const pending of this.#committing) pending.markCommitInDoubt()
+  }
+
+  #warnOfOptions(options: unknown): void {
+    warnOfUnknown(this.#host.client ?? null, 'A send in a transaction', { options, known: NO_OPTIONS })
   }
 
   #take<T>(topic: string, records: readonly NewRecord[], report: Report<T>): Promise<T> {

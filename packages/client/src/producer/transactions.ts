@@ -2,9 +2,11 @@
  * Runs a producer's transactions one at a time, and decides their outcomes. A transaction is committed if its callback has returned and all
  * of its calls have succeeded, and is aborted otherwise. The requests to the coordinators are in transaction-protocol.ts.
  */
+
 import { asError } from '@ottla/base'
 import { CallScope } from '@ottla/base/call-scope'
 import { DeliveryTimeoutError, OverloadError, ProducerFencedError, UsageError } from '../errors.ts'
+import type { Reporter } from '../ignored-options.ts'
 import { Transaction, type TransactionHost } from './transaction.ts'
 import type { TransactionProtocol } from './transaction-protocol.ts'
 
@@ -18,6 +20,7 @@ export interface TransactionRecords {
 }
 
 export interface TransactionsOptions {
+  readonly client: Reporter
   readonly protocol: TransactionProtocol
   readonly records: TransactionRecords
   /** The maximum number of queued transactions. Further calls fail with OverloadError. */
@@ -72,6 +75,7 @@ export class Transactions {
     const { protocol, records } = this.#options
     await protocol.begin()
     const transaction = new Transaction({
+      client: this.#options.client,
       take: records.take,
       commitOffsets: async (offsets, options) => await protocol.commitOffsets(offsets, options),
     })

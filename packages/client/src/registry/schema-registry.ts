@@ -2,11 +2,13 @@
  * The `SchemaRegistry` class: formats for typed topics whose schemas are in a registry. Records use the wire format of Confluent's
  * serializers, so applications in any language can read and write them.
  */
+
 import { nearest, systemRandom } from '@ottla/base'
 import { type HttpClient, httpRequest } from '@ottla/base/http'
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Longs, SchemaType } from '@ottla/schemas'
 import type { AsyncFormat } from '../formats.ts'
+import { warnOfUnknown } from '../ignored-options.ts'
 import type { LateFormat } from '../legacy/deprecated-types.ts'
 import { checkOptions } from '../option-names.ts'
 import { type SslOptions, tlsOf } from '../ssl.ts'
@@ -81,6 +83,13 @@ const NAMES: Readonly<Record<keyof SchemaRegistryOptions, true>> = {
   address: true,
   ports: true,
 }
+const JSON_NAMES = {
+  ...{ subject: true, register: true, references: true, idIn: true },
+  ...{ longs: true, bigints: true, connectTypes: true, input: true },
+}
+const AVRO_NAMES: Record<keyof AvroOptions, boolean> = { ...JSON_NAMES, decimalPrefix: true }
+const PROTOBUF_NAMES: Record<keyof ProtobufOptions, boolean> = { ...AVRO_NAMES, message: true, fieldNames: true }
+const FORMAT_NAMES = { JSON: JSON_NAMES, AVRO: AVRO_NAMES, PROTOBUF: PROTOBUF_NAMES }
 /** The names that other libraries use for the `url` option. */
 const ADDRESSES = ['host', 'baseURLs', 'baseUrl', 'urls', 'schema.registry.url']
 const TIMEOUT_MS = 30_000
@@ -99,6 +108,7 @@ export class SchemaRegistry {
   /** Does not contact the registry until the first record. Throws TypeError for unknown options, and TlsSettingsError. */
   constructor(options: SchemaRegistryOptions) {
     checkNames(options)
+    warnOfUnknown(null, 'SchemaRegistry', { options, known: NAMES })
     const { url, auth, ssl, address, timeoutMs = TIMEOUT_MS } = options
     const ports = options.ports ?? SYSTEM
     if (ssl !== undefined) checkOptions('ssl', ssl)
@@ -161,6 +171,7 @@ export class SchemaRegistry {
   }
 
   #format<T>(type: SchemaType, schema: SchemaSource, options: ProtobufOptions): AsyncFormat<T> & LateFormat<T> {
+    warnOfUnknown(null, `SchemaRegistry.${type.toLowerCase()}`, { options, known: FORMAT_NAMES[type] })
     const { longs = 'number', message = null, bigints, connectTypes, decimalPrefix, fieldNames, input } = options
     const codec = { longs, message, bigints, connectTypes, decimalPrefix, fieldNames, input }
     const text = typeof schema === 'object' ? JSON.stringify(schema) : schema

@@ -230,7 +230,7 @@ class Preparation {
       missing.push({ ...topic, configs, ...(replicationFactor === undefined ? {} : { replicationFactor }) })
     }
     if (missing.length === 0) return
-    for (const { name, error } of await createTopics(client, missing, this.#call)) {
+    for (const { name, error } of await createTopics(client, missing, { signal: this.#call.signal })) {
       if (error !== null && error.error !== 'TOPIC_ALREADY_EXISTS') throw error
       if (await this.#find(name, { timeoutMs: TOPIC_TIMEOUT_MS })) continue
       throw new ProtocolError('UNKNOWN_TOPIC_OR_PARTITION', `The new topic "${name}" is not in the metadata yet`)
@@ -262,7 +262,9 @@ class Preparation {
     const compacted = [catalogTopic(topology.applicationId), ...topology.stores.map((store) => store.changelogTopic)]
     const resources = [...compacted, ...topology.repartitionTopics].map((name) => ({ type: 'topic' as const, name }))
     const all = new Map<string, Map<string, string | null>>()
-    for (const { resource, error, entries } of await describeConfigs(client, resources, this.#call)) {
+    for (const { resource, error, entries } of await describeConfigs(client, resources, {
+      signal: this.#call.signal,
+    })) {
       if (error !== null) throw error
       const configs = new Map(entries.map(({ name, value }) => [name, value]))
       const policy = compacted.includes(resource.name) ? 'compact' : 'delete'
@@ -303,7 +305,7 @@ class Preparation {
       const length = this.#topics.get(topic)!.partitionCount
       return Array.from({ length }, (_, partition) => ({ topic, partition, at: 'end' as const }))
     })
-    const ends = await listOffsets(client, queries, this.#call)
+    const ends = await listOffsets(client, queries, { signal: this.#call.signal })
     return ends.filter(({ offset }) => offset > 0).map(({ topic }) => topic)
   }
 

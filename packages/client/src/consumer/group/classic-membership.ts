@@ -50,6 +50,8 @@ export class ClassicMembership implements Membership {
   #joinedNames: readonly string[] = []
   /** The topics of all members, and the metadata on which the last assignment was based. Set only on the group leader. */
   #shared: { names: readonly string[]; hasRacks: boolean; shape: string } | null = null
+  /** Makes the group leader rejoin when a missing topic of any member is created. */
+  #newTopics: Disposable | null = null
 
   constructor(options: ClassicOptions) {
     this.#options = options
@@ -66,7 +68,7 @@ export class ClassicMembership implements Membership {
 
   run(signal: AbortSignal): Promise<void> {
     this.#signal = signal
-    return this.#member.run(signal)
+    return this.#member.run(signal).finally(() => this.#newTopics?.[Symbol.dispose]())
   }
 
   subscribe(topics: readonly string[]): void {
@@ -109,6 +111,7 @@ export class ClassicMembership implements Membership {
   /** Returns the assignment of all members. It is empty if this member is not the leader, or if a leader has rejoined a stable group. */
   async #share(joined: Joined): Promise<{ memberId: string; assignment: Buffer }[]> {
     this.#shared = null
+    this.#newTopics?.[Symbol.dispose]()
     if (joined.leader !== this.identity.memberId) return []
     const name = joined.protocolName ?? ''
     const members = joined.members.map(({ memberId, groupInstanceId, metadata }) => {
@@ -118,6 +121,9 @@ export class ClassicMembership implements Membership {
     await this.#check({ also: names, now: true })
     const hasRacks = members.some(({ rack }) => rack !== null)
     this.#shared = { names, hasRacks, shape: this.#shapeOf({ names, hasRacks }) }
+    const { missingTopics } = this.#options.client
+    if (!this.#signal.aborted)
+      this.#newTopics = missingTopics.watch(this.#topics.missing(names), () => this.#member.rejoin())
     if (joined.skipAssignment) return []
     const assignor = ASSIGNORS[name as AssignorName]
     if (assignor === undefined) throw groupError('lead the group', 'INCONSISTENT_GROUP_PROTOCOL')

@@ -85,7 +85,8 @@ export class ConsumerMembership implements Membership {
         await this.#heartbeat()
         const { backoff, ports } = this.#options.client
         const againMs = backoffMs(Math.max(1, this.#failures), { backoff, random: ports.random })
-        await this.#due.sleep(this.#failures > 0 ? Math.min(againMs, this.#intervalMs) : this.#intervalMs, signal)
+        const delayMs = this.#failures > 0 ? Math.min(againMs, this.#intervalMs) : this.#intervalMs
+        await this.#topics.untilHeartbeat(this.#due, { delayMs, assigned: this.#target, signal })
       }
     } catch (error) {
       if (!signal.aborted) this.#fail(error)

@@ -5,12 +5,15 @@
 import { ProtocolError } from '@ottla/protocol'
 import { listTopics } from '../../admin/topics.ts'
 import type { Client } from '../../client.ts'
-import type { TopicMetadata } from '../../metadata.ts'
+import { isUsable, type TopicMetadata } from '../../metadata.ts'
 import type { PartitionCounts, PartitionRacks } from './assignor.ts'
-import type { Subscription } from './membership.ts'
+import type { GroupPartition, Subscription } from './membership.ts'
+import type { WakeableSleep } from './wakeable-sleep.ts'
 
 /** The interval between checks for new topics, in ms. */
 const CHECK_INTERVAL_MS = 5_000
+/** The delay of the second heartbeat after a topic was found, in ms. Kafka's coordinator computes at most one assignment a second. */
+const FOLLOW_UP_MS = 1_000
 
 export class SubscribedTopics {
   readonly #client: Client
@@ -19,12 +22,17 @@ export class SubscribedTopics {
   #names: readonly string[]
   /** The topic names by id, as of the last listing. Each listing replaces the map, so deleted topics do not accumulate. */
   #listed = new Map<string, string>()
+  /** The topics that were not known to exist when the last heartbeat was sent. */
+  #missing: readonly string[]
+  /** The topics that were found between the last two heartbeats. */
+  #found: readonly string[] = []
 
   /** Throws SyntaxError if the pattern is not a regular expression. */
   constructor(client: Client, subscription: Subscription) {
     this.#client = client
     this.#pattern = 'pattern' in subscription ? new RegExp(`^(?:${subscription.pattern})$`, 'u') : null
     this.#names = 'topics' in subscription ? [...new Set(subscription.topics)] : []
+    this.#missing = this.missing(this.#names)
   }
 
   /** The subscribed topic names as of the last lookup. */
@@ -65,6 +73,28 @@ export class SubscribedTopics {
         if (!isMissing) throw error
       }
     }
+  }
+
+  /** Returns the topics that are not known to exist. */
+  missing(names: readonly string[]): string[] {
+    return names.filter((name) => this.#find(name) === undefined)
+  }
+
+  /**
+   * Sleeps until the next heartbeat of a member whose coordinator assigns the partitions. The member learns of a new topic's partitions
+   * only from a heartbeat, so it sends one as soon as the topic exists, and one more in case the coordinator did not know of it yet.
+   */
+  async untilHeartbeat(
+    due: WakeableSleep,
+    { delayMs, assigned, signal }: { delayMs: number; assigned: readonly GroupPartition[]; signal: AbortSignal },
+  ): Promise<void> {
+    const topics = new Set(assigned.map(({ topic }) => topic))
+    const awaited = this.#missing.filter((name) => !topics.has(name))
+    const followsUp = this.#found.some((name) => !topics.has(name))
+    using _ = this.#client.missingTopics.watch(awaited, () => due.wake())
+    await due.sleep(followsUp ? Math.min(delayMs, FOLLOW_UP_MS) : delayMs, signal)
+    this.#found = awaited.filter((name) => this.#find(name) !== undefined)
+    this.#missing = this.missing(this.#names)
   }
 
   /** Returns the partition count of each topic. Omits topics that do not exist. */
@@ -109,6 +139,6 @@ export class SubscribedTopics {
 
   #find(name: string): TopicMetadata | undefined {
     const topic = this.#client.metadata.topic(name)
-    return topic !== undefined && topic.error === 'NONE' && topic.partitions.length > 0 ? topic : undefined
+    return isUsable(topic) ? topic : undefined
   }
 }

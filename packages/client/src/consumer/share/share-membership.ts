@@ -2,11 +2,13 @@
  * One member of a share group (KIP-932): sends heartbeats to join the group, stay in it and leave it. Assignments and revocations take
  * effect immediately, because partitions are not owned exclusively.
  */
+
 import { randomUuid } from '@ottla/base'
 import { type ErrorName, errorName, ProtocolError, type ResponseOf } from '@ottla/protocol'
 import { ShareGroupHeartbeat } from '@ottla/protocol/apis/76-share-group-heartbeat.ts'
 import type { Client } from '../../client.ts'
 import type { Coordinator } from '../../coordinator.ts'
+import { createMissing } from '../../missing-topics.ts'
 import { backoffMs, isRetriable } from '../../retry.ts'
 import { type GroupPartition, groupError } from '../group/membership.ts'
 import { SubscribedTopics } from '../group/subscribed-topics.ts'
@@ -20,6 +22,7 @@ export interface ShareMembershipOptions {
   readonly client: Client
   readonly coordinator: Coordinator
   readonly topics: readonly string[]
+  readonly autoCreateTopics?: boolean
   readonly onAssigned: (partitions: readonly SharedPartition[]) => void
   /** Called when the group has a new epoch, because its members or partitions have changed. */
   readonly onEpoch: () => void
@@ -43,6 +46,7 @@ export class ShareMembership {
   #intervalMs = HEARTBEAT_INTERVAL_MS
   #sendsTopics = true
   #failures = 0
+  #assigned: readonly SharedPartition[] = []
 
   constructor(options: ShareMembershipOptions) {
     const { client, topics } = options
@@ -69,7 +73,7 @@ export class ShareMembership {
       await this.#heartbeat(signal)
       const againMs = backoffMs(Math.max(1, this.#failures), { backoff, random: ports.random })
       const delayMs = this.#failures > 0 ? Math.min(againMs, this.#intervalMs) : this.#intervalMs
-      await this.#due.sleep(delayMs, signal).catch(() => undefined)
+      await this.#topics.untilHeartbeat(this.#due, { delayMs, assigned: this.#assigned, signal }).catch(() => undefined)
     }
   }
 
@@ -86,10 +90,11 @@ export class ShareMembership {
   }
 
   async #heartbeat(signal: AbortSignal): Promise<void> {
-    const { coordinator, topics } = this.#options
+    const { client, coordinator, topics, autoCreateTopics } = this.#options
     const isFull = this.#sendsTopics || this.#epoch === JOIN_GROUP_MEMBER_EPOCH
     const identity = { groupId: coordinator.key, memberId: this.memberId, memberEpoch: this.#epoch }
     try {
+      if (autoCreateTopics === true && !this.hasJoined) await createMissing(client.metadata, topics, { signal })
       const response = await coordinator.once({
         api: ShareGroupHeartbeat,
         request: { ...identity, ...(isFull && { subscribedTopicNames: [...topics] }) },
@@ -125,6 +130,7 @@ export class ShareMembership {
       if (topic === null) this.#sendsTopics = true
       else assigned.push(...partitions.map((partition) => ({ topicId, topic, partition })))
     }
+    this.#assigned = assigned
     this.#options.onAssigned(assigned)
   }
 
