@@ -17,7 +17,7 @@ export interface Parameter {
 }
 
 export interface RouteDefinition {
-  readonly method: 'GET' | 'POST'
+  readonly method: 'GET' | 'POST' | 'OPTIONS'
   /** The path template, in which `{name}` stands for a topic or queue name. */
   readonly path: string
   readonly operationId: string
@@ -44,6 +44,8 @@ export interface Call {
   readonly retainClient: Caller['retainClient']
   /** The authenticated user, or null if authentication is disabled. */
   readonly user: string | null
+  /** The holder of the caller's signed token, or null without such a token. All holders have the same `user`. */
+  readonly holder: string | null
   readonly schemas: CallerSchemas
   /** Aborts when the caller has disconnected, or the response is complete. */
   readonly signal: AbortSignal

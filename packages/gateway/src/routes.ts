@@ -64,7 +64,8 @@ export const WRITE_RECORDS: RouteDefinition = {
   },
   requestHeaders: {
     'idempotency-key': {
-      description: 'A retry with the same key on the same broker, within 10 minutes, skips the acknowledged records.',
+      description:
+        'A retry by the same caller with the same key on the same broker, within 10 minutes, skips the acknowledged records.',
       schema: TEXT,
     },
   },
@@ -73,6 +74,9 @@ export const WRITE_RECORDS: RouteDefinition = {
     [REPLAYED_HEADER]: { description: 'True if an earlier request with this key had stored records.', schema: FLAG },
   },
 }
+
+/** The handshake with which a sender of CloudEvents asks whether it may write. It has the URL of that write, and needs the same access. */
+export const VALIDATE_WEBHOOK: RouteDefinition = { ...WRITE_RECORDS, method: 'OPTIONS' }
 
 export const READ_RECORDS: RouteDefinition = {
   method: 'GET',

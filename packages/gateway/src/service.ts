@@ -1,6 +1,7 @@
 /** The gateway service, which exposes records and job queues over HTTP. See README.md for the design. */
 import { httpRequest } from '@ottla/base/http'
 import type { Client } from '@ottla/client'
+import { holderOf } from '@ottla/client/gateway-token'
 import { fieldsIn, Masks } from '@ottla/insight/records'
 import { type Caller, HttpError, type Service, type ServiceContext, type ServiceSettings } from '@ottla/service'
 import { CallerSchemas, type RegistryAccess } from './caller-schemas.ts'
@@ -10,7 +11,8 @@ import { JobRoutes } from './queue/job-routes.ts'
 import { ReadRoutes } from './read/read-routes.ts'
 import { type Call, invalid, Query, type RouteDefinition } from './route.ts'
 import { accessCheck } from './route-access.ts'
-import { ACKNOWLEDGE_JOBS, READ_RECORDS, ROUTES, TAKE_JOBS, WRITE_RECORDS } from './routes.ts'
+import { ACKNOWLEDGE_JOBS, READ_RECORDS, ROUTES, TAKE_JOBS, VALIDATE_WEBHOOK, WRITE_RECORDS } from './routes.ts'
+import { REQUEST_ORIGIN } from './write/cloud-events.ts'
 import { WriteRoute } from './write/write-route.ts'
 
 type Handler = (call: Call) => Promise<Response>
@@ -23,6 +25,7 @@ export const service: Service = ({ routes, settings, metrics }) => {
   const [writes, reads, jobs] = [new WriteRoute(metrics), new ReadRoutes(metrics), new JobRoutes()]
   const handlers = new Map<RouteDefinition, Handler>([
     [WRITE_RECORDS, (call) => writes.write(call)],
+    [VALIDATE_WEBHOOK, (call) => writes.validateWebhook(call)],
     [READ_RECORDS, (call) => reads.read(call)],
     [TAKE_JOBS, (call) => jobs.take(call)],
   ])
@@ -38,7 +41,8 @@ function addRoutes(
   const checkAccess = accessCheck(settings)
   const schemasOf = callerSchemas(settings)
   for (const [route, handle] of handlers) {
-    routes.on(route.method, patternOf(route.path), async ({ req, env }) => {
+    routes.on(route.method, patternOf(route.path), async ({ req, env }, next) => {
+      if (route === VALIDATE_WEBHOOK && env.headers[REQUEST_ORIGIN] === undefined) return await next()
       const name = req.param('name')!
       if (!NAME.test(name))
         throw invalid(
@@ -58,6 +62,7 @@ function addRoutes(
         client,
         retainClient,
         user,
+        holder: grant && holderOf(grant),
         signal,
         schemas: schemasOf(client, env),
       })

@@ -1,5 +1,6 @@
 /** Chooses the headers of a POST that become record headers. Their values are kept byte for byte, so that a consumer can verify a signature. */
 import { type Call, invalid, QUERY_COMPONENT } from '../route.ts'
+import { attributeOf, type ContentMode, STRUCTURED_JSON } from './cloud-events.ts'
 
 export interface RecordHeader {
   readonly key: string
@@ -13,11 +14,13 @@ const ALWAYS_KEPT = ['traceparent', 'tracestate', 'idempotency-key']
 /** These would give the caller's credentials to every reader of the topic. */
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'cookie']
 const CLOUD_EVENT = 'ce-'
-const STRUCTURED_CLOUD_EVENT = /^application\/cloudevents/i
 const NAME = /^[\w!#$%&'+.^`|~-]*\*?$/
 
 /** Returns the headers that each record of the request gets. Throws HttpError for an invalid parameter. */
-export function sharedHeadersOf({ query, headers }: Pick<Call, 'query' | 'headers'>): RecordHeader[] {
+export function sharedHeadersOf(
+  { query, headers }: Pick<Call, 'query' | 'headers'>,
+  mode: ContentMode | null,
+): RecordHeader[] {
   const given = query.all('header').map((text) => {
     const at = text.indexOf('=')
     if (at < 1) throw invalid(`Invalid header=${text}: expected header=NAME=VALUE`)
@@ -26,13 +29,14 @@ export function sharedHeadersOf({ query, headers }: Pick<Call, 'query' | 'header
   const named = keptNames(query)
   const names = Object.keys(headers)
   // The Kafka binding of CloudEvents keeps the media type of the data in the header content-type.
-  const isCloudEvent = names.some(isAttribute) || STRUCTURED_CLOUD_EVENT.test(headers['content-type'] ?? '')
+  const isCloudEvent = names.some(isAttribute) || mode !== null
   const patterns = [...ALWAYS_KEPT, ...(isCloudEvent ? ['content-type'] : []), ...named]
   const kept = names.flatMap((name): RecordHeader[] => {
-    const bytes = (): Buffer => Buffer.from(headers[name]!, 'latin1')
-    if (isAttribute(name)) return [{ key: `ce_${name.slice(CLOUD_EVENT.length)}`, value: attributeOf(bytes()) }]
+    const text = headers[name]!
+    if (isAttribute(name)) return [{ key: `ce_${name.slice(CLOUD_EVENT.length)}`, value: attributeOf(name, text) }]
+    if (name === 'content-type' && mode === 'batch') return [{ key: name, value: STRUCTURED_JSON }]
     const isKept = patterns.some((pattern) => matches(name, pattern)) && !CREDENTIALS.includes(name)
-    return isKept ? [{ key: name, value: bytes() }] : []
+    return isKept ? [{ key: name, value: Buffer.from(text, 'latin1') }] : []
   })
   const ofQuery = named.includes(QUERY_COMPONENT) ? [{ key: QUERY_COMPONENT, value: query.withoutToken }] : []
   return [...given, ...kept, ...ofQuery]
@@ -55,12 +59,4 @@ function matches(name: string, pattern: string): boolean {
 
 function isAttribute(name: string): boolean {
   return name.startsWith(CLOUD_EVENT)
-}
-
-/** The HTTP binding of CloudEvents may quote a value and percent-encodes it, whereas the Kafka binding stores plain UTF-8. */
-function attributeOf(bytes: Buffer): Buffer {
-  const text = bytes.toString('latin1')
-  const unquoted = /^".*"$/.test(text) ? text.slice(1, -1).replace(/\\(.)/g, '$1') : text
-  const decoded = unquoted.replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)))
-  return Buffer.from(decoded, 'latin1')
 }

@@ -23,7 +23,7 @@ export interface Position {
 
 export interface KeyedWrite {
   readonly key: string
-  /** The user and the topic. Keys of different scopes are unrelated. */
+  /** The user, the holder of the token, and the topic. Keys of different scopes are unrelated. */
   readonly scope: readonly (string | null)[]
   /** What a retry must repeat exactly. */
   readonly content: readonly (string | Uint8Array)[]

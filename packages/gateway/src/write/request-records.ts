@@ -9,6 +9,7 @@ import { InputError, isBase64, jsonLines } from '@ottla/insight/record-json'
 import { HttpError, jsonCost } from '@ottla/service'
 import type { Part } from '../caller-schemas.ts'
 import { type Call, invalid } from '../route.ts'
+import { contentModeOf, forEachEvent, isJsonObject } from './cloud-events.ts'
 import { type RecordHeader, sharedHeadersOf } from './kept-headers.ts'
 
 export const RECORDS_MAX = 100_000
@@ -29,13 +30,15 @@ const HEADER_TEXT_BYTES_MIN = 7
 /** A record's bytes exist as a string or a copy, and in the producer's batch. */
 const COPIES = 3
 
-/** What a body is: the value of one record, a record as JSON on each line, or a value on each line. */
-export type BodyForm = 'single' | 'records' | 'values'
+/** What a body is: the value of one record, a record as JSON on each line, a value on each line, or a batch of CloudEvents. */
+export type BodyForm = 'single' | 'records' | 'values' | 'events'
 
 export interface RequestRecord {
   readonly record: ProducerRecord
   /** The line number in the request body, or null for a single-record request. */
   readonly line: number | null
+  /** Whether `line` is the number of an event in a batch. */
+  readonly isEvent?: boolean
 }
 
 /** What the query and the headers of a request specify. */
@@ -44,20 +47,27 @@ export interface RecordsPlan {
   /** The fields of every record. */
   readonly shared: Omit<ProducerRecord, 'value' | 'headers'> & { readonly headers: readonly RecordHeader[] }
   readonly isTombstone: boolean
+  /** Whether an empty body is a null value, as for a CloudEvent without data. */
+  readonly isEmptyNull: boolean
   /** The parts that are JSON to be encoded with a schema. */
   readonly encoded: readonly Part[]
 }
 
 /** Creates an error for an invalid record in the request. */
-export function recordError({ line }: Pick<RequestRecord, 'line'>, reason: string, status = 400): HttpError {
-  return new HttpError(status, `${line === null ? 'Invalid record' : `Line ${line}`}: ${reason}. Nothing was written`)
+export function recordError({ line, isEvent }: Omit<RequestRecord, 'record'>, reason: string, status = 400): HttpError {
+  const place = line === null ? 'Invalid record' : `${isEvent === true ? 'Event' : 'Line'} ${line}`
+  return new HttpError(status, `${place}: ${reason}. Nothing was written`)
 }
 
 export function planOf(call: Pick<Call, 'query' | 'headers'>): RecordsPlan {
   const { query, headers } = call
-  const byType = JSON_LINES_TYPES.test(headers['content-type'] ?? '') ? 'records' : 'single'
-  const form = (query.text('lines') as BodyForm | null) ?? byType
-  const unsuitable = { single: [], values: ['tombstone'], records: ['key', 'timestamp', 'tombstone'] }[form]
+  const mode = contentModeOf(headers)
+  // The content type of a CloudEvent in binary mode describes its data, which is stored as it is.
+  const isLines = mode === null && JSON_LINES_TYPES.test(headers['content-type'] ?? '')
+  const form =
+    (query.text('lines') as BodyForm | null) ?? (isLines ? 'records' : mode === 'batch' ? 'events' : 'single')
+  if (form === 'events' && query.flag('tombstone')) throw invalid('A batch of CloudEvents cannot be a tombstone')
+  const unsuitable = { single: [], events: [], values: ['tombstone'], records: ['key', 'timestamp', 'tombstone'] }[form]
   const given = unsuitable.find((name) => query.text(name) !== null)
   if (given !== undefined)
     throw invalid(`The query parameter ${given} does not apply to JSON lines: use the fields of each line`)
@@ -66,8 +76,9 @@ export function planOf(call: Pick<Call, 'query' | 'headers'>): RecordsPlan {
   const encode = query.text('encode')
   return {
     form,
-    shared: { key, headers: sharedHeadersOf(call), ...optional },
+    shared: { key, headers: sharedHeadersOf(call, mode), ...optional },
     isTombstone: query.flag('tombstone'),
+    isEmptyNull: mode === 'binary',
     encoded: (['key', 'value'] as const).filter((part) => encode === part || encode === 'both'),
   }
 }
@@ -76,14 +87,20 @@ export async function recordsOf(
   body: Buffer,
   { call, plan }: { call: Call; plan: RecordsPlan },
 ): Promise<RequestRecord[]> {
-  const { form, shared, isTombstone } = plan
+  const { form, shared, isTombstone, isEmptyNull } = plan
   if (isTombstone && body.length > 0) throw invalid('A tombstone must not have a value: send an empty body')
   const bytes = form === 'single' ? body : utf8Of(body)
   await call.body.reserve(costOf(bytes, plan))
   const records: RequestRecord[] = []
   const recordOf = form === 'records' ? envelopeParser(plan) : (value: Buffer): ProducerRecord => ({ ...shared, value })
-  if (form === 'single') records.push({ record: { ...shared, value: isTombstone ? null : body }, line: null })
-  else {
+  const isNull = isTombstone || (isEmptyNull && body.length === 0)
+  if (form === 'single') records.push({ record: { ...shared, value: isNull ? null : body }, line: null })
+  else if (form === 'events') {
+    forEachEvent(bytes, (value, line) => {
+      if (!isJsonObject(value)) throw recordError({ line, isEvent: true }, 'it is not a JSON object')
+      records.push({ record: { ...shared, value }, line, isEvent: true })
+    })
+  } else {
     let headerCount = 0
     forEachLine(bytes, (text, line) => {
       const record = recordOf(text, line)
@@ -100,17 +117,19 @@ export async function recordsOf(
 
 /** Estimates the memory that the records will take. Throws if a limit is exceeded. */
 function costOf(bytes: Buffer, { form, shared, encoded }: RecordsPlan): number {
-  const isJson = form === 'records' || encoded.includes('value')
+  const isEvent = form === 'events'
+  const isJson = form === 'records' || isEvent || encoded.includes('value')
   // Lines are parsed one at a time, so only the most expensive line counts.
   let [count, parsingBytes] = [0, 0]
   const measure = (text: Buffer, line: number | null): void => {
     if (++count > RECORDS_MAX) throw new HttpError(413, `The request has too many records: the limit is ${RECORDS_MAX}`)
     if (!isJson) return
-    const tooComplex = (reason: string): Error => recordError({ line }, `it ${reason}`, 413)
+    const tooComplex = (reason: string): Error => recordError({ line, isEvent }, `it ${reason}`, 413)
     const cost = jsonCost(text, { valuesMax: RECORD_VALUES_MAX, tooComplex })
     parsingBytes = Math.max(parsingBytes, cost)
   }
   if (form === 'single') measure(bytes, null)
+  else if (isEvent) forEachEvent(bytes, measure)
   else forEachLine(bytes, measure)
   const sharedBytes = count * sizeOf({ ...shared, value: null })
   if (sharedBytes > SHARED_BYTES_MAX) {
@@ -183,7 +202,7 @@ function utf8Of(body: Buffer): Buffer {
 async function encode(records: RequestRecord[], { call, part }: { call: Call; part: Part }): Promise<void> {
   if (records.every(({ record }) => record[part] == null)) return
   const encodeJson = await call.schemas.encoderOf(call.name, part)
-  for (const [i, { record, line }] of records.entries()) {
+  for (const [i, { record, ...place }] of records.entries()) {
     const given = record[part] ?? null
     if (given === null) continue
     try {
@@ -191,10 +210,10 @@ async function encode(records: RequestRecord[], { call, part }: { call: Call; pa
         typeof given === 'string'
           ? given
           : new TextDecoder(textEncoding(given) ?? 'utf-8', { fatal: true }).decode(given)
-      records[i] = { record: { ...record, [part]: await encodeJson(json) }, line }
+      records[i] = { record: { ...record, [part]: await encodeJson(json) }, ...place }
     } catch (error) {
       if (error instanceof HttpError) throw error
-      throw recordError({ line }, `cannot encode the ${part} with its schema: ${(error as Error).message}`)
+      throw recordError(place, `cannot encode the ${part} with its schema: ${(error as Error).message}`)
     }
   }
 }

@@ -13,6 +13,7 @@ import { RecentResults } from '../recent-results.ts'
 import { type Call, jsonResponse } from '../route.ts'
 import { REPLAYED_HEADER, WRITE_RECORDS } from '../routes.ts'
 import { CallerProducers, type Failure, type Outcome, RECORD_BYTES_MAX } from './caller-producers.ts'
+import { consentTo } from './cloud-events.ts'
 import { RecentWrites, type Write } from './recent-writes.ts'
 import { type BodyForm, planOf, type RequestRecord, recordError, recordsOf } from './request-records.ts'
 
@@ -64,8 +65,15 @@ export class WriteRoute {
     }
   }
 
+  /** Responds to the handshake of a CloudEvents webhook. Rejects if the URL is invalid, or if the caller may not write the topic. */
+  async validateWebhook(call: Call): Promise<Response> {
+    planOf(call)
+    await checkTopic(call.client, call.name)
+    return consentTo(call.headers)
+  }
+
   async #write(call: Call, writer: Writer): Promise<Response> {
-    const { client, name, user, query, headers } = call
+    const { client, name, user, holder, query, headers } = call
     const plan = planOf(call)
     await writer.topicChecks.get(name, () => checkTopic(client, name))
     const body = await call.body.bytes(WRITE_RECORDS.request!)
@@ -82,7 +90,7 @@ export class WriteRoute {
     const keyed =
       key === undefined
         ? null
-        : { key, scope: [user, name], content: [plan.form, query.withoutToken, headers['ce-id'] ?? '', body] }
+        : { key, scope: [user, holder, name], content: [plan.form, query.withoutToken, headers['ce-id'] ?? '', body] }
     const response = responseOf(
       await (keyed === null ? write(() => null) : this.#recentWrites.run(keyed, write)),
       plan.form,
