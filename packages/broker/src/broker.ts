@@ -14,7 +14,7 @@ import { type BrokerPorts, bracketed, configFor, type StartOptions } from './sta
 
 export type { BrokerPorts, StartOptions }
 
-/** A broker in this process. As exported by `ottla/broker`, it also serves the schema registry at `/registry` of its listeners. */
+/** A broker in this process. As exported by `ottla/broker`, it also serves the schema registry and the HTTP gateway on its listeners. */
 export class Broker implements AsyncDisposable {
   readonly #runs: BrokerRuns
   #dependent: AsyncDisposable | null = null
@@ -118,6 +118,11 @@ export class Broker implements AsyncDisposable {
   }
 
   /** Stops accepting requests, completes the requests in flight, and closes every log. Idempotent. */
+  async close(): Promise<void> {
+    await this[Symbol.asyncDispose]()
+  }
+
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#dependent !== null) await this.#dependent[Symbol.asyncDispose]()
     await this.#runs[Symbol.asyncDispose]()

@@ -78,7 +78,12 @@ export class LocalCluster implements AsyncDisposable {
     return this.#failed.promise
   }
 
-  /** Stops the brokers sequentially, in reverse order. */
+  /** Stops the brokers sequentially, in reverse order. Idempotent. */
+  async close(): Promise<void> {
+    await this[Symbol.asyncDispose]()
+  }
+
+  /** Like `close`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#stack.disposeAsync()
   }

@@ -1,25 +1,46 @@
-/** The brokers that applications embed. They extend the brokers of packages/broker by serving the schema registry at `/registry`. */
+/** The brokers that applications embed. They extend the brokers of packages/broker by serving the schema registry and the HTTP gateway. */
+import { NodeLogger } from '@ottla/base/logging'
+import { systemClock } from '@ottla/base/time'
 import { Broker as BareBroker, type StartOptions } from '@ottla/broker'
 import { LocalCluster as BareCluster } from '@ottla/broker/local-cluster'
+import { warnOfUnknown } from '@ottla/client'
 import { EmbeddedServices } from './embedded-services.ts'
+import { closedRegistryWarning } from './host/closed-registry.ts'
 
-/** A broker in this process. Its listeners also serve the schema registry, which starts a thread on its first request. */
+const NAMES: Record<keyof StartOptions, boolean> = {
+  ...{ storage: true, host: true, port: true, advertise: true, dataDirectory: true, settings: true, files: true },
+  ...{ http: true, addScram: true, signal: true },
+  // These options are internal, so a warning does not suggest them.
+  ...{ services: false, foreignSettings: false, onHold: false, ports: false, warnsOfNewCluster: false },
+}
+const HTTP_NAMES = { host: true, port: true, tls: true, console: false }
+
+/** A broker in this process. Its listeners also serve the schema registry and the HTTP gateway, which each start a thread on their first request. */
 export class Broker extends BareBroker {
   /** @internal */
   static override async start(options: StartOptions = {}): Promise<Broker> {
+    warnOfUnknown(null, 'Broker.start', { options, known: NAMES })
+    warnOfUnknown(null, '"http" of Broker.start', { options: options.http, known: HTTP_NAMES })
     const services = new EmbeddedServices(options)
     // biome-ignore lint/complexity/noThisInStatic: the instance must have this class
     const broker = await super.start({ services, ...options })
     services.serve(broker)
     broker.stopAfter(services)
+    const warning = closedRegistryWarning(options)
+    if (warning !== null) {
+      // The default logger of an embedded broker prints only errors.
+      const logger = options.ports?.logger ?? new NodeLogger({ clock: systemClock, level: 'warn', format: 'human' })
+      logger.warn(warning, { event: 'service.registry-closed' })
+    }
     return broker
   }
 }
 
-/** A cluster of several brokers in this process. Each serves the schema registry. */
+/** A cluster of several brokers in this process. Each serves the schema registry and the HTTP gateway. */
 export class LocalCluster extends BareCluster {
   /** @internal */
   protected static override startBroker(options: StartOptions): Promise<Broker> {
-    return Broker.start(options)
+    const { brokers: _ofCluster, ...own } = options as StartOptions & { brokers?: number }
+    return Broker.start(own)
   }
 }

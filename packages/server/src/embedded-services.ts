@@ -1,4 +1,4 @@
-/** Hosts the schema registry, the only service of an embedded broker. All other code is loaded on the first request. */
+/** Hosts the services of an embedded broker: the schema registry and the HTTP gateway. All other code is loaded on the first request. */
 import type { HttpRequest, HttpResponse } from '@ottla/base/http'
 import type { Broker } from '@ottla/broker'
 import type { HttpServices, SchemaIds, StartOptions } from '@ottla/broker/options'
@@ -54,7 +54,7 @@ export class EmbeddedServices implements HttpServices, AsyncDisposable {
     const { SERVICES } = await import('./services.ts')
     const host = new ServiceHost(
       this.#options,
-      SERVICES.filter(({ name }) => name === 'registry'),
+      SERVICES.filter(({ name }) => name === 'registry' || name === 'gateway'),
     )
     host.serve({
       bootstrap: broker.bootstrap,

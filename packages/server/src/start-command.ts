@@ -83,6 +83,10 @@ async function run(given: StartOptions, { start, endsWithInput, announcement, se
       event: 'config.setting-ignored',
     })
   }
+  const mayBeClosed =
+    services.some(({ name }) => name === 'registry') && configFor(given).config.isSet('gateway.jwt.secret')
+  const closed = mayBeClosed ? (await import('./host/closed-registry.ts')).closedRegistryWarning(given) : null
+  if (closed !== null) logger.warn(closed, { event: 'service.registry-closed' })
   for (const { httpPort } of all) {
     if (httpPort !== null) process.stdout.write(`admin ${httpUrl(options.http!, httpPort)}\n`)
   }

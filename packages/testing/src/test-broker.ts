@@ -12,7 +12,7 @@ import { ClientConnection } from './client-connection.ts'
 import { type ConnectionFilter, type Faults, matches } from './faults.ts'
 import { SIZE_BYTES } from './frame-splitter.ts'
 import type { TestClock } from './test-clock.ts'
-import type { TestRegistry } from './test-registry.ts'
+import type { TestServices } from './test-services.ts'
 
 const HOST = '127.0.0.1'
 
@@ -23,7 +23,7 @@ export interface ClusterParts {
   readonly clock: TestClock
   readonly faults: Faults
   readonly internalNetwork: Network
-  readonly registry: TestRegistry
+  readonly services: TestServices
 }
 
 export class TestBroker implements AsyncDisposable {
@@ -105,14 +105,14 @@ export class TestBroker implements AsyncDisposable {
   }
 
   #startBroker(): Promise<Broker> {
-    const { settings, store, clock, internalNetwork, registry } = this.#parts
+    const { settings, store, clock, internalNetwork, services } = this.#parts
     const network: Network = {
       listen: (options) => (options.port === this.id ? internalNetwork.listen(options) : this.#listen(options)),
       connect: (options) => internalNetwork.connect(options),
     }
     return Broker.start({
       storage: 'memory',
-      services: registry,
+      services,
       settings: {
         ...settings,
         'node.id': String(this.id),

@@ -27,16 +27,18 @@ import { type ClusterParts, TestBroker } from './test-broker.ts'
 import { TestClock } from './test-clock.ts'
 import { checkNames, settingsFor, type TestClusterOptions } from './test-cluster-options.ts'
 import { SCHEMAS_TOPIC, TestRegistry } from './test-registry.ts'
+import { TestServices } from './test-services.ts'
 
 const BACKOFF = { firstMs: 5, maxMs: 100 }
 
 /**
  * A cluster of in-memory brokers that run in the test's process, on free ports of 127.0.0.1. Any Kafka client can connect. The test can
  * inject faults, restart brokers and advance their clock. Groups rebalance without Kafka's usual delays. Each broker serves the schema
- * registry.
+ * registry and the HTTP gateway.
  */
 export class TestCluster implements AsyncDisposable {
   readonly #parts: ClusterParts
+  readonly #registry: TestRegistry
   readonly #topics: readonly NewTopic[]
   readonly #brokers: TestBroker[] = []
   readonly #stack = new AsyncDisposableStack()
@@ -54,7 +56,7 @@ export class TestCluster implements AsyncDisposable {
         cluster.#brokers.push(broker)
         await broker.start()
       }
-      cluster.#stack.use(cluster.#parts.registry)
+      cluster.#stack.use(cluster.#parts.services)
       await cluster.#withClient((client) => createAll(client, cluster.#topics))
       return cluster
     } catch (error) {
@@ -66,17 +68,16 @@ export class TestCluster implements AsyncDisposable {
   private constructor(options: TestClusterOptions) {
     this.#topics = options.topics ?? []
     const settings = settingsFor(options)
+    const bootstrap = (): string => this.bootstrap
+    const openClient = (): Promise<Client> => this.#openClient(this.#brokers)
+    this.#registry = new TestRegistry({ token: settings['registry.token'], bootstrap, openClient })
     this.#parts = {
       settings,
       store: this.#stack.use(new MemoryStore()),
       clock: new TestClock(),
       faults: new Faults(),
       internalNetwork: new MemoryNetwork({ timers: systemTimers }).join('cluster'),
-      registry: new TestRegistry({
-        token: settings['registry.token'],
-        bootstrap: () => this.bootstrap,
-        openClient: () => this.#openClient(this.#brokers),
-      }),
+      services: new TestServices({ settings, bootstrap, registry: this.#registry }),
     }
   }
 
@@ -88,6 +89,11 @@ export class TestCluster implements AsyncDisposable {
   /** The URL of the schema registry at the first broker, for other registry clients. `kafka.registry()` does not need it. */
   get registryUrl(): string {
     return `http://${this.#brokers[0]!.address}/registry`
+  }
+
+  /** The URL of the HTTP gateway at the first broker. A webhook posts to `${gatewayUrl}/topics/NAME/records`. */
+  get gatewayUrl(): string {
+    return `http://${this.#brokers[0]!.address}`
   }
 
   /**
@@ -187,18 +193,19 @@ export class TestCluster implements AsyncDisposable {
    * Prepares the next test: clears the faults, starts stopped brokers, sets the clock back, aborts open transactions, deletes all topics
    * and groups, and recreates the topics that were passed to `start`. Clients may stay connected, and their requests are held during the
    * reset. A group with members is retained, but loses its offsets. ACLs, quotas and dynamic broker settings are retained. Registered
-   * schemas are retained too, because clients cache their ids.
+   * schemas are retained too, because clients cache their ids. The gateway forgets its idempotency keys.
    */
   async reset(): Promise<void> {
     this.#parts.faults.clear()
     this.#parts.clock.resetWall()
     this.#schedules.reset()
     await Promise.all(this.#brokers.filter(({ isRunning }) => !isRunning).map(({ id }) => this.startBroker(id)))
+    await this.#parts.services.stopGateway()
     // Client requests are held, because a client could otherwise auto-create a topic between its deletion and its recreation.
     await using held = new AsyncDisposableStack()
     for (const broker of this.#brokers) held.use(broker.holdClients())
     await this.#withClient(async (client) => {
-      await deleteAll(client, this.#parts.registry.isUsed ? [SCHEMAS_TOPIC] : [])
+      await deleteAll(client, this.#registry.isUsed ? [SCHEMAS_TOPIC] : [])
       await createAll(client, this.#topics)
     })
   }

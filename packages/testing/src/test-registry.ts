@@ -2,19 +2,20 @@
  * The schema registry of a test cluster, which all its brokers serve. It runs in the test's thread, and reaches the brokers over the
  * in-memory network, so the faults of a test do not apply to its own requests. Its code is loaded on the first request.
  */
-import type { HttpRequest, HttpResponse } from '@ottla/base/http'
+import type { HttpResponse } from '@ottla/base/http'
 import type { Logger } from '@ottla/base/logging'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import type { HttpServices, SchemaIds } from '@ottla/broker/options'
+import type { SchemaIds } from '@ottla/broker/options'
 import type { Client } from '@ottla/client'
 import type { RegistryPorts } from '@ottla/registry'
 import { RegisteredIds } from '@ottla/server/registered-ids'
+import { SERVICES } from '@ottla/server/services'
 import type { Service } from '@ottla/service'
+import type { ServiceRequest } from '@ottla/service/host'
 import type { ServiceRuntime } from '@ottla/service/runtime'
 
 export const SCHEMAS_TOPIC = '_schemas'
-const PATH = /^\/registry(?:\/|(?=\?)|$)/
-const NOOP_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => NOOP_LOGGER }
+export const NOOP_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {}, child: () => NOOP_LOGGER }
 
 export interface RegistryHost {
   /** The value of `registry.token`. */
@@ -23,7 +24,7 @@ export interface RegistryHost {
   readonly openClient: () => Promise<Client>
 }
 
-export class TestRegistry implements HttpServices, AsyncDisposable {
+export class TestRegistry implements AsyncDisposable {
   readonly schemaIds: SchemaIds = new RegisteredIds({
     query: (url) => this.#query(url),
     clock: systemClock,
@@ -41,15 +42,9 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
     return this.#runtime !== null
   }
 
-  async respond(request: HttpRequest): Promise<HttpResponse> {
-    if (!PATH.test(request.url)) return failure(404, 'A test cluster serves only /registry')
+  async handle(request: ServiceRequest, gone: AbortSignal): Promise<HttpResponse> {
     this.#runtime ??= this.#open()
-    const [runtime, { serviceRequestOf }] = await Promise.all([this.#runtime, import('@ottla/service/host')])
-    return await runtime.handle({ ...serviceRequestOf(request), url: request.url.replace(PATH, '/') }, request.gone)
-  }
-
-  async metrics(): Promise<string> {
-    return ''
+    return await (await this.#runtime).handle(request, gone)
   }
 
   /** Queries the registry. Resolves with null if it responds with HTTP 404. */
@@ -66,7 +61,6 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
   async #open(): Promise<ServiceRuntime> {
     const { serveRegistry } = await import('@ottla/registry')
     const { runCheck: check } = await import('@ottla/registry/checks')
-    const { SERVICES } = await import('@ottla/server/services')
     const { ServiceRuntime } = await import('@ottla/service/runtime')
     const runCheck = (async (one: Parameters<typeof check>[0]) => check(one)) as RegistryPorts['runCheck']
     const service: Service = (context) =>
@@ -93,8 +87,4 @@ export class TestRegistry implements HttpServices, AsyncDisposable {
     for (const part of client?.parts ?? []) await part[Symbol.asyncDispose]()
     await client?.[Symbol.asyncDispose]()
   }
-}
-
-function failure(status: number, message: string): HttpResponse {
-  return { status, contentType: 'application/json', body: JSON.stringify({ message }) }
 }
