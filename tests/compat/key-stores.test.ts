@@ -142,7 +142,7 @@ const INVALID_SETTINGS: readonly (readonly [settings: Readonly<Record<string, st
   [store('own.jks'), /own\.jks: it is a corrupt JKS file/],
   [store('own.jceks'), /own\.jceks is a JCEKS file.*keytool -importkeystore/],
   [store('own.pem'), /is a PEM file: set ssl\.keystore\.type=PEM/],
-  [store('old.p12'), /legacy encryption.*keytool/],
+  [store('old.p12'), /legacy encryption.*keytool.*cert-manager.*profile: Modern2023/],
   [store('damaged.p12'), /corrupt/],
   [store('missing'), /ENOENT/],
   [{ 'ssl.keystore.location': 'own.p12' }, /ssl\.keystore\.password is missing/],

@@ -52,7 +52,8 @@ const HASHES: Readonly<Record<string, string>> = {
 const ITERATIONS_MAX = 10_000_000
 
 const OLD_CIPHER =
-  'it uses a legacy encryption algorithm; convert it with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12'
+  'it uses a legacy encryption algorithm; convert it with keytool -importkeystore -srckeystore OLD -destkeystore NEW -deststoretype PKCS12, ' +
+  'or, if cert-manager writes the file, set "profile: Modern2023" under keystores.pkcs12 in its Certificate'
 
 /** Parses and decrypts a PKCS#12 file. Throws KeyStoreError if that fails. */
 export function readPkcs12(file: Buffer, password: string): Pkcs12Content {
