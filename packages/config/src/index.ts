@@ -20,7 +20,7 @@ export {
   problemBetweenBrokers,
 } from './inter-broker-credentials.ts'
 export type { ConfigKey, ConfigType } from './key.ts'
-export { isEveryAddress, isLoopback, type Listener, misleadingAddresses } from './listeners.ts'
+export { isEveryAddress, isLoopback, type Listener, localHostOf, misleadingAddresses, sharesPort } from './listeners.ts'
 export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './load.ts'
 export { type EtcdLocation, type MetadataStoreLocation, parseMetadataStore } from './metadata-store.ts'
 export { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'

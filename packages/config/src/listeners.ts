@@ -49,6 +49,17 @@ export function isEveryAddress(host: string): boolean {
   return host === '' || EVERY_ADDRESS.has(host)
 }
 
+/** Whether another listener has the same port, which is valid only for one IPv4 and one IPv6 address. */
+export function sharesPort({ name, bindPort }: Listener, listeners: readonly Listener[]): boolean {
+  return bindPort !== 0 && listeners.some((other) => other.name !== name && other.bindPort === bindPort)
+}
+
+/** The address at which a process on the same machine reaches the listener. */
+export function localHostOf(listener: Listener, listeners: readonly Listener[]): string {
+  if (!isEveryAddress(listener.bindHost)) return listener.bindHost
+  return listener.bindHost.includes(':') && sharesPort(listener, listeners) ? '::1' : '127.0.0.1'
+}
+
 /** Whether any of these listeners advertises an address that is reachable from other machines. */
 export function namesAnotherMachine(advertisedListeners: string): boolean {
   return endPoints('advertised.listeners', advertisedListeners, []).some(({ host }) => host !== '' && !isLoopback(host))

@@ -1,6 +1,6 @@
 /** Logs the console's address for `ottla start`. */
 import { bracketed, configFor, type HttpServices, type StartOptions } from '@ottla/broker/options'
-import { type BrokerConfig, isEveryAddress, isLoopback, type Listener } from '@ottla/config'
+import { type BrokerConfig, isLoopback, type Listener, localHostOf } from '@ottla/config'
 import type { ServingAddresses } from './host/broker-access.ts'
 import { byPreference, hasSasl, hasTls, lacksPasswords, listenerForUsers } from './host/client-listeners.ts'
 import { openConsolePort } from './legacy/console-port.ts'
@@ -49,8 +49,7 @@ export function consoleUrl(options: StartOptions, firstPort: number): string | n
 function urlAt(listener: Listener, config: BrokerConfig, firstPort: number): string | null {
   const port = listener === config.listeners[0] ? firstPort : listener.bindPort
   if (lacksPasswords(config, listener)) return null
-  const { bindHost } = listener
-  const host = isEveryAddress(bindHost) ? '127.0.0.1' : bindHost
+  const host = localHostOf(listener, config.listeners)
   if (!authenticatesUsers(config, listener) && (hasTls(listener) || !isLoopback(host))) return null
   // A server certificate is issued for the advertised host name.
   if (hasTls(listener)) return `https://${bracketed(listener.advertisedHost)}:${listener.advertisedPort || port}`

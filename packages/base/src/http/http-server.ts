@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Server as NetServer, type Socket }
 import { deferred } from '../deferred.ts'
 import { ConnectionStream } from '../network/connection-stream.ts'
 import { FreeDescriptors } from '../network/free-descriptors.ts'
-import { listenAddress } from '../network/listen-address.ts'
+import { listenOn } from '../network/listen-address.ts'
 import { NetworkError } from '../network/network.ts'
 import { plainAddress } from '../network/node-connection.ts'
 import { carrierOf, takenBytesOf } from '../network/socket-internals.ts'
@@ -120,11 +120,8 @@ export class HttpServer implements AsyncDisposable {
     const { host, port, tls } = options
     // Half-open sockets are disabled for TLS, because a disconnect during the handshake would go undetected until the timeout.
     const listener = createServer({ noDelay: true, pauseOnConnect: true, allowHalfOpen: tls === undefined })
-    const { promise, resolve, reject } = deferred<void>()
-    listener.once('error', reject)
     try {
-      listener.listen({ host: await listenAddress(host), port }, resolve)
-      await promise
+      await listenOn(listener, { host, port })
     } catch (error) {
       const { message, code = 'EUNKNOWN' } = error as NodeJS.ErrnoException
       throw new NetworkError(`Cannot listen on ${host}:${port} for HTTP: ${message}`, code, { cause: error })

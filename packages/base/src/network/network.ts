@@ -18,6 +18,8 @@ export interface Network {
 export interface ListenOptions {
   readonly host: string
   readonly port: number
+  /** Restricts a wildcard address to its own family, so that a listener of the other family can use the same port. */
+  readonly isOneFamily?: boolean
   /** Called once for each new connection. It must set `handlers` before it returns. */
   readonly accept: (connection: Connection) => void
   /** Called if a connection could not be accepted (EMFILE …). Listening continues. */

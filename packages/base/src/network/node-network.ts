@@ -8,14 +8,13 @@
  */
 
 import net from 'node:net'
-import { deferred } from '../deferred.ts'
 import { presentOpenFilesMax } from '../process/process-limits.ts'
 import { realTime } from '../time/clock.ts'
 import { systemTimers } from '../time/node-timers.ts'
 import { PerTurnQueue } from '../time/per-turn-queue.ts'
 import { FreeDescriptors } from './free-descriptors.ts'
 import { firstToConnect, HostLookups } from './happy-eyeballs.ts'
-import { listenAddress } from './listen-address.ts'
+import { listenOn } from './listen-address.ts'
 import {
   type Connection,
   type ConnectOptions,
@@ -91,7 +90,7 @@ export class NodeNetwork implements Network {
       accept(connection)
       connection.start()
     })
-    await started(server, { host, port })
+    await started(server, options)
     server.on('error', (error) => failed?.(networkError(`Cannot accept a connection on ${host}:${port}`, error)))
     return { port: (server.address() as net.AddressInfo).port, stop: async () => void server.close() }
   }
@@ -124,14 +123,10 @@ function dropLeft(connection: Connection): void {
   connection.destroy()
 }
 
-async function started(server: net.Server, { host, port }: { host: string; port: number }): Promise<void> {
-  const { promise, resolve, reject } = deferred<void>()
-  server.once('error', reject)
+async function started(server: net.Server, { host, port, isOneFamily = false }: ListenOptions): Promise<void> {
   try {
-    server.listen({ host: await listenAddress(host), port, backlog: BACKLOG_MAX }, resolve)
-    await promise
+    await listenOn(server, { host, port, isOneFamily, backlog: BACKLOG_MAX })
   } catch (error) {
     throw networkError(`Cannot listen on ${host}:${port}`, error as Error)
   }
-  server.off('error', reject)
 }

@@ -6,7 +6,7 @@ import type { ByteBudget } from '@ottla/base'
 import type { Connection } from '@ottla/base/network'
 import type { Timer } from '@ottla/base/time'
 import type { ClientTls, ServerTls } from '@ottla/base/tls'
-import { type BrokerConfig, brokerCredentials, type Listener, misleadingAddresses } from '@ottla/config'
+import { type BrokerConfig, brokerCredentials, type Listener, misleadingAddresses, sharesPort } from '@ottla/config'
 import type { MetadataImage, SecurityProtocol } from '@ottla/metadata'
 import { IDLE_MS } from '@ottla/storage'
 import type { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
@@ -89,6 +89,7 @@ export class BrokerListeners implements AsyncDisposable {
         name: wanted.name,
         host: wanted.bindHost,
         port: boundBefore[i] ?? wanted.bindPort,
+        isOneFamily: sharesPort(wanted, listeners),
         network,
         limits,
         requests,

@@ -49,6 +49,8 @@ export interface ListenerOptions {
   readonly name: string
   readonly host: string
   readonly port: number
+  /** Whether a wildcard address stands only for its own family. */
+  readonly isOneFamily?: boolean
   readonly tls?: ListenerTls
   /** The enabled SASL mechanisms, keyed by name. Set only on a SASL listener. */
   readonly mechanisms?: ReadonlyMap<string, SaslMechanism>
@@ -115,10 +117,11 @@ export class BrokerListener implements AsyncDisposable {
   /** Rejects with NetworkError if it cannot listen on the address. */
   static async open(options: ListenerOptions): Promise<BrokerListener> {
     const listener = new BrokerListener(options)
-    const { host, port, tls } = options
+    const { host, port, isOneFamily = false, tls } = options
     listener.#listening = await options.network.listen({
       host,
       port,
+      isOneFamily,
       accept: (socket) => listener.#accept(socket),
       failed: (error) => listener.#notAccepted(error),
       ...(tls === undefined ? {} : { tls: () => tls.settings }),

@@ -6,7 +6,7 @@ import type { Logger } from '@ottla/base/logging'
 import type { ClientTls } from '@ottla/base/tls'
 import { bracketed, configFor, optionsOfBroker, type StartOptions } from '@ottla/broker/options'
 import type { ListenerTls } from '@ottla/broker/tls'
-import type { BrokerConfig, Listener } from '@ottla/config'
+import { type BrokerConfig, type Listener, localHostOf } from '@ottla/config'
 import type { ClusterAddress, ServiceConfig } from '@ottla/service/host'
 import {
   forClients,
@@ -18,8 +18,6 @@ import {
   plainUsers,
   wantsCertificate,
 } from './client-listeners.ts'
-
-const LOOPBACK = '127.0.0.1'
 
 export interface ServingAddresses {
   /** The advertised addresses, as comma-separated HOST:PORT. */
@@ -151,9 +149,9 @@ export function addressesOf(
   }
   const { listeners } = configFor(options).config
   const portAt = (i: number): number => (i === 0 ? port : listeners[i]!.bindPort)
-  const shortcuts = listeners.map(({ advertisedHost, advertisedPort, bindHost }, i) => ({
-    advertised: `${advertisedHost}:${advertisedPort || portAt(i)}`,
-    host: bindHost === '' || bindHost === '0.0.0.0' || bindHost === '::' ? LOOPBACK : bindHost,
+  const shortcuts = listeners.map((listener, i) => ({
+    advertised: `${listener.advertisedHost}:${listener.advertisedPort || portAt(i)}`,
+    host: localHostOf(listener, listeners),
     port: portAt(i),
   }))
   const { advertisedHost, advertisedPort } = listeners[listenerIndex]!
