@@ -183,7 +183,17 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     {
       name: 'other tools',
       files: [
-        ...within('tests/compat', 'cli-top', 'container', 'key-stores', 'kubernetes', 'monitoring', 'sync'),
+        ...within(
+          'tests/compat',
+          'chart',
+          'cli-top',
+          'container',
+          'ipv6',
+          'key-stores',
+          'kubernetes',
+          'monitoring',
+          'sync',
+        ),
         'packages/bench/src/generators',
       ],
       cores: 0.6,

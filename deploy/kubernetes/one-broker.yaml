@@ -6,9 +6,9 @@ metadata:
   name: ottla-single-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -16,9 +16,9 @@ metadata:
   name: ottla-single-config
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 data:
   ottla-single-broker-0.properties: |
     node.id=0
@@ -40,9 +40,9 @@ metadata:
   name: ottla-single
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 spec:
   selector:
     app.kubernetes.io/name: ottla
@@ -58,9 +58,9 @@ metadata:
   name: ottla-single-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -79,9 +79,9 @@ metadata:
   name: ottla-single-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-single"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
   annotations:
     ottla/layout: "etcd.enabled=false, etcd.url=unset, tls.enabled=false"
 spec:
@@ -97,9 +97,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/component: broker
-        app.kubernetes.io/instance: ottla-single
-        app.kubernetes.io/name: ottla
+        app.kubernetes.io/component: "broker"
+        app.kubernetes.io/instance: "ottla-single"
+        app.kubernetes.io/name: "ottla"
       annotations:
         ottla/settings: "d60c1155997a98e2b6589de5ade29a56669953ef10822c9f9bc34906414a9229"
     spec:
@@ -116,12 +116,12 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: ottla
-                  app.kubernetes.io/instance: "ottla-single"
-                  app.kubernetes.io/component: broker
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: broker
+                app.kubernetes.io/instance: ottla-single
+                app.kubernetes.io/name: ottla
+            topologyKey: kubernetes.io/hostname
       serviceAccountName: ottla-single-broker
       terminationGracePeriodSeconds: 60
       containers:
@@ -148,7 +148,7 @@ spec:
             - { name: client, containerPort: 9092 }
             - { name: internal, containerPort: 9091 }
             - { name: metrics, containerPort: 9644 }
-          # The pod becomes ready, and a rolling update continues, only when the broker has rejoined every ISR.
+          # The pod becomes ready, and a rolling update continues, only when each of its brokers has rejoined every ISR.
           startupProbe:
             httpGet: { path: /in-sync, port: metrics }
             periodSeconds: 5

@@ -7,9 +7,9 @@ metadata:
   name: ottla-cluster-etcd
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "etcd"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: etcd
+    app.kubernetes.io/name: "ottla"
 spec:
   podSelector:
     matchLabels:
@@ -37,9 +37,9 @@ metadata:
   name: ottla-cluster-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 spec:
   maxUnavailable: 1
   selector:
@@ -54,9 +54,9 @@ metadata:
   name: ottla-cluster-etcd
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "etcd"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: etcd
+    app.kubernetes.io/name: "ottla"
 spec:
   maxUnavailable: 1
   selector:
@@ -71,9 +71,9 @@ metadata:
   name: ottla-cluster-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -81,9 +81,9 @@ metadata:
   name: ottla-cluster-config
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 data:
   ottla-cluster-broker-0.properties: |
     node.id=0
@@ -167,9 +167,9 @@ metadata:
   name: ottla-cluster-etcd
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "etcd"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: etcd
+    app.kubernetes.io/name: "ottla"
 spec:
   clusterIP: None
   # The members must resolve each other's names before they are ready.
@@ -189,9 +189,9 @@ metadata:
   name: ottla-cluster
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 spec:
   selector:
     app.kubernetes.io/name: ottla
@@ -207,9 +207,9 @@ metadata:
   name: ottla-cluster-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -228,9 +228,9 @@ metadata:
   name: ottla-cluster-broker
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "broker"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: broker
+    app.kubernetes.io/name: "ottla"
   annotations:
     ottla/layout: "etcd.enabled=true, etcd.url=unset, tls.enabled=true"
 spec:
@@ -246,9 +246,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/component: broker
-        app.kubernetes.io/instance: ottla-cluster
-        app.kubernetes.io/name: ottla
+        app.kubernetes.io/component: "broker"
+        app.kubernetes.io/instance: "ottla-cluster"
+        app.kubernetes.io/name: "ottla"
       annotations:
         ottla/settings: "d4f5f5d6ab22d3197510eb891476c3928e679ef278e88b19b95d6ff6a32bba27"
     spec:
@@ -265,12 +265,12 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: ottla
-                  app.kubernetes.io/instance: "ottla-cluster"
-                  app.kubernetes.io/component: broker
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: broker
+                app.kubernetes.io/instance: ottla-cluster
+                app.kubernetes.io/name: ottla
+            topologyKey: kubernetes.io/hostname
       serviceAccountName: ottla-cluster-broker
       terminationGracePeriodSeconds: 60
       containers:
@@ -299,7 +299,7 @@ spec:
             - { name: client, containerPort: 9092 }
             - { name: internal, containerPort: 9091 }
             - { name: metrics, containerPort: 9644 }
-          # The pod becomes ready, and a rolling update continues, only when the broker has rejoined every ISR.
+          # The pod becomes ready, and a rolling update continues, only when each of its brokers has rejoined every ISR.
           startupProbe:
             httpGet: { path: /in-sync, port: metrics }
             periodSeconds: 5
@@ -342,9 +342,9 @@ metadata:
   name: ottla-cluster-etcd
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "etcd"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: etcd
+    app.kubernetes.io/name: "ottla"
 spec:
   serviceName: ottla-cluster-etcd
   replicas: 3
@@ -357,9 +357,9 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: ottla
+        app.kubernetes.io/component: "etcd"
         app.kubernetes.io/instance: "ottla-cluster"
-        app.kubernetes.io/component: etcd
+        app.kubernetes.io/name: "ottla"
     spec:
       # Otherwise a Service with the name "kafka" would set variables that look like settings.
       enableServiceLinks: false
@@ -374,12 +374,12 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: ottla
-                  app.kubernetes.io/instance: "ottla-cluster"
-                  app.kubernetes.io/component: etcd
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: etcd
+                app.kubernetes.io/instance: ottla-cluster
+                app.kubernetes.io/name: ottla
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: etcd
           image: "quay.io/coreos/etcd:v3.6.11"
@@ -445,9 +445,9 @@ metadata:
   name: ottla-cluster-ca
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   secretName: ottla-cluster-ca
   issuerRef: { name: ottla-cluster-root }
@@ -463,9 +463,9 @@ metadata:
   name: ottla-cluster-internal
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   secretName: ottla-cluster-internal-tls
   issuerRef: {"name":"ottla-cluster-ca"}
@@ -482,9 +482,9 @@ metadata:
   name: ottla-cluster-client
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   secretName: ottla-cluster-client-tls
   issuerRef: {"name":"ottla-cluster-ca"}
@@ -505,9 +505,9 @@ metadata:
   name: ottla-cluster-etcd
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   secretName: ottla-cluster-etcd-tls
   issuerRef: {"name":"ottla-cluster-ca"}
@@ -526,9 +526,9 @@ metadata:
   name: ottla-cluster-root
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   selfSigned: {}
 ---
@@ -538,8 +538,8 @@ metadata:
   name: ottla-cluster-ca
   namespace: "ottla"
   labels:
-    app.kubernetes.io/name: ottla
+    app.kubernetes.io/component: "tls"
     app.kubernetes.io/instance: "ottla-cluster"
-    app.kubernetes.io/component: tls
+    app.kubernetes.io/name: "ottla"
 spec:
   ca: { secretName: ottla-cluster-ca }

@@ -44,5 +44,5 @@ test('each variable of the Compose files is a broker setting', () => {
 test('the schema of the chart has a rule for each value', () => {
   const { properties } = JSON.parse(read('helm/ottla/values.schema.json'))
   const values = parse(read('helm/ottla/values.yaml'))
-  assert.deepEqual(Object.keys(properties).toSorted(), [...Object.keys(values), 'global'].toSorted())
+  assert.deepEqual(Object.keys(properties).toSorted(), [...Object.keys(values), 'enabled', 'global'].toSorted())
 })

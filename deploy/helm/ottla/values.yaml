@@ -1,5 +1,19 @@
 # The defaults run one broker, without TLS or authentication. docs/operate/kubernetes.md explains the other setups.
 
+# Replaces "ottla" in the names of objects, and in the label app.kubernetes.io/name. Fixed at installation.
+nameOverride: ''
+# Replaces the whole prefix of the names, which is RELEASE-ottla. Fixed at installation.
+fullnameOverride: ''
+# These apply to every object and every pod, but not to volume claims.
+commonLabels: {}
+commonAnnotations: {}
+# The chart's addresses end in .svc, and work in any domain. This completes the bootstrap address in the certificate that clients see.
+clusterDomain: cluster.local
+# For the brokers' Services: SingleStack, PreferDualStack or RequireDualStack. Empty means the cluster's primary family, IPv4 or IPv6.
+ipFamilyPolicy: ''
+# For the bootstrap Service.
+serviceAnnotations: {}
+
 image:
   # No image is published. Build deploy/Dockerfile, and push it to your registry or load it into a local cluster under this name.
   repository: localhost/ottla
@@ -9,14 +23,18 @@ image:
   # The names of Secrets.
   pullSecrets: []
 
-# More than one broker needs etcd. Drain the highest-numbered brokers before you lower this.
+# The number of broker pods. More than one broker needs etcd. Drain the brokers of the last pods before you lower this.
 brokers: 1
+# The number of brokers in each pod, at most one for each core. Drain the last brokers of each pod before you lower this.
+brokersPerPod: 1
 # Broker settings, such as `num.partitions: 6`. A change restarts the brokers one at a time.
 settings: {}
+# The volume of each pod, which its brokers share.
 storage:
   size: 100Gi
   # Empty means the cluster's default class.
   className: ''
+# For each broker.
 resources:
   requests: { cpu: '1', memory: 1Gi }
   limits: { memory: 1Gi }
@@ -33,12 +51,30 @@ etcd:
   resources:
     requests: { cpu: 200m, memory: 512Mi }
     limits: { memory: 512Mi }
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  topologySpreadConstraints: []
 
 tls:
-  # Encrypts all connections to the brokers and to the chart's etcd. Needs cert-manager 1.15 or later. Fixed at installation.
+  # Encrypts all connections to the brokers and to the chart's etcd. Fixed at installation.
+  # cert-manager 1.15 or later issues each certificate that is not in `secrets`.
   enabled: false
   # The issuer of the certificate that clients see, such as { name: company, kind: ClusterIssuer }. Empty means the release's own CA.
   issuerRef: {}
+  # The lifetime of the issued certificates, such as 720h, and how long before its end they are renewed. Empty means cert-manager's default.
+  duration: ''
+  renewBefore: ''
+  # The names of existing Secrets with tls.crt and tls.key. docs/operate/kubernetes.md lists what each certificate needs.
+  secrets:
+    client: ''
+    # Empty means the same as `client`, unless external.issuerRef is set.
+    external: ''
+    # These two also have ca.crt. Whether they are set is fixed at installation.
+    internal: ''
+    etcd: ''
+    # Whether the brokers' Secrets also have the key and the chain in tls-combined.pem. Only then does a renewal need no restart.
+    combinedPem: false
 
 sasl:
   # Clients authenticate with SCRAM, and may do only what ACLs allow. Needs TLS.
@@ -47,11 +83,12 @@ sasl:
   superUsers: []
 
 external:
-  # A listener for clients outside Kubernetes, with one Service for each broker.
+  # A listener for clients outside Kubernetes, with one Service for each broker pod.
   enabled: false
   # LoadBalancer or NodePort.
   type: LoadBalancer
-  # The address that clients use for each broker: { host, port, annotations }. With NodePort, `port` is the node port.
+  # The address that clients use for each pod: { host, port, annotations }. With NodePort, `port` is the node port. Each further broker of
+  # a pod adds 10 to the port.
   brokers: []
   # Annotations for all of these Services.
   annotations: {}
@@ -76,9 +113,17 @@ monitoring:
 # The sections `topics`, `users` and `acls` of an `ottla apply` file, and `prune`, a list of the kinds to delete. A user's password is in
 # a Secret: { name: shop, passwordSecret: { name: shop, key: password } }.
 apply: {}
+# The pod of the Job that runs `ottla apply`.
+applyJob:
+  podLabels: {}
+  podAnnotations: {}
+  affinity: {}
+  # Empty means 100m of CPU and 256Mi of memory.
+  resources: {}
 
-# Whether two brokers, or two etcd members, must not share a node. Turn it off only for trials.
+# Whether two broker pods, or two etcd members, must not share a node. Turn it off only for trials; to use more cores, see brokersPerPod.
 onePerNode: true
+# These apply to every pod.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ''
@@ -93,6 +138,11 @@ podSecurityContext:
 # These apply to the brokers' pods.
 podLabels: {}
 podAnnotations: {}
+# The rules of onePerNode and zones are added to these two.
+affinity: {}
+topologySpreadConstraints: []
+# An existing ServiceAccount. Empty means that the chart creates one.
+serviceAccountName: ''
 serviceAccountAnnotations: {}
 extraEnv: []
 extraVolumes: []

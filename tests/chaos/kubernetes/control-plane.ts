@@ -8,7 +8,7 @@ import { waitUntil } from '../../support/wait-until.ts'
 import { LoggedProcess } from './logged-process.ts'
 
 export const ZONES = ['a', 'b', 'c']
-const VOLUMES = 24
+const VOLUMES = 36
 const CONTROLLERS =
   'statefulset,job,serviceaccount,garbagecollector,root-ca-cert-publisher,disruption,persistentvolume-binder'
 const TIMEOUT_MS = 600_000
@@ -55,6 +55,12 @@ export class ControlPlane implements AsyncDisposable {
 
   async list<T>(path: string): Promise<T[]> {
     return (await this.call<{ items: T[] }>(`GET ${path}`))!.items
+  }
+
+  async addNode(name: string, zone: string): Promise<void> {
+    const labels = { 'kubernetes.io/hostname': name, 'topology.kubernetes.io/zone': zone }
+    const status = { capacity: { cpu: '16', memory: '64Gi', pods: '100' } }
+    await this.call('POST /api/v1/nodes', { metadata: { name, labels }, status })
   }
 
   /** Runs helm or kubectl against this control plane only. */
@@ -130,12 +136,7 @@ export class ControlPlane implements AsyncDisposable {
   }
 
   async #addMachines(): Promise<void> {
-    for (const zone of ZONES) {
-      const name = `node-${zone}`
-      const labels = { 'kubernetes.io/hostname': name, 'topology.kubernetes.io/zone': zone }
-      const status = { capacity: { cpu: '16', memory: '64Gi', pods: '100' } }
-      await this.call('POST /api/v1/nodes', { metadata: { name, labels }, status })
-    }
+    for (const zone of ZONES) await this.addNode(`node-${zone}`, zone)
     for (let i = 0; i < VOLUMES; i++) {
       const spec = { capacity: { storage: '100Gi' }, accessModes: ['ReadWriteOnce'], hostPath: { path: '/unused' } }
       await this.call('POST /api/v1/persistentvolumes', { metadata: { name: `volume-${i}` }, spec })

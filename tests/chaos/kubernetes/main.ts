@@ -4,13 +4,18 @@ import { BUILT_OTTLA } from '../../support/processes.ts'
 import { runParts } from '../../support/run-parts.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
 import { rollingUpgrade } from './rolling-upgrade.ts'
+import { severalPerPod } from './several-per-pod.ts'
 import { TestCluster } from './test-cluster.ts'
-import { oneBroker, plainManifests, rejectedValues, withoutTls } from './variants.ts'
+import { acceptedUpdates } from './updates.ts'
+import { existingSecrets, oneBroker, plainManifests, rejectedValues, withoutTls } from './variants.ts'
 
 const PARTS = {
   'rejected-values': rejectedValues,
+  'accepted-updates': acceptedUpdates,
   'one-broker': oneBroker,
   'without-tls': withoutTls,
+  'existing-secrets': existingSecrets,
+  'several-per-pod': severalPerPod,
   'plain-manifests': plainManifests,
   'rolling-upgrade': rollingUpgrade,
 }

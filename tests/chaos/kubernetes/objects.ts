@@ -48,7 +48,7 @@ export interface Pod {
     readonly terminationGracePeriodSeconds: number
     readonly securityContext: { readonly runAsUser: number }
     readonly initContainers?: readonly Container[]
-    readonly containers: readonly [Container]
+    readonly containers: readonly [Container, ...Container[]]
     readonly volumes: readonly Volume[]
   }
 }

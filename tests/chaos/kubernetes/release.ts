@@ -1,5 +1,6 @@
 /** One release of the chart in its own namespace, which enforces the `restricted` pod security standard. */
 import { REPOSITORY, succeed } from '../../support/processes.ts'
+import type { TempDirectory } from '../../support/temp-directory.ts'
 import { waitUntil } from '../../support/wait-until.ts'
 import type { TestCluster } from './test-cluster.ts'
 
@@ -7,6 +8,19 @@ export const CHART = `${REPOSITORY}deploy/helm/ottla`
 export const THREE_BROKERS = `--values=${REPOSITORY}deploy/helm/examples/three-brokers.yaml`
 export const PRODUCTION = `--values=${REPOSITORY}deploy/helm/examples/production.yaml`
 export const PATIENCE = { timeoutMs: 600_000, intervalMs: 500 }
+/** Release 0.3.0, the first with the chart. */
+const OLD_REVISION = '8a7fb3eac'
+
+export const json = (name: string, value: unknown) => `--set-json=${name}=${JSON.stringify(value)}`
+
+/** Extracts the chart of release 0.3.0 from the Git history, and returns its path. */
+export async function oldChartIn(directory: TempDirectory): Promise<string> {
+  const archive = directory.of('chart.tgz')
+  const args = ['archive', '--prefix=ottla/', `--output=${archive}`, `${OLD_REVISION}:deploy/helm/ottla`]
+  await succeed('git', args, { cwd: REPOSITORY })
+  await succeed('tar', ['--extract', `--file=${archive}`, `--directory=${directory.path}`])
+  return directory.of('ottla')
+}
 
 interface StatefulSet {
   readonly metadata: { readonly generation: number }
@@ -33,13 +47,13 @@ export class Release implements AsyncDisposable {
   }
 
   /** Helm's arguments to install or upgrade this release. */
-  helm(values: readonly string[]): string[] {
-    return ['upgrade', '--install', 'ottla', CHART, `--namespace=${this.namespace}`, '--timeout=5m', ...values]
+  helm(values: readonly string[], chart = CHART): string[] {
+    return ['upgrade', '--install', 'ottla', chart, `--namespace=${this.namespace}`, '--timeout=5m', ...values]
   }
 
   /** Installs or upgrades, and waits until all pods are up to date and ready. */
-  async deploy(values: readonly string[]): Promise<void> {
-    await this.cluster.plane.succeed('helm', this.helm(values))
+  async deploy(values: readonly string[], chart = CHART): Promise<void> {
+    await this.cluster.plane.succeed('helm', this.helm(values, chart))
     await this.rolledOut()
   }
 

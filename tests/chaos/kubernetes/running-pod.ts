@@ -19,12 +19,12 @@ export interface PodPlace {
 export class RunningPod {
   readonly pod: Pod
   readonly host: Host
-  isReady = false
-  /** Resolves when the container has ended. Rejects where a kubelet would restart it, because no test expects that. */
+  /** Resolves when a container has ended. Rejects where a kubelet would restart it, because no test expects that. */
   readonly ended: Promise<void>
   readonly #place: PodPlace
   readonly #files: PodFiles
-  #process: LoggedProcess | undefined
+  readonly #processes = new Map<Container, LoggedProcess>()
+  readonly #ready = new Set<Container>()
   #isStopping = false
 
   constructor(pod: Pod, place: PodPlace) {
@@ -33,6 +33,10 @@ export class RunningPod {
     this.#place = place
     this.#files = new PodFiles(pod, place)
     this.ended = this.#run()
+  }
+
+  get isReady(): boolean {
+    return !this.#isStopping && this.#ready.size === this.pod.spec.containers.length
   }
 
   get path(): string {
@@ -61,11 +65,11 @@ export class RunningPod {
     return [...this.host.wrapper, ...asUser, 'env', '-i', '-C', '/', ...variables, ...command.map(expand)]
   }
 
-  /** Resolves with the container's exit code. */
+  /** Stops all containers at once, and resolves with the highest exit code. */
   async stop(graceMs = this.pod.spec.terminationGracePeriodSeconds * 1000): Promise<number | undefined> {
     this.#isStopping = true
-    this.isReady = false
-    return await this.#process?.stop(graceMs)
+    const codes = await Promise.all(this.#processes.values().map((one) => one.stop(graceMs)))
+    return codes.length === 0 ? undefined : Math.max(...codes)
   }
 
   async #run(): Promise<void> {
@@ -76,55 +80,58 @@ export class RunningPod {
         throw this.#failure(`${container.name} failed`)
     }
     if (this.#isStopping) return
-    const { exited } = this.#start(containers[0])
+    const exited = Promise.race(containers.map((container) => this.#start(container).exited))
     await this.#report('Running')
-    const code = await Promise.race([exited, this.#probe(containers[0]).then(() => exited)])
+    const probed = Promise.all(containers.map((container) => this.#probe(container)))
+    const code = await Promise.race([exited, probed.then(() => exited)])
     if (restartPolicy === 'Never') await this.#report(code === 0 ? 'Succeeded' : 'Failed')
-    else if (!this.#isStopping) throw this.#failure(`its container exited with ${code}`)
+    else if (!this.#isStopping) throw this.#failure(`a container exited with ${code}`)
   }
 
   #start(container: Container): LoggedProcess {
     const command = this.exec(container.command ?? IMAGE_COMMAND, container)
-    this.#process = new LoggedProcess(command, { log: `${this.#files.root}.log` })
-    return this.#process
+    const started = new LoggedProcess(command, { log: `${this.#files.root}.log` })
+    this.#processes.set(container, started)
+    return started
   }
 
-  async #probe({ startupProbe, readinessProbe, livenessProbe }: Container): Promise<void> {
+  async #probe(container: Container): Promise<void> {
+    const { startupProbe, readinessProbe, livenessProbe } = container
     if (startupProbe !== undefined) {
-      for await (const failures of this.#results(startupProbe)) {
+      for await (const failures of this.#results(container, startupProbe)) {
         if (failures === 0) break
         if (failures >= startupProbe.failureThreshold) throw this.#failure('the startup probe failed')
       }
     }
     await Promise.all([
-      readinessProbe && this.#probeReadiness(readinessProbe),
-      livenessProbe && this.#probeLiveness(livenessProbe),
+      readinessProbe && this.#probeReadiness(container, readinessProbe),
+      livenessProbe && this.#probeLiveness(container, livenessProbe),
     ])
   }
 
-  async #probeReadiness(probe: Probe): Promise<void> {
-    for await (const failures of this.#results(probe)) {
-      const isReady = failures === 0 || (this.isReady && failures < probe.failureThreshold)
-      if (isReady === this.isReady) continue
-      this.isReady = isReady
-      await this.#report('Running')
+  async #probeReadiness(container: Container, probe: Probe): Promise<void> {
+    for await (const failures of this.#results(container, probe)) {
+      const wasReady = this.isReady
+      if (failures === 0) this.#ready.add(container)
+      else if (failures >= probe.failureThreshold) this.#ready.delete(container)
+      if (this.isReady !== wasReady) await this.#report('Running')
     }
   }
 
-  async #probeLiveness(probe: Probe): Promise<void> {
-    for await (const failures of this.#results(probe)) {
+  async #probeLiveness(container: Container, probe: Probe): Promise<void> {
+    for await (const failures of this.#results(container, probe)) {
       if (failures >= probe.failureThreshold) throw this.#failure('the liveness probe failed')
     }
   }
 
   /** Yields the number of consecutive failures after each probe, until the container stops. */
-  async *#results({ httpGet, periodSeconds, timeoutSeconds }: Probe): AsyncGenerator<number> {
-    const port = this.pod.spec.containers[0].ports!.find(({ name }) => name === httpGet.port)!.containerPort
+  async *#results(container: Container, { httpGet, periodSeconds, timeoutSeconds }: Probe): AsyncGenerator<number> {
+    const port = container.ports!.find(({ name }) => name === httpGet.port)!.containerPort
     const url = `http://${this.host.address}:${port}${httpGet.path}`
     for (let failures = 0; ; await systemTimers.sleep(periodSeconds * 1000)) {
       const response = await fetch(url, { signal: AbortSignal.timeout(timeoutSeconds * 1000) }).catch(() => null)
       await response?.body?.cancel()
-      if (this.#isStopping || !this.#process!.isRunning) return
+      if (this.#isStopping || !this.#processes.get(container)!.isRunning) return
       failures = response?.ok ? 0 : failures + 1
       yield failures
     }

@@ -1,11 +1,12 @@
 /** Installs and upgrades the chart's smaller variants and the plain manifests, and checks the values that the chart must reject. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { TempDirectory } from '../../support/temp-directory.ts'
+import { waitUntil } from '../../support/wait-until.ts'
 import { manifests } from './manifests.ts'
-import { Release, THREE_BROKERS } from './release.ts'
+import type { Files } from './objects.ts'
+import { CHART, json, PATIENCE, Release, THREE_BROKERS } from './release.ts'
 import type { TestCluster } from './test-cluster.ts'
-
-const json = (name: string, value: unknown) => `--set-json=${name}=${JSON.stringify(value)}`
 
 export async function oneBroker(cluster: TestCluster): Promise<string> {
   await using release = await Release.prepare(cluster, 'one')
@@ -43,6 +44,33 @@ export async function withoutTls(cluster: TestCluster): Promise<string> {
   return ''
 }
 
+export async function existingSecrets(cluster: TestCluster): Promise<string> {
+  using directory = new TempDirectory('secrets')
+  await using release = await Release.prepare(cluster, 'secrets')
+  const { plane } = cluster
+  const values = [
+    THREE_BROKERS,
+    '--set=brokers=1,brokersPerPod=2',
+    json('apply.topics', [{ name: 't', replicationFactor: 2 }]),
+  ]
+  // The chart's own Certificates provide the keys, which are copied into Secrets with only the standard entries.
+  const template = ['template', 'ottla', CHART, '--namespace=secrets', '--show-only=templates/certificates.yaml']
+  const certificates = directory.write('certificates.yaml', [await plane.succeed('helm', [...template, ...values])])
+  await plane.succeed('kubectl', ['create', '--filename', certificates])
+  const secrets = { client: 'own-client', internal: 'own-internal', etcd: 'own-etcd' }
+  for (const [role, name] of Object.entries(secrets)) {
+    const issued = () => plane.call<Files>(`GET /api/v1/namespaces/secrets/secrets/ottla-${role}-tls`)
+    await waitUntil(`the certificate ${role}`, async () => (await issued()) !== null, PATIENCE)
+    const keys = ['tls.crt', 'tls.key', ...(role === 'client' ? [] : ['ca.crt'])]
+    const data = Object.fromEntries(Object.entries((await issued())!.data).filter(([key]) => keys.includes(key)))
+    await plane.call('POST /api/v1/namespaces/secrets/secrets', { metadata: { name }, type: 'kubernetes.io/tls', data })
+  }
+  await release.deploy([...values, json('tls.secrets', secrets)])
+  await release.ottla(['produce', 't'], 'first\n')
+  assert.equal(await release.ottla(['consume', 't']), 'first\n')
+  return ''
+}
+
 export async function plainManifests(cluster: TestCluster): Promise<string> {
   for (const [path, text] of await manifests()) {
     assert.equal(readFileSync(path, 'utf8'), text, `${path} is out of date: run npm run interop -- chart-manifests`)
@@ -64,6 +92,12 @@ export async function rejectedValues(cluster: TestCluster): Promise<string> {
     ['--set=broker=3', /broker.*not allowed/],
     ['--set=brokers=0', /brokers.*minimum/],
     ['--set=brokers=3', /need a metadata store/],
+    ['--set=brokersPerPod=2', /need a metadata store/],
+    ['--set=tls.secrets.client=a', /needs tls.enabled/],
+    ['--set=tls.enabled=true,tls.secrets.client=a,tls.issuerRef.name=b', /either an issuerRef/],
+    ['--set=tls.enabled=true,etcd.enabled=true,tls.secrets.internal=a', /the same CA/],
+    ['--set=serviceAccountName=a,serviceAccountAnnotations.b=c', /existing ServiceAccount/],
+    ['--set=fullnameOverride=a.b', /fullnameOverride.*pattern/],
     ['--set=etcd.enabled=true,etcd.url=etcd://h', /either/],
     ['--set=sasl.enabled=true', /need tls.enabled/],
     ['--set=external.enabled=true', /admit everybody/],

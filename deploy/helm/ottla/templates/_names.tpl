@@ -1,7 +1,20 @@
-{{/* Names, labels and the parts that all pods share. A template that takes a list takes the root context and a component. */}}
+{{/*
+Names, labels and annotations. A template that takes a list takes the root context and a component.
+
+`helm upgrade --reuse-values` does not add the defaults of a newer chart, so each template must work without the values added after 0.3.0.
+*/}}
+
+{{- define "ottla.application" -}}
+{{ .Values.nameOverride | default "ottla" }}
+{{- end }}
+
+{{- define "ottla.derivedName" -}}
+{{- $application := include "ottla.application" . -}}
+{{ contains $application .Release.Name | ternary .Release.Name (printf "%s-%s" .Release.Name $application) }}
+{{- end }}
 
 {{- define "ottla.name" -}}
-{{ contains "ottla" .Release.Name | ternary .Release.Name (printf "%s-ottla" .Release.Name) }}
+{{ .Values.fullnameOverride | default (include "ottla.derivedName" .) }}
 {{- end }}
 
 {{/* The host name of a pod. Takes the root context, a component and an ordinal. */}}
@@ -10,101 +23,45 @@
 {{ $set }}-{{ last . }}.{{ $set }}.{{ (first .).Release.Namespace }}.svc
 {{- end }}
 
+{{/* A selector is immutable. The last label separates two clusters of one release that differ only in fullnameOverride. */}}
 {{- define "ottla.selector" -}}
-app.kubernetes.io/name: ottla
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- $root := first . -}}
+app.kubernetes.io/name: {{ include "ottla.application" $root | toYaml }}
+app.kubernetes.io/instance: {{ $root.Release.Name | quote }}
 app.kubernetes.io/component: {{ last . }}
+{{- if ne (include "ottla.name" $root) (include "ottla.derivedName" $root) }}
+ottla/cluster: {{ include "ottla.name" $root | quote }}
+{{- end }}
 {{- end }}
 
-{{/* Takes the root context, a component and the suffix of the name. */}}
-{{- define "ottla.metadata" -}}
-name: {{ include "ottla.name" (first .) }}{{ last . }}
-namespace: {{ (first .).Release.Namespace | quote }}
-labels:
-  {{- include "ottla.selector" (initial .) | nindent 2 }}
-{{- end }}
-
-{{- define "ottla.image" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
-{{- end }}
-
-{{- define "ottla.containerSecurity" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
-{{- end }}
-
-{{- define "ottla.pod" -}}
-# Otherwise a Service with the name "kafka" would set variables that look like settings.
-enableServiceLinks: false
-automountServiceAccountToken: false
-securityContext:
-  {{- toYaml .Values.podSecurityContext | nindent 2 }}
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ quote . }}
+{{/* Takes the name of a field and maps, of which later ones take precedence. Unlike `merge`, it treats an empty string as a value. */}}
+{{- define "ottla.mergedField" -}}
+{{- $merged := dict }}
+{{- range rest . }}{{ range $key, $value := . }}{{ $_ := set $merged $key $value }}{{ end }}{{ end }}
+{{- with $merged }}
+{{ first $ }}:
+  {{- range $key, $value := . }}
+  {{ toYaml $key }}: {{ toJson $value }}
   {{- end }}
 {{- end }}
-{{- range $field, $value := pick .Values "nodeSelector" "tolerations" "priorityClassName" }}
-{{- if $value }}
-{{ $field }}: {{ toJson $value }}
-{{- end }}
-{{- end }}
 {{- end }}
 
-{{- define "ottla.spread" -}}
-{{- $values := (first .).Values }}
-{{- if $values.onePerNode }}
-affinity:
-  podAntiAffinity:
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels:
-            {{- include "ottla.selector" . | nindent 12 }}
-{{- end }}
-{{- if $values.zones.enabled }}
-topologySpreadConstraints:
-  - topologyKey: {{ quote $values.zones.label }}
-    maxSkew: 1
-    whenUnsatisfiable: DoNotSchedule
-    nodeTaintsPolicy: Honor
-    labelSelector:
-      matchLabels:
-        {{- include "ottla.selector" . | nindent 8 }}
-{{- end }}
+{{/* Takes the root context, a component, the suffix of the name, and optionally a map with more `labels` and `annotations`. */}}
+{{- define "ottla.metadata" -}}
+{{- $root := first . }}
+{{- $more := append . dict | rest | rest | rest | first -}}
+name: {{ printf "%s%s" (include "ottla.name" $root) (index . 2) | toYaml }}
+namespace: {{ $root.Release.Namespace | quote }}
+{{- include "ottla.mergedField" (list "labels" $root.Values.commonLabels (include "ottla.selector" (slice . 0 2) | fromYaml) $more.labels) }}
+{{- include "ottla.mergedField" (list "annotations" $root.Values.commonAnnotations $more.annotations) }}
 {{- end }}
 
-{{/* Takes a `storage` value. */}}
-{{- define "ottla.claim" -}}
-volumeClaimTemplates:
-  - metadata:
-      name: data
-    spec:
-      accessModes: [ReadWriteOnce]
-      {{- with .className }}
-      storageClassName: {{ quote . }}
-      {{- end }}
-      resources:
-        requests: { storage: {{ quote .size }} }
-{{- end }}
-
-{{- define "ottla.budget" -}}
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  {{- include "ottla.metadata" (append . (printf "-%s" (last .))) | nindent 2 }}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      {{- include "ottla.selector" . | nindent 6 }}
+{{- define "ottla.serviceAccount" -}}
+{{ .Values.serviceAccountName | default (printf "%s-broker" (include "ottla.name" .)) | toYaml }}
 {{- end }}
 
 {{/* What a rolling restart cannot change: where the metadata is, and how brokers and etcd members reach each other. */}}
 {{- define "ottla.layout" -}}
 etcd.enabled={{ .Values.etcd.enabled }}, etcd.url={{ empty .Values.etcd.url | ternary "unset" "set" }}, tls.enabled={{ .Values.tls.enabled }}
+{{- if include "ottla.existingSecret" (list . "internal") }}, tls.secrets.internal=set{{ end }}
 {{- end }}

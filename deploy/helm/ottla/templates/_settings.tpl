@@ -7,18 +7,15 @@ only certificates of the release's CA, so that the chart needs no password. EXTE
 {{ .Values.sasl.enabled | ternary "SASL_SSL" (.Values.tls.enabled | ternary "SSL" "PLAINTEXT") }}
 {{- end }}
 
-{{/* Takes an entry of external.brokers. */}}
-{{- define "ottla.externalAddress" -}}
-{{ contains ":" .host | ternary (printf "[%s]" .host) .host }}:{{ .port | default 9094 | int }}
-{{- end }}
-
-{{/* The settings that follow from the values, and that `settings` cannot override. */}}
+{{/* The settings that follow from the values, and that `settings` cannot override. Takes the root context and a slot. */}}
 {{- define "ottla.ownedSettings" -}}
-{{- $v := .Values }}
-{{- $client := include "ottla.clientProtocol" . }}
+{{- $root := first . }}
+{{- $slot := last . }}
+{{- $v := $root.Values }}
+{{- $client := include "ottla.clientProtocol" $root }}
 # A volume's root may hold lost+found.
-log.dirs: /var/lib/kafka/data/log
-listeners: CLIENT://:9092,INTERNAL://:9091{{ if $v.external.enabled }},EXTERNAL://:9094{{ end }}
+log.dirs: /var/lib/kafka/data/log{{ $slot.suffix }}
+listeners: CLIENT://:{{ add 9092 $slot.port }},INTERNAL://:{{ add 9091 $slot.port }}{{ if $v.external.enabled }},EXTERNAL://:{{ add 9094 $slot.port }}{{ end }}
 listener.security.protocol.map: CLIENT:{{ $client }},INTERNAL:{{ $v.tls.enabled | ternary "SSL" "PLAINTEXT" }},EXTERNAL:{{ $client }}
 inter.broker.listener.name: INTERNAL
 config.providers: directory,env
@@ -26,7 +23,7 @@ config.providers.directory.class: org.apache.kafka.common.config.provider.Direct
 config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
 {{- if $v.etcd.enabled }}
 {{- $members := list }}
-{{- range until 3 }}{{ $members = append $members (printf "%s:2379" (include "ottla.host" (list $ "etcd" .))) }}{{ end }}
+{{- range until 3 }}{{ $members = append $members (printf "%s:2379" (include "ottla.host" (list $root "etcd" .))) }}{{ end }}
 {{- if $v.tls.enabled }}
 metadata.store: etcds://{{ join "," $members }}/ottla?ca=/mnt/tls/internal/ca.crt&cert=/mnt/tls/internal/tls.crt&key=/mnt/tls/internal/tls.key
 {{- else }}
@@ -36,9 +33,10 @@ metadata.store: etcd://{{ join "," $members }}/ottla
 metadata.store: {{ quote $v.etcd.url }}
 {{- end }}
 {{- if $v.tls.enabled }}
-{{- range include "ottla.certifiedListeners" . | splitList " " }}
-listener.name.{{ . }}.ssl.keystore.type: PEM
-listener.name.{{ . }}.ssl.keystore.location: /mnt/tls/{{ . }}/tls-combined.pem
+{{- range $listener := include "ottla.certifiedListeners" $root | splitList " " }}
+{{- range include "ottla.keystore" (list $root $listener) | splitList "\n" }}
+listener.name.{{ $listener }}.{{ . }}
+{{- end }}
 {{- end }}
 listener.name.internal.ssl.truststore.type: PEM
 listener.name.internal.ssl.truststore.location: /mnt/tls/internal/ca.crt
@@ -53,10 +51,6 @@ broker.rack: ${directory:/mnt/zone:name}
 {{- end }}
 {{- end }}
 
-{{- define "ottla.certifiedListeners" -}}
-internal client{{ if .Values.external.enabled }} external{{ end }}
-{{- end }}
-
 {{/* The replication factor is explicit, because the broker's default depends on how many brokers have started so far. */}}
 {{- define "ottla.defaultSettings" -}}
 default.replication.factor: {{ min .Values.brokers 3 }}
@@ -66,9 +60,12 @@ sasl.enabled.mechanisms: SCRAM-SHA-256,SCRAM-SHA-512
 {{- end }}
 {{- end }}
 
-{{/* The settings that all brokers share, as a properties file. toJson writes a large number without an exponent. */}}
+{{/*
+The settings that are the same in all pods, as a properties file. Takes the root context and a slot. toJson writes a large number without an
+exponent.
+*/}}
 {{- define "ottla.properties" -}}
-{{- $settings := mergeOverwrite (include "ottla.defaultSettings" . | fromYaml) .Values.settings (include "ottla.ownedSettings" . | fromYaml) }}
+{{- $settings := mergeOverwrite (include "ottla.defaultSettings" (first .) | fromYaml) (first .).Values.settings (include "ottla.ownedSettings" . | fromYaml) }}
 {{- range $name, $value := $settings }}
 {{ $name }}={{ kindIs "string" $value | ternary $value (toJson $value) | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
 {{- end }}

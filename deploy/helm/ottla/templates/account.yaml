@@ -1,26 +1,23 @@
-{{- $name := include "ottla.name" . }}
+{{- if not .Values.serviceAccountName }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
-  {{- include "ottla.metadata" (list . "broker" "-broker") | nindent 2 }}
-  {{- with .Values.serviceAccountAnnotations }}
-  annotations: {{ toJson . }}
-  {{- end }}
+  {{- include "ottla.metadata" (list . "broker" "-broker" (dict "annotations" .Values.serviceAccountAnnotations)) | nindent 2 }}
+{{- end }}
 {{- if .Values.zones.enabled }}
-{{- $role := printf "%s:%s-zone" .Release.Namespace $name | quote }}
+{{- $role := printf "%s:%s-zone" .Release.Namespace (include "ottla.name" .) }}
+{{- $metadata := set (omit (include "ottla.metadata" (list . "broker" "") | fromYaml) "namespace") "name" $role }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
-metadata:
-  name: {{ $role }}
+metadata: {{ toJson $metadata }}
 rules:
   - { apiGroups: [''], resources: [nodes], verbs: [get] }
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
-metadata:
-  name: {{ $role }}
-roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $role }} }
+metadata: {{ toJson $metadata }}
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $role }} }
 subjects:
-  - { kind: ServiceAccount, name: {{ $name }}-broker, namespace: {{ quote .Release.Namespace }} }
+  - { kind: ServiceAccount, name: {{ include "ottla.serviceAccount" . }}, namespace: {{ quote .Release.Namespace }} }
 {{- end }}

@@ -1,5 +1,6 @@
 {{- if .Values.apply }}
 {{- $name := include "ottla.name" . }}
+{{- $own := .Values.applyJob | default dict }}
 {{- $file := omit .Values.apply "prune" | deepCopy }}
 {{- $passwords := list }}
 {{- range $at, $user := $file.users }}
@@ -21,22 +22,22 @@ data:
   cluster.json: |
     {{- toPrettyJson $file | nindent 4 }}
 ---
+{{- $hook := dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation" }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "ottla.metadata" (list . "apply" "-apply") | nindent 2 }}
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation
+  {{- include "ottla.metadata" (list . "apply" "-apply" (dict "annotations" $hook)) | nindent 2 }}
 spec:
   # The first attempts fail if the brokers are still starting.
   backoffLimit: 6
   template:
     metadata:
-      labels:
-        {{- include "ottla.selector" (list . "apply") | nindent 8 }}
+      {{- include "ottla.podMetadata" (list . "apply" $own dict) | nindent 6 }}
     spec:
       {{- include "ottla.pod" . | nindent 6 }}
+      {{- with $own.affinity }}
+      affinity: {{ toJson . }}
+      {{- end }}
       restartPolicy: Never
       containers:
         - name: apply
@@ -50,9 +51,13 @@ spec:
             - name: OTTLA_COMMAND_CONFIG
               value: /mnt/shared/config/command.properties
             {{- end }}
+          {{- with $own.resources }}
+          resources: {{ toJson . }}
+          {{- else }}
           resources:
             requests: { cpu: 100m, memory: 256Mi }
             limits: { memory: 256Mi }
+          {{- end }}
           volumeMounts:
             - { name: apply, mountPath: /mnt/apply, readOnly: true }
             {{- if .Values.tls.enabled }}
@@ -69,7 +74,7 @@ spec:
         - name: config
           configMap: { name: {{ $name }}-config }
         - name: tls
-          secret: { secretName: {{ $name }}-internal-tls }
+          secret: { secretName: {{ include "ottla.tlsSecret" (list . "internal") }} }
         {{- end }}
         {{- with $passwords }}
         - name: passwords

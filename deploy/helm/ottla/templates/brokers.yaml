@@ -1,15 +1,18 @@
 {{- $name := include "ottla.name" . }}
 {{- $listeners := .Values.tls.enabled | ternary (include "ottla.certifiedListeners" . | splitList " ") list }}
+{{- $slots := include "ottla.slots" . | fromJsonArray }}
 {{- $addresses := list }}
 {{- if .Values.external.enabled }}
-{{- range .Values.external.brokers }}{{ $addresses = append $addresses (include "ottla.externalAddress" .) }}{{ end }}
+{{- range .Values.external.brokers }}{{ $addresses = append $addresses (include "ottla.externalAddress" (list . (first $slots))) }}{{ end }}
 {{- end }}
+{{- $annotations := dict "ottla/layout" (include "ottla.layout" .) }}
+{{- if ne .Chart.Name "ottla" }}{{ $_ := set $annotations "ottla/alias" .Chart.Name }}{{ end }}
+{{- $podAnnotations := dict "ottla/settings" (list (include "ottla.properties" (list . (first $slots))) $addresses | toJson | sha256sum) }}
+{{- if gt (len $slots) 1 }}{{ $_ := set $podAnnotations "kubectl.kubernetes.io/default-container" "broker" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "ottla.metadata" (list . "broker" "-broker") | nindent 2 }}
-  annotations:
-    ottla/layout: {{ include "ottla.layout" . | quote }}
+  {{- include "ottla.metadata" (list . "broker" "-broker" (dict "annotations" $annotations)) | nindent 2 }}
 spec:
   serviceName: {{ $name }}-broker
   replicas: {{ int .Values.brokers }}
@@ -20,17 +23,11 @@ spec:
       {{- include "ottla.selector" (list . "broker") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- merge (include "ottla.selector" (list . "broker") | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
-      annotations:
-        ottla/settings: {{ list (include "ottla.properties" .) $addresses | toJson | sha256sum | quote }}
-        {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+      {{- include "ottla.podMetadata" (list . "broker" .Values $podAnnotations) | nindent 6 }}
     spec:
       {{- include "ottla.pod" . | nindent 6 }}
-      {{- include "ottla.spread" (list . "broker") | trim | nindent 6 }}
-      serviceAccountName: {{ $name }}-broker
+      {{- include "ottla.spread" (list . "broker" .Values) | trim | nindent 6 }}
+      serviceAccountName: {{ include "ottla.serviceAccount" . }}
       terminationGracePeriodSeconds: 60
       {{- if .Values.zones.enabled }}
       initContainers:
@@ -51,49 +48,50 @@ spec:
             - { name: zone, mountPath: /mnt/zone }
       {{- end }}
       containers:
-        - name: broker
-          {{- include "ottla.image" . | nindent 10 }}
-          {{- include "ottla.containerSecurity" . | nindent 10 }}
+        {{- range $slots }}
+        - name: broker{{ .suffix }}
+          {{- include "ottla.image" $ | nindent 10 }}
+          {{- include "ottla.containerSecurity" $ | nindent 10 }}
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             - name: OTTLA_CONFIG
-              value: /mnt/shared/config/$(POD_NAME).properties
+              value: /mnt/shared/config/$(POD_NAME){{ .suffix }}.properties
             - name: OTTLA_CONFIG_REQUIRED
               value: 'true'
             - name: OTTLA_HTTP
-              value: 0.0.0.0:9644
+              value: 0.0.0.0:{{ add 9644 .metricsPort }}
             - name: OTTLA_BOOTSTRAP
-              value: $(POD_NAME).{{ $name }}-broker.{{ .Release.Namespace }}.svc:9091
-            {{- if .Values.tls.enabled }}
+              value: $(POD_NAME).{{ $name }}-broker.{{ $.Release.Namespace }}.svc:{{ add 9091 .port }}
+            {{- if $.Values.tls.enabled }}
             - name: OTTLA_COMMAND_CONFIG
               value: /mnt/shared/config/command.properties
             {{- end }}
-            {{- with .Values.extraEnv }}
+            {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
-            - { name: client, containerPort: 9092 }
-            - { name: internal, containerPort: 9091 }
-            {{- if .Values.external.enabled }}
-            - { name: external, containerPort: 9094 }
+            - { name: client{{ .suffix }}, containerPort: {{ add 9092 .port }} }
+            - { name: internal{{ .suffix }}, containerPort: {{ add 9091 .port }} }
+            {{- if $.Values.external.enabled }}
+            - { name: external{{ .suffix }}, containerPort: {{ add 9094 .port }} }
             {{- end }}
-            - { name: metrics, containerPort: 9644 }
-          # The pod becomes ready, and a rolling update continues, only when the broker has rejoined every ISR.
+            - { name: metrics{{ .suffix }}, containerPort: {{ add 9644 .metricsPort }} }
+          # The pod becomes ready, and a rolling update continues, only when each of its brokers has rejoined every ISR.
           startupProbe:
-            httpGet: { path: /in-sync, port: metrics }
+            httpGet: { path: /in-sync, port: metrics{{ .suffix }} }
             periodSeconds: 5
             timeoutSeconds: 5
-            failureThreshold: {{ mul .Values.startupMinutesMax 12 }}
+            failureThreshold: {{ mul $.Values.startupMinutesMax 12 }}
           readinessProbe:
-            httpGet: { path: /ready, port: metrics }
+            httpGet: { path: /ready, port: metrics{{ .suffix }} }
             timeoutSeconds: 5
           livenessProbe:
-            httpGet: { path: /live, port: metrics }
+            httpGet: { path: /live, port: metrics{{ .suffix }} }
             timeoutSeconds: 10
             failureThreshold: 6
-          resources: {{ toJson .Values.resources }}
+          resources: {{ toJson $.Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kafka/data }
             - { name: tmp, mountPath: /tmp }
@@ -101,12 +99,13 @@ spec:
             {{- range $listeners }}
             - { name: tls-{{ . }}, mountPath: /mnt/tls/{{ . }}, readOnly: true }
             {{- end }}
-            {{- if .Values.zones.enabled }}
+            {{- if $.Values.zones.enabled }}
             - { name: zone, mountPath: /mnt/zone, readOnly: true }
             {{- end }}
-            {{- with .Values.extraVolumeMounts }}
+            {{- with $.Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- end }}
       volumes:
         - name: tmp
           emptyDir: {}
@@ -114,7 +113,7 @@ spec:
           configMap: { name: {{ $name }}-config }
         {{- range $listeners }}
         - name: tls-{{ . }}
-          secret: { secretName: {{ $name }}-{{ . }}-tls }
+          secret: { secretName: {{ include "ottla.tlsSecret" (list $ .) }} }
         {{- end }}
         {{- if .Values.zones.enabled }}
         - name: zone

@@ -18,6 +18,11 @@ spec:
   {{- if or $isPrivate (not (index . 2)) }}
   commonName: ottla-{{ $role }}
   {{- end }}
+  {{- range $field, $value := pick (first .).Values.tls "duration" "renewBefore" }}
+  {{- if $value }}
+  {{ $field }}: {{ quote $value }}
+  {{- end }}
+  {{- end }}
   usages: [digital signature, key encipherment, server auth{{ if $isPrivate }}, client auth{{ end }}]
   {{- with $names }}
   dnsNames:
@@ -34,6 +39,29 @@ spec:
 {{- $name := include "ottla.name" . }}
 {{- $domain := printf "%s.svc" .Release.Namespace }}
 {{- $brokers := printf "*.%s-broker.%s" $name $domain }}
+{{- $bootstrap := printf "%s.%s" $name $domain }}
+{{- $clientHosts := list $brokers $name (printf "%s.%s" $name .Release.Namespace) $bootstrap (printf "%s.%s" $bootstrap (.Values.clusterDomain | default "cluster.local")) }}
+{{- $all := list (list "internal" dict (list $brokers)) (list "client" .Values.tls.issuerRef $clientHosts) }}
+{{- if .Values.external.enabled }}
+{{- $hosts := list }}
+{{- range .Values.external.brokers }}{{ $hosts = append $hosts .host }}{{ end }}
+{{- $all = append $all (list "external" (.Values.external.issuerRef | default .Values.tls.issuerRef) $hosts) }}
+{{- end }}
+{{- if .Values.etcd.enabled }}
+{{- /* etcd checks a peer's address against these names. A wildcard would need reverse lookups. */}}
+{{- $hosts := list }}
+{{- range until 3 }}{{ $hosts = append $hosts (include "ottla.host" (list $ "etcd" .)) }}{{ end }}
+{{- $all = append $all (list "etcd" dict $hosts) }}
+{{- end }}
+{{- $certificates := list }}
+{{- $needsCa := false }}
+{{- range $all }}
+{{- if not (include "ottla.existingSecret" (list $ (first .))) }}
+{{- $certificates = append $certificates . }}
+{{- $needsCa = or $needsCa (not (index . 1)) }}
+{{- end }}
+{{- end }}
+{{- if $needsCa }}
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -61,21 +89,9 @@ metadata:
   {{- include "ottla.metadata" (list . "tls" "-ca") | nindent 2 }}
 spec:
   ca: { secretName: {{ $name }}-ca }
----
-{{ include "ottla.certificate" (list . "internal" dict (list $brokers)) }}
----
-{{ include "ottla.certificate" (list . "client" .Values.tls.issuerRef (list $brokers $name (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s" $name $domain) (printf "%s.%s.cluster.local" $name $domain))) }}
-{{- if .Values.external.enabled }}
-{{- $hosts := list }}
-{{- range .Values.external.brokers }}{{ $hosts = append $hosts .host }}{{ end }}
----
-{{ include "ottla.certificate" (list . "external" (.Values.external.issuerRef | default .Values.tls.issuerRef) $hosts) }}
 {{- end }}
-{{- if .Values.etcd.enabled }}
-{{- /* etcd checks a peer's address against these names. A wildcard would need reverse lookups. */}}
-{{- $hosts := list }}
-{{- range until 3 }}{{ $hosts = append $hosts (include "ottla.host" (list $ "etcd" .)) }}{{ end }}
+{{- range $certificates }}
 ---
-{{ include "ottla.certificate" (list . "etcd" dict $hosts) }}
+{{ include "ottla.certificate" (prepend . $) }}
 {{- end }}
 {{- end }}

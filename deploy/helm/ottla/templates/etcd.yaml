@@ -33,11 +33,10 @@ spec:
       {{- include "ottla.selector" (list . "etcd") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "ottla.selector" (list . "etcd") | nindent 8 }}
+      {{- include "ottla.podMetadata" (list . "etcd" .Values.etcd dict) | nindent 6 }}
     spec:
       {{- include "ottla.pod" . | nindent 6 }}
-      {{- include "ottla.spread" (list . "etcd") | trim | nindent 6 }}
+      {{- include "ottla.spread" (list . "etcd" .Values.etcd) | trim | nindent 6 }}
       containers:
         - name: etcd
           image: {{ quote .Values.etcd.image }}
@@ -85,7 +84,7 @@ spec:
             - { name: tls, mountPath: /mnt/tls, readOnly: true }
       volumes:
         - name: tls
-          secret: { secretName: {{ $name }}-tls }
+          secret: { secretName: {{ include "ottla.tlsSecret" (list . "etcd") }} }
       {{- end }}
   {{- include "ottla.claim" .Values.etcd.storage | nindent 2 }}
 ---

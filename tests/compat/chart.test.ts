@@ -1,0 +1,152 @@
+/** Tests what Helm renders from the chart. Skipped unless `helm` is on the PATH. `npm run interop -- chart` installs the chart. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { cpSync } from 'node:fs'
+import { test } from 'node:test'
+import { parseProperties } from '@ottla/base'
+import { parseAllDocuments } from 'yaml'
+import { CHART, PRODUCTION, THREE_BROKERS } from '../chaos/kubernetes/release.ts'
+import { succeed } from '../support/processes.ts'
+import { TempDirectory } from '../support/temp-directory.ts'
+
+const HELM = spawnSync('helm', ['version']).status === 0 ? {} : { skip: 'needs helm on the PATH' }
+const EVERYTHING = [THREE_BROKERS, PRODUCTION]
+
+type Rendered = ReturnType<typeof JSON.parse>
+
+/** Kubernetes reads YAML 1.1, in which `on` and `no` are booleans. */
+async function render(values: object, { files = EVERYTHING, chart = CHART } = {}): Promise<Rendered[]> {
+  const args = ['template', 'shop', chart, '--namespace=kafka', ...files, '--values=-']
+  const { output } = await succeed('helm', args, { input: JSON.stringify(values) })
+  return parseAllDocuments(String(output), { version: '1.1' }).flatMap((document) => {
+    assert.deepEqual(document.errors, [])
+    return document.toJS() ?? []
+  })
+}
+
+const ofKind = (objects: Rendered[], wanted: string) => objects.filter(({ kind }) => kind === wanted)
+const named = (objects: Rendered[], suffix: string) => objects.find(({ metadata }) => metadata.name.endsWith(suffix))
+const setOf = (objects: Rendered[], component: string) => named(ofKind(objects, 'StatefulSet'), component)
+const podsOf = (objects: Rendered[]) => objects.flatMap(({ spec }) => spec?.template ?? [])
+
+/** The settings of each broker, by the name of its file. */
+function settingsOf(objects: Rendered[]): Map<string, Record<string, string>> {
+  const files = Object.entries<string>(named(objects, '-config').data).filter(([name]) => name.includes('-broker-'))
+  const parsed = (text: string) => Object.fromEntries(parseProperties(text).map(({ key, value }) => [key, value]))
+  return new Map(files.map(([name, text]) => [name, parsed(text)]))
+}
+
+test(
+  'the brokers of a pod have their own ids, addresses and directories, and existing brokers keep theirs',
+  HELM,
+  async () => {
+    const [two, most] = [await render({ brokersPerPod: 2 }), await render({ brokersPerPod: 32 })]
+    const all = settingsOf(most)
+    for (const before of [await render({}), two]) {
+      for (const [name, settings] of settingsOf(before)) assert.deepEqual(all.get(name), settings)
+    }
+    const distinct = (name: string) => new Set(all.values().flatMap((settings) => settings[name]!.split(','))).size
+    assert.deepEqual(['node.id', 'advertised.listeners', 'log.dirs'].map(distinct), [96, 3 * 96, 32])
+    const ports = setOf(most, 'broker').spec.template.spec.containers.flatMap((one: Rendered) => one.ports)
+    for (const field of ['name', 'containerPort'])
+      assert.equal(new Set(ports.map((one: Rendered) => one[field])).size, 4 * 32)
+    const second = all.get('shop-ottla-broker-2-1.properties')!
+    assert.equal(second['node.id'], '1002')
+    assert.match(second['listeners']!, /EXTERNAL:\/\/:9104$/)
+    assert.match(second['advertised.listeners']!, /EXTERNAL:\/\/kafka-2\.example\.com:9104$/)
+    assert.deepEqual(named(two, '-external-2').spec.ports[1], { name: 'external-1', port: 9104, targetPort: 9104 })
+    const scraped = ofKind(two, 'PodMonitor')[0].spec.podMetricsEndpoints.map(({ port }: Rendered) => port)
+    assert.deepEqual(scraped, ['metrics', 'metrics-1'])
+  },
+)
+
+test('without zones, a pod with several brokers is a rack, unless the settings name one', HELM, async () => {
+  const racks = async (values: object) => {
+    const settings = settingsOf(await render(values, { files: [THREE_BROKERS] }))
+    return Array.from(settings.values(), (one) => one['broker.rack']?.replace('shop-ottla-broker-', '') ?? '').join()
+  }
+  assert.equal(await racks({}), ',,')
+  assert.equal(await racks({ brokersPerPod: 2 }), '0,0,1,1,2,2')
+  assert.equal(await racks({ brokersPerPod: 2, settings: { 'broker.rack': 'r' } }), 'r,r,r,r,r,r')
+})
+
+test('common labels and annotations reach every object and pod as text, and no immutable field', HELM, async () => {
+  const commonLabels = { team: 'true', on: '010', empty: '', 'app.kubernetes.io/name': 'other' }
+  const commonAnnotations = { note: 'é "a": #b\\n\n---\n{{ .Release.Name }} <no value>\n', mesh: 'on' }
+  const applyJob = { podAnnotations: { mesh: '' } }
+  const [plain, objects] = [await render({}), await render({ commonLabels, commonAnnotations, applyJob })]
+  for (const { metadata } of [...objects, ...podsOf(objects)]) {
+    assert.partialDeepStrictEqual(metadata.labels, { ...commonLabels, 'app.kubernetes.io/name': 'ottla' })
+    assert.equal(metadata.annotations.note, commonAnnotations.note)
+  }
+  assert.deepEqual(
+    podsOf(objects).map(({ metadata }) => metadata.annotations.mesh),
+    ['on', 'on', ''],
+  )
+  const fixed = (all: Rendered[]) => all.map(({ spec }) => [spec?.selector, spec?.volumeClaimTemplates])
+  assert.deepEqual(fixed(objects), fixed(plain))
+})
+
+test('a name that YAML would read as a boolean stays text', HELM, async () => {
+  const objects = await render({ nameOverride: 'on', fullnameOverride: 'no', serviceAccountName: 'true' })
+  assert.ok(objects.every(({ metadata }) => metadata.labels['app.kubernetes.io/name'] === 'on'))
+  assert.equal(ofKind(objects, 'Service').filter(({ metadata }) => metadata.name === 'no').length, 1)
+  assert.deepEqual(ofKind(objects, 'ServiceAccount'), [])
+  assert.equal(setOf(objects, 'broker').spec.template.spec.serviceAccountName, 'true')
+  assert.equal(ofKind(objects, 'ClusterRoleBinding')[0].subjects[0].name, 'true')
+  assert.equal(ofKind(objects, 'PodMonitor')[0].spec.podMetricsEndpoints[0].relabelings.at(-1).replacement, 'ottla')
+})
+
+test('the rules that keep pods apart are added to the affinity and the spread constraints', HELM, async () => {
+  const required = 'requiredDuringSchedulingIgnoredDuringExecution'
+  const affinity = { nodeAffinity: { [required]: {} }, podAntiAffinity: { [required]: [{ topologyKey: 'own' }] } }
+  const objects = await render({ affinity, topologySpreadConstraints: [{ topologyKey: 'own' }] })
+  const keys = (component: string) => {
+    const { spec } = setOf(objects, component).spec.template
+    const rules = [...spec.affinity.podAntiAffinity[required], ...spec.topologySpreadConstraints]
+    return [...Object.keys(spec.affinity), ...rules.map(({ topologyKey }) => topologyKey.split('/').at(-1))]
+  }
+  assert.deepEqual(keys('broker'), ['nodeAffinity', 'podAntiAffinity', 'hostname', 'own', 'zone', 'own'])
+  assert.deepEqual(keys('etcd'), ['podAntiAffinity', 'hostname', 'zone'])
+})
+
+test('cert-manager issues only the certificates that have no existing Secret', HELM, async () => {
+  const issued = (objects: Rendered[]) =>
+    ofKind(objects, 'Certificate').map(({ metadata }) => metadata.name.replace('shop-ottla-', ''))
+  const some = await render({ tls: { secrets: { client: 'mine', combinedPem: true } } })
+  assert.deepEqual(issued(some), ['ca', 'internal', 'etcd'])
+  const { volumes } = setOf(some, 'broker').spec.template.spec
+  const secrets = volumes.flatMap(({ secret }: Rendered) => secret?.secretName ?? [])
+  assert.deepEqual(secrets, ['shop-ottla-internal-tls', 'mine', 'mine'])
+  assert.ok(
+    settingsOf(some)
+      .values()
+      .every((one) => 'listener.name.client.ssl.keystore.location' in one),
+  )
+  const all = await render({ tls: { secrets: { client: 'a', internal: 'b', etcd: 'c' } } })
+  assert.doesNotMatch(JSON.stringify(all), /cert-manager\.io|tls-combined|-tls"/)
+  const { spec } = named(await render({ clusterDomain: 'k8s.example', tls: { duration: '720h' } }), '-client')
+  assert.deepEqual([spec.dnsNames.at(-1), spec.duration], ['shop-ottla.kafka.svc.k8s.example', '720h'])
+})
+
+test('as a subchart, it has a condition, and two aliases select only their own pods', HELM, async () => {
+  using parent = new TempDirectory('chart')
+  cpSync(CHART, parent.of('charts', 'ottla'), { recursive: true })
+  const dependencies = ['a', 'b'].map((alias) => ({
+    name: 'ottla',
+    version: '*',
+    alias,
+    condition: `${alias}.enabled`,
+  }))
+  parent.write('Chart.yaml', [JSON.stringify({ apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies })])
+  const sets = async (values: object) => ofKind(await render(values, { files: [], chart: parent.path }), 'StatefulSet')
+  assert.equal((await sets({ a: { enabled: true }, b: { enabled: false }, global: { any: 1 } })).length, 1)
+  for (const override of ['nameOverride', 'fullnameOverride']) {
+    const both = await sets({ a: { [override]: 'first' }, b: { [override]: 'second' } })
+    const selects = ({ spec }: Rendered) =>
+      podsOf(both).map(({ metadata }) =>
+        Object.entries(spec.selector.matchLabels).every(([label, value]) => metadata.labels[label] === value),
+      )
+    assert.deepEqual(both.flatMap(selects), [true, false, false, true])
+  }
+})
