@@ -145,7 +145,7 @@ describe('NodeNetwork', () => {
   })
 
   test('reports the IPv4 address of an IPv4 peer on a dual-stack socket', (context) =>
-    withPlainClient({ host: '::' }, async ({ connection }) => {
+    withPlainClient({ host: '::ffff:127.0.0.1' }, async ({ connection }) => {
       assert.equal(connection.remoteAddress, '127.0.0.1')
     }).catch((error) => {
       if (error.code !== 'EAFNOSUPPORT' && error.code !== 'EADDRNOTAVAIL') throw error
