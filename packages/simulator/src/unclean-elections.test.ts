@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
-import { alterPartitionReassignments, createTopics, electLeaders, incrementalAlterConfigs } from '@ottla/client/admin'
+import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders, incrementalAlterConfigs } from '@ottla/client/admin'
 import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'
 import { copyOf, type DiskCopy, restore } from './disk-copy.ts'
-import { DATA_DIRECTORY } from './machine.ts'
+import { DATA_DIRECTORY, SECOND_DIRECTORY } from './machine.ts'
 
 const TOPIC = 't'
 const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
@@ -15,12 +15,13 @@ const TOPIC_PARTITION = { topic: TOPIC, partition: 0 }
 interface Options {
   readonly brokers?: number
   readonly replicas: number[]
+  readonly twoDirectories?: readonly number[]
   readonly configs?: { readonly [name: string]: string }
   readonly settings?: { readonly [name: string]: string }
 }
 
-async function fixture({ brokers = 3, replicas, configs = {}, settings = {} }: Options) {
-  const cluster = await SimulatedCluster.start({ seed: 'unclean elections', brokers, settings })
+async function fixture({ brokers = 3, replicas, twoDirectories = [], configs = {}, settings = {} }: Options) {
+  const cluster = await SimulatedCluster.start({ seed: 'unclean elections', brokers, twoDirectories, settings })
   const client = await cluster.client()
   await cluster.time.until(createTopics(client, [{ name: TOPIC, assignments: [replicas], configs }]))
   const producer = new Producer(client)
@@ -248,6 +249,34 @@ test('a sole replica leads again when its current disk returns after a start on 
   assert.equal(w.state().leader, 1)
   await w.put(1)
   assert.deepEqual([w.ends(1), eventsOf(cluster).includes('election.unclean')], [[6], false])
+})
+
+test('a start on a backup of one log directory does not hide a newer partition behind an empty copy in another', async () => {
+  await using w = await fixture({ replicas: [1], twoDirectories: [1] })
+  const { cluster, client } = w
+  const { time } = cluster
+  const restartOn = async (copy?: DiskCopy): Promise<DiskCopy> => {
+    await cluster.stopBroker(1)
+    const before = copyOf(cluster.disk(1), SECOND_DIRECTORY)
+    await time.until(cluster.disk(1).removeTree(SECOND_DIRECTORY))
+    restore(cluster.disk(1), copy ?? before)
+    await cluster.startBroker(1)
+    await time.run(5000)
+    return before
+  }
+  const backup = await restartOn()
+  await time.until(createTopics(client, [{ name: 'later', assignments: [[1]] }]))
+  const producer = new Producer(client)
+  await time.until(producer.send('later', { value: 'value' }))
+  await time.until(producer.close())
+  // The first directory is now the emptier one.
+  await time.until(deleteTopics(client, [TOPIC]))
+  await time.run(1000)
+  const current = await restartOn(backup)
+  assert.ok(current.has(`${SECOND_DIRECTORY}/later-0`))
+  await restartOn(current)
+  const { logEndOffset } = [...cluster.broker(1).partitions()].find(({ topicName }) => topicName === 'later')!
+  assert.deepEqual([logEndOffset, cluster.image.topicsByName.get('later')!.partitions[0]!.leader], [1, 1])
 })
 
 test('the disk that a backup has displaced is stale once the backup has accepted records', async () => {

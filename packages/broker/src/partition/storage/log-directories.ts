@@ -104,6 +104,7 @@ export class LogDirectory {
   #failure: DiskError | null = null
   #isIdentified = false
   #isGenerationNoted = false
+  #wasStale = false
   /** See meta-properties.ts. Null if it is not known. */
   #reservation: string | null
   /**
@@ -176,6 +177,16 @@ export class LogDirectory {
   get isEmptied(): boolean {
     if (!this.#isIdentified) return false
     return nullOnStorageFailure(() => !this.#disk.exists(`${this.path}/${META_PROPERTIES_NAME}`)) ?? false
+  }
+
+  /** Whether the directory is an old copy, and this process has not recorded its data generation yet. */
+  get isStale(): boolean {
+    return this.#wasStale && !this.#isGenerationNoted
+  }
+
+  /** Called before the logs are opened, if the cluster knows a later data generation of this directory. */
+  markStale(): void {
+    this.#wasStale = true
   }
 
   failed(error: DiskError): void {

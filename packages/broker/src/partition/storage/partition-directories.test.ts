@@ -82,6 +82,14 @@ const [A, B] = ['/a/t-10', '/b/t-10'] as const
 const [STRAY_A, STRAY_B] = [`${A}.#-stray`, `${B}.#-stray`]
 const both = (inA: Copy, inB: Copy) => ({ copies: { [A]: inA, [B]: inB }, remembering: ['/a', '/b'] })
 
+test('a partition without files goes to a stale log directory, even a cordoned one, but only during startup', async () => {
+  const { parts, b, place } = await started({ cordoned: ['/b'] })
+  b.markStale()
+  assert.equal(await place(), '/b')
+  await parts.finished(b.noteGeneration(1))
+  assert.equal(await place({ ...T, index: 11 }), '/a')
+})
+
 const PLACES: [rule: string, Disks, placed: string, paths: string[], strays?: string[]][] = [
   ['a partition stays with its files', { copies: { [B]: 'own' }, cordoned: ['/b'] }, '/b', [B]],
   ['a directory without a topic id is used', { copies: { [B]: 'no id' } }, '/b', [B]],

@@ -298,7 +298,10 @@ export class PartitionDirectories {
     const open = online.filter((one) => !isCordoned(one))
     const preferred = open.filter((one) => one === this.#preferred.get(name))
     const spacious = open.filter((one) => !isLow(one))
-    const usable = [preferred, spacious, open, online, directories].find((some) => some.length > 0)!
+    // The partition may have its records on the disk that a stale copy has displaced. In any other directory, the empty log would count as
+    // the newer one when that disk returns.
+    const stale = directories.filter(({ isStale }) => isStale)
+    const usable = [stale, preferred, spacious, open, online, directories].find((some) => some.length > 0)!
     return usable.reduce((best, one) => (this.#namesIn(one).size < this.#namesIn(best).size ? one : best))
   }
 
