@@ -177,7 +177,7 @@ test('a clock that is behind the others is reported with both times, until it is
   assert.match(logger.lines[1]!.message, /agrees with the other brokers/)
 })
 
-test('a sole broker whose clock is set back keeps its time for an hour of one run', async () => {
+test('a sole broker whose clock is set back keeps its time for an hour of running time, across a restart', async () => {
   const { time, started, trueMs, lines } = fixture()
   const first = await started()
   time.jumpWall(-8 * DAY)
@@ -185,12 +185,41 @@ test('a sole broker whose clock is set back keeps its time for an hour of one ru
   await time.run(30 * MINUTE)
   await time.until(first[Symbol.asyncDispose]())
   const second = await started()
-  await time.run(HOUR - 2 * ROUND_MS)
+  await time.run(30 * MINUTE - 2 * ROUND_MS)
   assert.ok(trueMs() - second.wallMs() <= 5 * MINUTE)
-  await time.run(3 * ROUND_MS)
+  await time.run(5 * MINUTE + 3 * ROUND_MS)
   assert.deepEqual([second.wallMs(), second.isCorrected], [time.wallMs(), false])
   assert.deepEqual(lines(), ['warn jumped back', 'warn jumped back', 'info again'])
 })
+
+test('short runs do not carry on the time of a clock that was once a year ahead', async () => {
+  const { time, started, store } = fixture()
+  store('/one', stored(-365 * DAY))
+  const areCorrected: boolean[] = []
+  for (let run = 0; run < 3; run++) {
+    const clock = await started()
+    await time.run(45 * MINUTE)
+    areCorrected.push(clock.wallMs() !== time.wallMs())
+    await time.until(clock[Symbol.asyncDispose]())
+    time.jumpWall(DAY)
+  }
+  assert.deepEqual(areCorrected, [true, false, false])
+})
+
+// biome-ignore format: a table
+const SET_BACK: [name: string, jumpMs: number, timeMs: number, vouchedMs: number][] = [
+  ['a start completes the wait for a clock that was set back', 0, 2 * DAY, 0],
+  ['but not for a clock that was set back further', 1, 2 * DAY, 2 * DAY],
+  ['nor for a clock that is now ahead', -3 * DAY, -2 * DAY, -2 * DAY],
+]
+
+for (const [name, jumpMs, timeMs, vouchedMs] of SET_BACK) {
+  test(name, () => {
+    const { open, store } = fixture()
+    store('/one', JSON.stringify({ jumpMs: START_MS + jumpMs, lastedMs: HOUR, timeMs: START_MS + timeMs }))
+    assert.equal(open().ownMs() - START_MS, vouchedMs)
+  })
+}
 
 test('timestamps follow a corrected clock at once, also one that is set right from ahead', async () => {
   for (const wrongMs of [-DAY, DAY]) {

@@ -4,7 +4,7 @@
  *
  * `.ottla_clock` in each log directory is JSON, {"timeMs":N}: a recent deletion time or, while the clock is behind, a recent
  * corrected time. It is replaced atomically. If a write fails or is lost, the next start finds an earlier time, which can only delay
- * deletion. While the broker waits after a forward jump, the file is
+ * deletion. While the broker waits after a jump, the file is
  * {"jumpMs":N,"lastedMs":N,"timeMs":N}, with the time according to that jump, and the running time for which the jump has lasted.
  */
 import { assert } from '@ottla/base'
@@ -25,7 +25,7 @@ const WARNINGS = {
   contradicted:
     "Deletion by age ignores this machine's clock, because it is more than an hour ahead of the other brokers. Correct the clocks that are wrong, and synchronize all machines with NTP",
   behind:
-    "This machine's clock is more than an hour behind the other brokers, so this broker takes its timestamps from their time. Correct the clocks that are wrong, and synchronize all machines with NTP",
+    "This machine's clock is more than an hour behind the other brokers, so this broker takes its timestamps from their time. Correct the clocks that are wrong, and synchronize all machines with NTP. If all are right by now, the brokers follow them after they have run for an hour",
   setBack:
     "This machine's clock has jumped back by more than an hour, so this broker's timestamps continue from its earlier time. If the clock is wrong, correct it within an hour. If it is right, the broker follows it after it has run for an hour",
 }
@@ -63,7 +63,7 @@ export class DeletionClock implements Clock, AsyncDisposable {
   readonly #options: DeletionClockOptions
   readonly #hasStoredTime: boolean
   #own: OwnTime
-  /** The jump for which an earlier run was still waiting. */
+  /** The forward jump for which an earlier run was still waiting. */
   #resumed: Jump | null
   /** The last report of each broker. It counts while that broker is down, so that a wrong clock does not prevail by being left alone. */
   readonly #peerOffsetsMs = new Map<number, number>()
@@ -86,8 +86,11 @@ export class DeletionClock implements Clock, AsyncDisposable {
     const latest = stored.toSorted((a, b) => b.timeMs - a.timeMs)[0]
     const { timeMs, jump }: StoredTime = this.#hasStoredTime ? latest! : { timeMs: options.clock.wallMs() }
     const nowMs = this.monotonicMs()
-    this.#own = { offsetMs: timeMs - nowMs, jump: null }
-    this.#resumed = jump ? { offsetMs: jump.jumpMs - nowMs, sinceMs: nowMs - jump.lastedMs } : null
+    const wallMs = options.clock.wallMs()
+    const jumpTo = (toMs: number): Jump => ({ offsetMs: toMs - nowMs, sinceMs: nowMs - jump!.lastedMs })
+    const isStillSetBack = jump !== undefined && jump.jumpMs <= wallMs && wallMs < timeMs
+    this.#own = { offsetMs: timeMs - nowMs, jump: isStillSetBack ? jumpTo(wallMs) : null }
+    this.#resumed = jump !== undefined && jump.jumpMs > timeMs ? jumpTo(jump.jumpMs) : null
   }
 
   wallMs(): number {
@@ -157,12 +160,9 @@ export class DeletionClock implements Clock, AsyncDisposable {
   }
 
   async #save(directory: string, timeMs: number): Promise<void> {
-    const [jump, nowMs] = [this.#resumed ?? this.#own.jump, this.monotonicMs()]
-    const wait = jump &&
-      jump.offsetMs > this.#own.offsetMs && {
-        jumpMs: Math.floor(nowMs + jump.offsetMs),
-        lastedMs: Math.floor(nowMs - jump.sinceMs),
-      }
+    const [resumed, own, nowMs] = [this.#resumed, this.#own, this.monotonicMs()]
+    const jump = resumed !== null && resumed.offsetMs > own.offsetMs ? resumed : own.jump
+    const wait = jump && { jumpMs: Math.floor(nowMs + jump.offsetMs), lastedMs: Math.floor(nowMs - jump.sinceMs) }
     const bytes = Buffer.from(JSON.stringify({ ...wait, timeMs }))
     // The checkpoints report a directory that cannot be written.
     await this.#options.syncs.replaceFile(`${directory}/${FILE_NAME}`, bytes).catch(rethrowUnlessDiskError)
