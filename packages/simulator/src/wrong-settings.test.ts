@@ -48,3 +48,13 @@ test('a broker that the others cannot reach names its advertised address, and on
   assert.deepEqual([own!.length, others], [1, [[], []]])
   assert.match(own![0]!.message, /typo:9092. Check advertised.listeners/)
 })
+
+test('a process that takes the id of a stopped broker at another address names both addresses and node.id', async () => {
+  await using w = await tieredFixture({ replicas: [2, 3, 1] })
+  const { cluster } = w
+  const warnings = () => cluster.logger(1).lines.filter(({ fields }) => fields['event'] === 'registration.moved')
+  await restart(cluster, {})
+  assert.deepEqual(warnings(), [])
+  await restart(cluster, { settings: { 'advertised.listeners': 'PLAINTEXT://clone:9092' } })
+  assert.match(warnings()[0]!.message, /^Broker 1 last ran at broker-1:9092, and now runs at clone:9092\..*node\.id/)
+})

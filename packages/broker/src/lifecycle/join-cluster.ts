@@ -5,7 +5,7 @@
 import type { Disk } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
 import { BROKER_KEYS, type BrokerConfig, items } from '@ottla/config'
-import { newUuid, supportsJournal } from '@ottla/metadata'
+import { type BrokerRegistration, endpointOf, newUuid, supportsJournal } from '@ottla/metadata'
 import type { RegisterBroker } from '../cluster/commands/controller-client.ts'
 import { INTACT_LOGS_MAX, missingDirectories, outdatedDirectories } from '../cluster/controller/broker-plans.ts'
 import { returnedLogs } from '../cluster/controller/displaced-logs.ts'
@@ -36,6 +36,7 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
   const idFile = storage.config.text('cluster.id.file')
   if (idFile !== null) checkClusterIdFile(idFile, { ...place, clusterId })
   const broker = registrationOf(parts)
+  const before = image().brokers.get(brokerId)
   const returned = returnedLogs(image(), broker).length
   const missing = missingDirectories(image(), broker)
   partitions.missing.are(missing)
@@ -67,6 +68,7 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
   const joined = { ...place, clusterId: image().clusterId }
   if (idFile !== null) writeClusterIdFile(idFile, joined)
   if (joined.clusterId === proposedId && warnsOfNewCluster === true) logNewCluster(joined, logger)
+  if (before !== undefined && store.isExternal === true) logNewAddress(before, parts)
   const outdated = outdatedDirectories(image(), broker)
   const stale = directories.filter(({ id }) => outdated.includes(id))
   for (const directory of stale) directory.markStale()
@@ -84,6 +86,20 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
     )
   }
   return registration
+}
+
+/** A clone, or another machine with the same `node.id`, looks like a broker that has moved. Only the operator knows which it is. */
+function logNewAddress(before: BrokerRegistration, { ports, brokerId, config, image }: Assembly): void {
+  const { listeners, interBrokerListenerName: listener } = config()
+  const [from, to] = [before, image().brokers.get(brokerId)].map((one) => one && endpointOf(one, listener))
+  if (from === undefined || to === undefined) return
+  const isPortFixed = listeners.some(({ name, advertisedPort }) => name === listener && advertisedPort !== 0)
+  if (from.host === to.host && (from.port === to.port || !isPortFixed)) return
+  ports.logger.warn(
+    `Broker ${brokerId} last ran at ${from.host}:${from.port}, and now runs at ${to.host}:${to.port}. If you have changed its address, there is nothing to do. ` +
+      "Otherwise two machines share this node.id, or a clone has its original's metadata.store: stop the wrong one, and keep its data directory, which may have the only copy of new records",
+    { event: 'registration.moved', brokerId },
+  )
 }
 
 function registrationOf(parts: Assembly): RegisterBroker {
