@@ -2,7 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Partition } from '@ottla/broker/testing/internals.ts'
-import { alterPartitionReassignments, createTopics, deleteTopics, electLeaders, incrementalAlterConfigs } from '@ottla/client/admin'
+import {
+  alterPartitionReassignments,
+  createTopics,
+  deleteTopics,
+  electLeaders,
+  incrementalAlterConfigs,
+} from '@ottla/client/admin'
 import { ShareConsumer } from '@ottla/client/consumer'
 import { Producer } from '@ottla/client/producer'
 import { SimulatedCluster } from './cluster.ts'

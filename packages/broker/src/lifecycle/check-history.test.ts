@@ -50,7 +50,8 @@ async function broker(given: Given) {
   const store = Object.assign(await storeWith(documents), { isExternal })
   const lifetime = { parts: new AsyncDisposableStack(), restartsAfter: (_: unknown) => false }
   const options = { directories, nodeId: nodeId ?? null, etcdPrefix: '/otla', ports, lifetime }
-  return { store, disk, timers, lifetime, check: () => timers.until(checkHistory(store, options), { withinMs: 1_000 }) }
+  const check = () => timers.until(checkHistory(store, options), { withinMs: 1_000 })
+  return { store, disk, timers, lifetime, check, logger: ports.logger }
 }
 
 const FAILURES = { broken: new HistoryBroken(), rolledBack: new StoreRolledBack(), other: new StoreBroken() }
@@ -206,4 +207,16 @@ test('after a recovery, a broker sees shifted revisions, and continues the files
   await copy!.replace(await store.read(''))
   const { sequence, snapshot } = findCopy(disk, { directories: PATHS, clusterId: 'ours' })!
   assert.deepEqual([sequence, snapshot.revision], [2, 5_001])
+})
+
+test('a new broker warns if its prefix contains another cluster', async () => {
+  const warnings = async (store: Documents) => {
+    const { check, logger } = await broker({ store, isUsed: false })
+    await check()
+    return logger.lines.map(({ message }) => message.split('.')[0])
+  }
+  assert.deepEqual(await warnings(documentsAfter('a')), [])
+  assert.deepEqual(await warnings({ 'prod/cluster': '', 'prod/brokers/1': '' }), [
+    'Clusters are nested: the etcd prefix "/otla" contains the prefix "prod/" of another cluster',
+  ])
 })

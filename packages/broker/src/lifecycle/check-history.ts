@@ -11,12 +11,14 @@ import {
   type MetadataStore,
   newUuid,
   positionOf,
+  type Snapshot,
   STORE_RETRY_BACKOFF_MS,
   StoreRolledBack,
 } from '@ottla/metadata'
 import { ShiftedStore } from '@ottla/metadata/shifted'
 import { placeHold, readHistory } from '../cluster/history/hold.ts'
 import { type Copy, copyOf, findCopy, HistoryBroken, MetadataCopy } from '../cluster/history/metadata-copy.ts'
+import { nestedPrefixes } from '../cluster/history/recovery.ts'
 import { isOfAbandonedHistory, mayHaveDiverged } from '../cluster/history/recovery-plan.ts'
 import { type LogDirectory, LogDirectoryError } from '../partition/storage/log-directories.ts'
 import { readMetaProperties } from '../partition/storage/meta-properties.ts'
@@ -78,11 +80,21 @@ export async function checkHistory(store: MetadataStore, options: CheckOptions):
   }
   if (own !== null && isOfAbandonedHistory(own.history, history) && mayHaveDiverged(brokerId!, own))
     throw abandoned(paths[0]!)
+  if (etcdPrefix !== null) logNested(own?.snapshot ?? (await store.read('')), etcdPrefix, ports.logger)
   const copy = lifetime.parts.use(new MetadataCopy({ ...ports, directories: paths, found, history }))
   // Without a position, a restarted broker would accept the restored store.
   lifetime.restartsAfter = (error) => error instanceof HistoryBroken || (copy.hasPosition && canRestart(error))
   const { revisionOffset } = history
   return { store: revisionOffset === 0 ? store : new ShiftedStore(store, revisionOffset), copy, held: null }
+}
+
+function logNested({ entries }: Snapshot, etcdPrefix: string, logger: BrokerPorts['logger']): void {
+  const [nested] = nestedPrefixes(new Set(entries.map(({ key }) => key)))
+  if (nested === undefined) return
+  logger.warn(
+    `Clusters are nested: ${storeName(etcdPrefix)} contains the prefix "${nested}" of another cluster. This broker copies that cluster's metadata, including its credentials. Check metadata.store on both`,
+    { event: 'etcd.prefix-nested' },
+  )
 }
 
 /** Returns the store's history, which is on hold if it is behind this broker's copy. */

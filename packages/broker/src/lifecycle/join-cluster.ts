@@ -97,7 +97,7 @@ function logNewAddress(before: BrokerRegistration, { ports, brokerId, config, im
   if (from.host === to.host && (from.port === to.port || !isPortFixed)) return
   ports.logger.warn(
     `Broker ${brokerId} last ran at ${from.host}:${from.port}, and now runs at ${to.host}:${to.port}. If you have changed its address, there is nothing to do. ` +
-      "Otherwise two machines share this node.id, or a clone has its original's metadata.store: stop the wrong one, and keep its data directory, which may have the only copy of new records",
+      "Otherwise two machines share this node.id, or a clone has its original's metadata.store: stop the wrong one, and keep its data directory. If a clone has served clients, continue on the clone's directory, because only that has their records",
     { event: 'registration.moved', brokerId },
   )
 }

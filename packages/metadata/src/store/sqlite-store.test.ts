@@ -78,6 +78,11 @@ it('rejects a file that is not a metadata store database', () => {
   assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /text\.sqlite.*not a database/ })
 })
 
+it('names the permissions if SQLite cannot open the file, because its own message gives no reason', () => {
+  const path = join(directory, 'absent', 'metadata.sqlite')
+  assert.throws(() => openSqliteStore({ path, disk }), { name: 'StoreBroken', message: /owner and permissions/ })
+})
+
 it('defers deleting the keys of a released lease to the next commit if the database is locked', async () => {
   const path = join(directory, 'locked.sqlite')
   await using store = openSqliteStore({ path, disk })

@@ -80,7 +80,10 @@ export function openSqliteStore(options: SqliteStoreOptions): SqliteStore {
     return new SqliteStore(database, options)
   } catch (error) {
     database?.close()
-    throw new StoreBroken(`Cannot open the metadata store "${options.path}": ${(error as Error).message}`)
+    const { message } = error as Error
+    const mayBeDenied = /unable to open|readonly/.test(message)
+    const remedy = mayBeDenied ? '. Check the owner and permissions of this file and its directory' : ''
+    throw new StoreBroken(`Cannot open the metadata store "${options.path}": ${message}${remedy}`)
   }
 }
 

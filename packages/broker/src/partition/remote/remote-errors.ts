@@ -17,7 +17,7 @@ const UNUSABLE =
   'Cannot access the records of a partition in the object store; retrying. If this persists, check the store and its settings'
 
 const GAP =
-  'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. The gap may contain intact objects, so run "ottla bucket verify" before you delete the records below endOffset'
+  'Records of a partition are missing from both the local log and the object store: consumers are blocked at the gap, and uploads have stopped. Check "object.store", and restore the objects or the manifest. If you have moved the bucket, copy the remaining objects from its old location. The gap may contain intact objects, so run "ottla bucket verify" before you delete the records below endOffset'
 
 const MISSING =
   'A remote segment is missing from the object store: consumers stop at firstOffset, and replicas cannot bootstrap from endOffset. Restore the object. If it is lost, run "ottla bucket rebuild --skip-lost", or delete the records below endOffset'

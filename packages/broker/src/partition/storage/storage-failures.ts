@@ -28,6 +28,9 @@ export function remedyFor(error: unknown): string {
     if (cause instanceof DiskError && cause.code === 'ENFILE') {
       return 'The machine has run out of file descriptors: raise fs.file-max'
     }
+    if (cause instanceof DiskError && (cause.code === 'EACCES' || cause.code === 'EPERM')) {
+      return "The broker's user is denied access: check the owner and permissions of the files"
+    }
   }
   return 'Check the disk'
 }
