@@ -43,7 +43,7 @@ const BANNED_MODULES = new Set([
     'node:timers/promises',
     'node:perf_hooks',
   ],
-  ...['node:process', 'node:os', 'node:events', 'node:async_hooks', 'node:sqlite', '@grpc/grpc-js'],
+  ...['node:process', 'node:os', 'node:events', 'node:async_hooks', 'node:sqlite', '@grpc/grpc-js', 'pg'],
   // fast-check picks a random seed. Tests import it through packages/base/src/testing/seeds.ts, which supplies the seeds.
   'fast-check',
 ])
@@ -62,6 +62,7 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/metadata/src/store/etcd/connect-attempts.ts': ['@grpc/grpc-js'],
   'packages/metadata/src/store/etcd/etcd-connection.ts': ['@grpc/grpc-js', 'node:net', 'node:tls'],
   'packages/metadata/src/store/etcd/etcd-connection.test.ts': ['node:dns', 'node:http2'],
+  'packages/metadata/src/store/postgres/postgres-connection.ts': ['pg', 'node:net'],
   // An event that must not go unnoticed becomes a process warning if the application does not listen for events.
   'packages/client/src/client-events.ts': ['process'],
   // An environment variable states the form of old Avro decimals for all readers of a process, including unchanged applications.

@@ -288,6 +288,12 @@ function nameOf(folder: string): string {
 function licenseOf(folder: string): string {
   const file = readdirSync(folder).find((entry) => /^licen[cs]e/i.test(entry))
   if (file !== undefined) return readFileSync(join(folder, file), 'utf8')
+  const readme = readdirSync(folder).find((entry) => /^readme/i.test(entry))
+  const [, section] =
+    /^#+ licen[cs]e\s+(.*Permission is hereby granted.*)/ims.exec(
+      readme === undefined ? '' : readFileSync(join(folder, readme), 'utf8'),
+    ) ?? []
+  if (section !== undefined) return section
   // The text of the Apache license is the same for every package, so this repository's copy can be used.
   const { license } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   if (license === 'Apache-2.0') return readFileSync(join(ROOT, 'LICENSE'), 'utf8')

@@ -2,7 +2,7 @@
  * One process's view of the metadata store. Latency and outages affect all processes alike. Once the process has exited, its calls have
  * no effect.
  *
- * Leases behave as in etcd (packages/metadata/src/store/etcd/leases.ts). A lease that is not renewed expires locally first, and expires in
+ * Leases behave as in etcd (packages/metadata/src/store/leases/leases.ts). A lease that is not renewed expires locally first, and expires in
  * the store after its full TTL. While the store is down, leases expire in all processes, but their keys remain, because the store grants
  * each lease another TTL when it recovers.
  */

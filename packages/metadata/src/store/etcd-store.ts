@@ -24,12 +24,13 @@ import { type Clock, pause, type Timers } from '@ottla/base/time'
 import { CANNOT_COMPACT, checkAccess, isForbidden } from './etcd/etcd-access.ts'
 import { type ChannelOptions, EtcdChannel } from './etcd/etcd-channel.ts'
 import { EtcdError } from './etcd/etcd-errors.ts'
+import { ETCD_LEASES } from './etcd/etcd-leases.ts'
 import * as api from './etcd/etcd-messages.ts'
 import { isCompacted, REQUEST_MS_MAX, Requests } from './etcd/etcd-requests.ts'
 import { type GuardedWatchOptions, guardedWatch } from './etcd/guarded-watch.ts'
-import { Leases } from './etcd/leases.ts'
 import { PermanentErrors } from './etcd/permanent-errors.ts'
 import { Level } from './etcd/revisions.ts'
+import { Leases } from './leases/leases.ts'
 import {
   assertCommittable,
   type CommitOutcome,
@@ -102,6 +103,7 @@ export class EtcdStore implements MetadataStore {
     this.#requests = new Requests({ channel, anyKey, clock, timers, logger, disposed })
     this.#permanentErrors = new PermanentErrors({ channel, requests: this.#requests, timers, logger, disposed })
     this.#leases = new Leases({
+      kind: ETCD_LEASES,
       clock,
       timers,
       backgroundThreads,

@@ -1,7 +1,8 @@
 /**
  * The interface to the metadata store: a small consistent key-value store with revisions, watches and leases. Implemented by
- * `sqlite-store.ts` (one machine), `etcd-store.ts` (several machines), `thread/shared-store.ts` (a proxy for the process that owns the
- * store) and `memory-store.ts` (embedded brokers, tests, the simulator). `store-contract.ts` tests their common guarantees.
+ * `sqlite-store.ts` (one machine), `etcd-store.ts` and `postgres-store.ts` (several machines), `thread/shared-store.ts` (a proxy for the
+ * process that owns the store) and `memory-store.ts` (embedded brokers, tests, the simulator).
+ * `store-contract.ts` tests their common guarantees.
  *
  * Rules for callers (ARCHITECTURE.md, decision 6):
  * - Leases are only for failure detection. Writes are fenced by the revisions that each commit compares.

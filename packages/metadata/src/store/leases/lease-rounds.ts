@@ -11,7 +11,7 @@ export interface LeaseRoundsOptions {
   /** The clock of this thread. */
   readonly clock: Clock
   readonly timers: Timers
-  /** Renews the lease in etcd. Returns the remaining TTL, or 0 if the lease has ended. Rejects if etcd does not respond. */
+  /** Renews the lease in the store. Returns the remaining TTL, or 0 if the lease has ended. Rejects if the store does not respond. */
   readonly keepAlive: (id: bigint, timeoutMs: number) => Promise<number>
   /** Reports an ended lease or a failed renewal to the event loop. */
   readonly report: (event: LeaseEvent) => void

@@ -4,7 +4,7 @@
  * compared. The TTL of a renewed lease is measured from the last tick *before* the renewal request was sent.
  *
  *   int64[0]       µs of the last tick
- *   int64[1 + n]   µs at which lease n may expire; 0 if there is no lease n, −1 if etcd reported that it has ended
+ *   int64[1 + n]   µs at which lease n may expire; 0 if there is no lease n, −1 if the store reported that it has ended
  */
 const US_PER_MS = 1000
 const ENDED = -1n

@@ -3,9 +3,10 @@ import { test } from 'node:test'
 import { FakeTime } from '@ottla/base/testing/fake-time.ts'
 import { MemoryLogger } from '@ottla/base/testing/memory-logger.ts'
 import type { BackgroundThreadOptions } from '@ottla/base/threads'
+import { ETCD_LEASES } from '../etcd/etcd-leases.ts'
 import { LEASES_MAX, LeaseClock } from './lease-clock.ts'
-import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
 import { Leases } from './leases.ts'
+import type { LeaseCommand, LeaseThreadData } from './serve-leases.ts'
 
 const TTL_MS = 9000
 
@@ -16,6 +17,7 @@ function fixture() {
   const [commands, revoked]: [LeaseCommand[], bigint[]] = [[], []]
   const started: BackgroundThreadOptions[] = []
   const leases = new Leases({
+    kind: ETCD_LEASES,
     clock: time,
     timers: time,
     logger,

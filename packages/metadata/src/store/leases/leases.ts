@@ -1,13 +1,10 @@
 /**
- * Manages this process's etcd leases. Owns the renewal thread (`lease-thread.ts`), and a periodic tick that signals to the thread
+ * Manages this process's leases in an external store. Owns the renewal thread (`serve-leases.ts`), and a periodic tick that signals to the thread
  * that the event loop is running.
  *
- * In this process, a lease's TTL starts at the last tick before the renewal request was sent. etcd starts the TTL later, so a lease always
- * expires locally before it expires in etcd. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause
+ * In this process, a lease's TTL starts at the last tick before the renewal request was sent. The store starts the TTL later, so a lease
+ * always expires locally first. The event loop checks its leases at each tick and on each call of `isLive`. So after a pause
  * of the process, or of the machine (`SuspendAwareClock`), an expired lease is detected before the process acts on it.
- *
- * etcd's lease ids are random. The epoch of a lease is the revision of its own document, `<root>/~leases/<id>`, which is attached to the
- * lease. So epochs are unique and increasing. A commit with a lease is conditional on the revision of that document.
  */
 import { assert } from '@ottla/base'
 import type { Logger } from '@ottla/base/logging'
@@ -16,7 +13,7 @@ import type { Clock, Timer, Timers } from '@ottla/base/time'
 import type { Lease } from '../metadata-store.ts'
 import { LeaseClock } from './lease-clock.ts'
 import type { LeaseEvent } from './lease-rounds.ts'
-import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
+import type { LeaseCommand, LeaseThreadData } from './serve-leases.ts'
 
 /**
  * The smallest wall-clock jump that is treated as a suspension. Smaller differences are clock corrections, or rounding errors due to the
@@ -24,13 +21,22 @@ import type { LeaseCommand, LeaseThreadData } from './lease-thread.ts'
  */
 const JUMP_MS_MIN = 50
 
+export interface LeaseKind {
+  /** The name of the store, for messages. */
+  readonly product: string
+  /** Returns the entry module of the renewal thread. */
+  readonly thread: () => URL
+  readonly events: { readonly renewalFailed: string; readonly threadFailed: string }
+}
+
 export interface LeasesOptions {
+  readonly kind: LeaseKind
   readonly clock: Clock
   readonly timers: Timers
   readonly backgroundThreads: BackgroundThreads
   readonly logger: Logger
   readonly channel: LeaseThreadData['channel']
-  /** Revokes the lease in etcd. Never rejects, and completes in bounded time. */
+  /** Revokes the lease in the store. Never rejects, and completes in bounded time. */
   readonly revoke: (id: bigint) => Promise<void>
 }
 
@@ -85,13 +91,13 @@ export class Leases implements AsyncDisposable {
     return { epoch: grant.epoch, lost: held.lost.signal, isLive, release, [Symbol.asyncDispose]: release }
   }
 
-  /** Returns the etcd lease id, or null if the lease has ended or may have ended. */
+  /** Returns the store's id of the lease, or null if the lease has ended or may have ended. */
   liveId(epoch: number): bigint | null {
     const held = this.#held.get(epoch)
     return held !== undefined && this.#isLive(held) ? held.id : null
   }
 
-  /** Marks the lease as lost after etcd has reported that it no longer exists. */
+  /** Marks the lease as lost after the store has reported that it no longer exists. */
   ended(epoch: number): void {
     const held = this.#held.get(epoch)
     if (held !== undefined) this.#lose(held)
@@ -143,9 +149,9 @@ export class Leases implements AsyncDisposable {
   }
 
   #startThread(): BackgroundThread {
-    const { backgroundThreads, channel } = this.#options
+    const { backgroundThreads, channel, kind } = this.#options
     const data: LeaseThreadData = { shared: this.#leaseClock.shared, channel }
-    return backgroundThreads.start(new URL('./lease-thread.ts', import.meta.url), {
+    return backgroundThreads.start(kind.thread(), {
       data,
       onMessage: (event) => this.#handleEvent(event as LeaseEvent),
       onFailure: (error) => this.#threadFailed(error),
@@ -157,10 +163,11 @@ export class Leases implements AsyncDisposable {
     if (held === undefined) return
     if (event.type === 'ended') return void this.#isLive(held)
     // A renewal failure is logged once per lease. If the lease is lost later, its owner logs the loss.
+    const { product, events } = this.#options.kind
     if (!held.isFailing)
       this.#options.logger.warn(
-        "Cannot renew this broker's etcd lease. If this persists, this broker will be fenced. Check etcd and network connectivity",
-        { event: 'etcd.lease-renewal-failed', epoch: held.epoch, reason: event.reason },
+        `Cannot renew this broker's ${product} lease. If this persists, this broker will be fenced. Check ${product} and network connectivity`,
+        { event: events.renewalFailed, epoch: held.epoch, reason: event.reason },
       )
     held.isFailing = true
   }
@@ -169,7 +176,7 @@ export class Leases implements AsyncDisposable {
   #threadFailed(error: Error): void {
     this.#options.logger.error(
       "The lease renewal thread failed. This broker's session will expire, and the broker will create a new session automatically",
-      { event: 'etcd.lease-thread-failed', error },
+      { event: this.#options.kind.events.threadFailed, error },
     )
     this.#thread = null
   }

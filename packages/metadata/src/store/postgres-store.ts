@@ -1,0 +1,307 @@
+/**
+ * A metadata store backed by PostgreSQL 14 or later. Owns the tables in one schema, and translates each MetadataStore call into one call of
+ * a function on the server. Its components and its invariants are in `postgres/`.
+ */
+import { assert, deferred, type Random } from '@ottla/base'
+import type { Logger } from '@ottla/base/logging'
+import type { BackgroundThreads } from '@ottla/base/threads'
+import { type Clock, pause, type Timers } from '@ottla/base/time'
+import { Leases } from './leases/leases.ts'
+import {
+  assertCommittable,
+  type CommitOutcome,
+  type CommitRequest,
+  HISTORY_REVISIONS_MAX,
+  type Lease,
+  type MetadataStore,
+  type Snapshot,
+  StoreBroken,
+  StoreRolledBack,
+  StoreUnavailable,
+  type WatchEvent,
+} from './metadata-store.ts'
+import { expiredLeases, needsWriteProbe, type Observation, observe } from './postgres/lease-expiry.ts'
+import { PostgresChannel, type RequestOptions } from './postgres/postgres-channel.ts'
+import { PostgresError } from './postgres/postgres-connection.ts'
+import { POSTGRES_LEASES } from './postgres/postgres-leases.ts'
+import {
+  decoded,
+  type EntryRow,
+  encoded,
+  type Head,
+  type Operation,
+  type Response,
+  type RevisionRow,
+} from './postgres/postgres-requests.ts'
+import { installStatements, SCHEMA_VERSION, TOKENS_MAX } from './postgres/postgres-schema.ts'
+import type { PostgresTarget } from './postgres/postgres-target.ts'
+import { afterResponse, type Seen, serverOf } from './postgres/seen-state.ts'
+
+export interface PostgresStoreOptions {
+  readonly target: PostgresTarget
+  readonly clock: Clock
+  readonly timers: Timers
+  readonly random: Random
+  readonly backgroundThreads: BackgroundThreads
+  readonly logger: Logger
+  readonly historyRevisionsMax?: number
+}
+
+/** A watch polls soon after a change, because changes come in series, and doubles the interval while nothing changes. */
+const POLL_MS_MIN = 10
+const POLL_MS_MAX = 100
+/** The backoff after a failed request. */
+const RETRY_MS = 250
+const SWEEP_INTERVAL_MS = 500
+/** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
+const SURVEY_INTERVAL_MS = 5_000
+/** The timeout for revoking a lease. If the revocation times out, the lease expires on its own. */
+const REVOKE_MS_MAX = 2_000
+/** Matches the SQLSTATEs for a missing schema, table or function. */
+const NOT_INSTALLED = /^(3F000|42P01|42883)$/
+
+/** Checks the server and the role, and then creates the tables if they are missing. Rejects with StoreUnavailable or StoreBroken. */
+export async function openPostgresStore(options: PostgresStoreOptions): Promise<PostgresStore> {
+  const store = new PostgresStore(options)
+  try {
+    await store.start()
+    return store
+  } catch (error) {
+    await store[Symbol.asyncDispose]()
+    const cause = error instanceof StoreUnavailable ? error.cause : error
+    if (!(cause instanceof PostgresError)) throw error
+    const message = `Cannot use the metadata store: ${cause.message}`
+    throw cause.isMisconfigured ? new StoreBroken(message) : new StoreUnavailable(message)
+  }
+}
+
+export class PostgresStore implements MetadataStore {
+  readonly isShared = true
+  readonly isExternal = true
+  readonly #options: PostgresStoreOptions
+  readonly #retained: number
+  readonly #channel: PostgresChannel
+  readonly #leases: Leases
+  readonly #disposed = new AbortController()
+  #seen: Seen | null = null
+  /** The functions that end the pause of each watch. */
+  readonly #pausedWatches = new Set<() => void>()
+  #broken: StoreBroken | null = null
+  #background: Promise<unknown> = Promise.resolve()
+
+  constructor(options: PostgresStoreOptions) {
+    this.#options = options
+    this.#retained = options.historyRevisionsMax ?? HISTORY_REVISIONS_MAX
+    this.#channel = new PostgresChannel(options)
+    const revoke = (id: bigint) => this.#revoke(id)
+    this.#leases = new Leases({ ...options, kind: POSTGRES_LEASES, channel: options.target, revoke })
+  }
+
+  async start(): Promise<void> {
+    const { isInstalled } = await this.#channel.survey()
+    if (!isInstalled) await this.#channel.run(installStatements(this.#options.target.schema))
+    await this.#request({ op: 'status' })
+    this.#leases.prepare()
+    this.#background = Promise.all([this.#expireLeases(), this.#followPrimary()])
+  }
+
+  async read(prefix: string, { signal }: { signal?: AbortSignal } = {}): Promise<Snapshot> {
+    assert(!this.#disposed.signal.aborted, 'Cannot read a disposed store')
+    const { head, rows } = await this.#request({ op: 'read', prefix: encoded(prefix) }, { signal })
+    const entryOf = ([key, value, revision]: EntryRow) => ({ key: decoded(key), value: decoded(value), revision })
+    return { revision: head.latest!.revision, entries: (rows as EntryRow[]).map(entryOf) }
+  }
+
+  async commit(request: CommitRequest): Promise<CommitOutcome> {
+    assert(!this.#disposed.signal.aborted, 'Cannot commit to a disposed store')
+    assertCommittable(request)
+    const { lease, ifRevision, puts, deletes } = request
+    const leaseId = lease && this.#leases.liveId(lease.epoch)
+    if (leaseId === null) return { type: 'conflict' }
+    try {
+      const { head } = await this.#request({
+        op: 'commit',
+        compares: ifRevision.map(({ key, revision }) => [encoded(key), revision]),
+        puts: puts.map(({ key, value }) => [encoded(key), encoded(value)]),
+        deletes: deletes.map(encoded),
+        lease: leaseId?.toString() ?? null,
+        retained: this.#retained,
+      })
+      if (head.outcome === 'lease-gone') this.#leases.ended(lease!.epoch)
+      return head.outcome === 'committed'
+        ? { type: 'committed', revision: head.latest!.revision }
+        : { type: 'conflict' }
+    } catch (error) {
+      if (!(error instanceof StoreUnavailable)) throw error
+      if (this.#disposed.signal.aborted) return { type: 'unknown' }
+      this.#options.logger.warn(
+        'The outcome of a metadata commit to PostgreSQL is unknown. The broker checks whether it was applied. If this persists, check the database',
+        { event: 'postgres.commit-outcome-unknown', reason: error.message },
+      )
+      // A server that rejects each write at once, as on a full disk, must not make the caller spin.
+      await this.#pause(RETRY_MS)
+      return { type: 'unknown' }
+    }
+  }
+
+  async *watch(after: number, { signal }: { signal: AbortSignal }): AsyncIterable<WatchEvent> {
+    const ended = AbortSignal.any([signal, this.#disposed.signal])
+    for (let at = after, delayMs = POLL_MS_MIN; ; delayMs = Math.min(2 * delayMs, POLL_MS_MAX)) {
+      const response = await this.#changesAfter(at, ended)
+      if (response === null) return
+      const rows = response.rows as RevisionRow[]
+      if (response.head.latest!.revision > at && rows[0]?.[0] !== at + 1) return yield { type: 'compacted' }
+      for (const [revision, pairs] of rows) {
+        assert(revision === at + 1, 'The history must contain every revision')
+        if (ended.aborted) return
+        const changes = pairs.map(([key, value]) => ({ key: decoded(key), value: value && decoded(value), revision }))
+        yield { type: 'revision', revision, changes }
+        at = revision
+        delayMs = POLL_MS_MIN
+      }
+      if (this.#seen!.mark.revision <= at) await this.#untilAdvanced(delayMs, ended)
+    }
+  }
+
+  async lease(ttlMs: number, { signal }: { signal?: AbortSignal } = {}): Promise<Lease> {
+    assert(!this.#disposed.signal.aborted, 'Cannot acquire a lease from a disposed store')
+    const requestedAtMs = this.#leases.time.nowMs()
+    // The id is random, because a server that has lost commits would assign the same number twice.
+    const id = this.#options.random.bytes(8).readBigInt64BE()
+    // A lease that is granted despite an error has no keys, and expires.
+    const { head } = await this.#request({ op: 'grant', lease: `${id}`, ttlMs: Math.ceil(ttlMs) }, { signal })
+    if (this.#disposed.signal.aborted) throw new StoreUnavailable('Cannot acquire a lease: the store is closed')
+    return this.#leases.hold({ id, epoch: head.epoch!, ttlMs, requestedAtMs })
+  }
+
+  /** A no-op, because each commit drops the oldest revision. */
+  async compact(): Promise<void> {}
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#disposed.signal.aborted) return
+    this.#disposed.abort()
+    await this.#leases[Symbol.asyncDispose]()
+    this.#channel[Symbol.dispose]()
+    await this.#background
+  }
+
+  /** Rejects with StoreUnavailable, after which a write may have been applied, or with StoreBroken. */
+  async #request(operation: Operation, options: RequestOptions = {}): Promise<Response> {
+    if (this.#broken !== null) throw this.#broken
+    const sent = this.#seen?.mark ?? null
+    const response = await this.#channel.request({ ...operation, seen: sent }, options).catch((error) => {
+      if (!(error instanceof PostgresError)) throw error
+      if (sent !== null && NOT_INSTALLED.test(error.sqlState ?? '')) throw this.#break('rolled-back')
+      throw new StoreUnavailable(error.message, { cause: error })
+    })
+    const { head } = response
+    if (head.status !== 'ok' || this.#broken !== null) throw this.#break(head.status)
+    const seen = afterResponse(this.#seen, { sent, response: { mark: head.latest!, server: serverOf(head) } })
+    if (seen === null)
+      throw new StoreUnavailable(`PostgreSQL at ${this.#channel.address} was replaced during a request`)
+    const hasAdvanced = seen.mark !== this.#seen?.mark
+    this.#seen = seen
+    if (hasAdvanced) for (const wake of this.#pausedWatches) wake()
+    return response
+  }
+
+  #break(status: Head['status']): StoreBroken {
+    const place = `the schema "${this.#options.target.schema}" of PostgreSQL at ${this.#channel.address}`
+    const revision = this.#seen?.mark.revision
+    const reason =
+      status === 'too-old'
+        ? `has had over ${TOKENS_MAX} commits since revision ${revision}, so this broker cannot verify that none was lost`
+        : `has lost commits that a broker has seen (this broker is at revision ${revision}). Was there a failover or a restore? See docs/operate/postgresql.md`
+    this.#broken ??=
+      status === 'other-version'
+        ? new StoreBroken(`Cannot use ${place}: its tables are not of version ${SCHEMA_VERSION}. Upgrade Ottla`)
+        : new StoreRolledBack(`Cannot continue: ${place} ${reason}`)
+    for (const wake of this.#pausedWatches) wake()
+    return this.#broken
+  }
+
+  /** Retries while the store is unavailable. Returns null when the signal aborts. */
+  async #changesAfter(after: number, signal: AbortSignal): Promise<Response | null> {
+    const { logger, timers } = this.#options
+    for (let reason: string | null = null; !signal.aborted; await pause(RETRY_MS, { timers, signal })) {
+      try {
+        const response = await this.#request({ op: 'changes', after }, { signal })
+        if (reason !== null)
+          logger.info('PostgreSQL is available again', { event: 'postgres.watch-restored', at: this.#channel.address })
+        return signal.aborted ? null : response
+      } catch (error) {
+        if (signal.aborted) return null
+        if (!(error instanceof StoreUnavailable)) throw error
+        if (reason !== error.message)
+          logger.warn(
+            'Cannot read metadata changes from PostgreSQL; retrying. Leaders keep serving, but nothing can change. Check the database',
+            { event: 'postgres.watch-lost', reason: error.message },
+          )
+        reason = error.message
+      }
+    }
+    return null
+  }
+
+  /** Waits for the delay, or until another request has shown a new revision. */
+  async #untilAdvanced(delayMs: number, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return
+    const { promise, resolve } = deferred<void>()
+    const wake = (): void => resolve()
+    const timer = this.#options.timers.after(delayMs, wake)
+    signal.addEventListener('abort', wake)
+    this.#pausedWatches.add(wake)
+    await promise
+    this.#pausedWatches.delete(wake)
+    signal.removeEventListener('abort', wake)
+    timer.cancel()
+  }
+
+  /** Ends the leases that are no longer renewed. Every process does this, because the server runs nothing by itself. */
+  async #expireLeases(): Promise<void> {
+    const { signal } = this.#disposed
+    let observed: Observation | null = null
+    while (!signal.aborted && this.#broken === null) {
+      try {
+        const { head } = await this.#request({ op: 'leases', writes: needsWriteProbe(observed) })
+        const atMs = this.#options.clock.monotonicMs()
+        observed = observe(observed, { server: serverOf(head), atMs, leases: head.leases! })
+        for (const { id, renewals } of expiredLeases(observed))
+          await this.#request({ op: 'end', lease: id, renewals, retained: this.#retained })
+      } catch (error) {
+        // The watch reports both kinds of error.
+        if (!(error instanceof StoreUnavailable || error instanceof StoreBroken)) throw error
+        observed = null
+      }
+      await this.#pause(SWEEP_INTERVAL_MS)
+    }
+  }
+
+  /** Open connections stay with a former primary that still answers. Only new ones show where the hosts' names lead now. */
+  async #followPrimary(): Promise<void> {
+    const { signal } = this.#disposed
+    let reason: string | null = null
+    for (await this.#pause(SURVEY_INTERVAL_MS); !signal.aborted; await this.#pause(SURVEY_INTERVAL_MS)) {
+      const failure = await this.#channel.survey().then(
+        () => null,
+        (error: Error) => error.message,
+      )
+      if (failure !== null && failure !== reason && !signal.aborted)
+        this.#options.logger.warn(
+          'Cannot open a new connection to a PostgreSQL primary; retrying. Check the database, and the password and certificates in metadata.store',
+          { event: 'postgres.connection-failed', reason: failure },
+        )
+      reason = failure
+    }
+  }
+
+  /** Errors are ignored, because the lease eventually expires anyway. */
+  async #revoke(id: bigint): Promise<void> {
+    const operation = { op: 'end', lease: `${id}`, renewals: null, retained: this.#retained } as const
+    await this.#request(operation, { timeoutMs: REVOKE_MS_MAX }).catch(() => {})
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    return pause(delayMs, { timers: this.#options.timers, signal: this.#disposed.signal })
+  }
+}

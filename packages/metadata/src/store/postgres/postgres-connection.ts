@@ -1,0 +1,225 @@
+/**
+ * One connection to one PostgreSQL server. This is the only file that uses the driver. It gives `sslmode` the meanings that it has in
+ * libpq, bounds each wait, and replaces the driver's errors, so that no object with a password reaches a log.
+ */
+import { Socket } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
+import { decodeText, deferred } from '@ottla/base'
+import { NodeDisk } from '@ottla/base/disk'
+import type { Timers } from '@ottla/base/time'
+import pg from 'pg'
+import { addressOf, type PostgresHost, type PostgresTarget } from './postgres-target.ts'
+
+export class PostgresError extends Error {
+  override readonly name = 'PostgresError'
+  /** The SQLSTATE, or null if the error does not come from the server. */
+  readonly sqlState: string | null
+  /** Whether the cause is a setting, a file or a privilege, which a retry does not fix. */
+  readonly isMisconfigured: boolean
+
+  constructor(message: string, { sqlState = null, isMisconfigured = false }: Partial<PostgresError> = {}) {
+    super(message)
+    this.sqlState = sqlState
+    this.isMisconfigured = isMisconfigured
+  }
+}
+
+export interface ConnectOptions {
+  readonly target: PostgresTarget
+  readonly timers: Timers
+  readonly signal: AbortSignal
+}
+
+export interface QueryOptions {
+  /** The longest time for which the server may send nothing. */
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
+}
+
+/** Whether each attempt uses TLS. The second attempt is made if the server has rejected the first. */
+const ATTEMPTS: Readonly<Record<PostgresTarget['sslMode'], readonly boolean[]>> = {
+  disable: [false],
+  allow: [false, true],
+  prefer: [true, false],
+  require: [true],
+  'verify-ca': [true],
+  'verify-full': [true],
+}
+
+/** Matches the SQLSTATEs for rejected credentials, an unknown database, and a missing privilege. */
+const MISCONFIGURED_STATE = /^(28...|3D000|42501)$/
+const MISCONFIGURED_CODE = /CERT|SIGNATURE|^ERR_OSSL/
+/** The driver has no code for this error. */
+const NO_TLS = 'The server does not support SSL connections'
+
+export class PostgresConnection implements Disposable {
+  readonly host: PostgresHost
+  readonly #options: ConnectOptions
+  readonly #socket = new Socket()
+  readonly #client: pg.Client
+  #isOpen = true
+  #isReached = false
+  #binding: 'none' | 'offered' | 'verified' = 'none'
+
+  /** Rejects with PostgresError. All attempts together end within the target's timeout. */
+  static async open(host: PostgresHost, options: ConnectOptions): Promise<PostgresConnection> {
+    const { sslMode, connectTimeoutMs } = options.target
+    const timeout = new AbortController()
+    const timer = options.timers.after(connectTimeoutMs, () =>
+      timeout.abort(new Error(`no connection within ${connectTimeoutMs} ms`)),
+    )
+    const signal = AbortSignal.any([options.signal, timeout.signal])
+    let failure: PostgresError | null = null
+    try {
+      for (const usesTls of ATTEMPTS[sslMode]) {
+        let connection: PostgresConnection | null = null
+        try {
+          connection = new PostgresConnection(host, options, usesTls)
+          await connection.#connect(signal)
+          return connection
+        } catch (error) {
+          connection?.[Symbol.dispose]()
+          if (failure === null || failure.message.endsWith(NO_TLS)) failure = errorAt(host, error)
+          if (connection === null || !connection.#isReached || signal.aborted) break
+        }
+      }
+      throw failure
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  private constructor(host: PostgresHost, options: ConnectOptions, usesTls: boolean) {
+    const { target } = options
+    this.host = host
+    this.#options = options
+    this.#client = new pg.Client({
+      ...host,
+      user: target.user,
+      database: target.database,
+      // With a function, the driver falls back neither to PGPASSWORD nor to ~/.pgpass.
+      password: () => this.#password(),
+      application_name: target.applicationName,
+      ssl: usesTls && tlsOptionsOf(target),
+      sslnegotiation: 'postgres',
+      enableChannelBinding: usesTls && target.channelBinding !== 'disable',
+      stream: () => this.#socket,
+    })
+    this.#socket.once('connect', () => {
+      this.#isReached = true
+    })
+    this.#client.on('error', () => this[Symbol.dispose]())
+    this.#client.connection.on('authenticationSASL', ({ mechanisms }: { mechanisms: string[] }) => {
+      if (usesTls && mechanisms.includes('SCRAM-SHA-256-PLUS')) this.#binding = 'offered'
+    })
+    this.#client.connection.on('authenticationSASLFinal', () => {
+      if (this.#binding === 'offered') this.#binding = 'verified'
+    })
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
+  /**
+   * Sends the statements as one message of the simple protocol, which the server runs as one transaction. Returns the first column of the
+   * last statement. Rejects with PostgresError, and closes the connection unless the server has only reported an error.
+   */
+  async query(statements: readonly string[], { timeoutMs, signal }: QueryOptions): Promise<unknown[]> {
+    const silence = new AbortController()
+    let bytesRead = this.#socket.bytesRead
+    const check = (): void => {
+      if (this.#socket.bytesRead === bytesRead) silence.abort(new Error(`no response within ${timeoutMs} ms`))
+      else timer = this.#options.timers.after(timeoutMs, check)
+      bytesRead = this.#socket.bytesRead
+    }
+    let timer = this.#options.timers.after(timeoutMs, check)
+    try {
+      const send = () => this.#client.query({ text: statements.join(';\n'), rowMode: 'array' })
+      const results = [await untilAborted(send, [signal, silence.signal])].flat()
+      return results.at(-1)!.rows.map(([value]) => value)
+    } catch (error) {
+      if (!(error instanceof pg.DatabaseError)) this[Symbol.dispose]()
+      throw errorAt(this.host, error)
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  /** Announces the end to the server, but does not wait for it. */
+  [Symbol.dispose](): void {
+    if (!this.#isOpen) return
+    this.#isOpen = false
+    this.#client.end().catch(() => {})
+    this.#socket.destroy()
+  }
+
+  async #connect(signal: AbortSignal): Promise<void> {
+    await untilAborted(() => this.#client.connect(), [signal])
+    this.#checkBinding('verified')
+  }
+
+  #checkBinding(expected: 'offered' | 'verified'): void {
+    if (this.#options.target.channelBinding === 'require' && this.#binding !== expected)
+      throw misconfigured('channel_binding=require needs SCRAM over TLS, which the server has not offered')
+  }
+
+  #password(): string {
+    const { password } = this.#options.target
+    this.#checkBinding('offered')
+    if (password === null) throw misconfigured('the server requires a password; add password-file to metadata.store')
+    return 'text' in password ? password.text : textOf(password.file).split(/\r?\n/, 1)[0]!
+  }
+}
+
+/** As in libpq, the certificate is verified if there is a root certificate, and its name only with `verify-full`. */
+function tlsOptionsOf({ sslMode, sslRootCert, sslClient }: PostgresTarget): ConnectionOptions {
+  return {
+    rejectUnauthorized: sslRootCert !== null,
+    ...(sslRootCert !== null && sslRootCert !== 'system' && { ca: textOf(sslRootCert) }),
+    ...(sslMode !== 'verify-full' && { checkServerIdentity: () => undefined }),
+    ...(sslClient !== null && { cert: textOf(sslClient.cert), key: textOf(sslClient.key) }),
+  }
+}
+
+function textOf(path: string): string {
+  let text: string
+  try {
+    text = decodeText(new NodeDisk().readFile(path)).text
+  } catch (error) {
+    throw misconfigured((error as Error).message)
+  }
+  if (text.trim() === '') throw misconfigured(`the file "${path}" is empty`)
+  return text
+}
+
+function misconfigured(reason: string): PostgresError {
+  return new PostgresError(reason, { isMisconfigured: true })
+}
+
+function errorAt(host: PostgresHost, error: unknown): PostgresError {
+  const { message, code = '', isMisconfigured = false } = error as Error & { code?: unknown; isMisconfigured?: boolean }
+  const sqlState = error instanceof pg.DatabaseError ? `${code}` : null
+  const pattern = sqlState === null ? MISCONFIGURED_CODE : MISCONFIGURED_STATE
+  return new PostgresError(`PostgreSQL at ${addressOf(host)}: ${message || code}`, {
+    sqlState,
+    isMisconfigured: isMisconfigured || message === NO_TLS || pattern.test(`${code}`),
+  })
+}
+
+/** Rejects with the reason of the first signal that aborts. The operation is then abandoned. */
+export async function untilAborted<Result>(
+  start: () => Promise<Result>,
+  signals: readonly AbortSignal[],
+): Promise<Result> {
+  for (const signal of signals) signal.throwIfAborted()
+  const { promise, resolve, reject } = deferred<Result>()
+  const abort = (): void => reject(signals.find(({ aborted }) => aborted)!.reason)
+  for (const signal of signals) signal.addEventListener('abort', abort)
+  try {
+    start().then(resolve, reject)
+    return await promise
+  } finally {
+    for (const signal of signals) signal.removeEventListener('abort', abort)
+  }
+}

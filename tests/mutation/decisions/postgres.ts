@@ -1,0 +1,18 @@
+/** The decisions of the PostgreSQL store that are not made in SQL. */
+import type { DecidingFile } from '../deciding-files.ts'
+
+const POSTGRES = 'packages/metadata/src/store/postgres'
+
+export const DECIDING_FILES: readonly DecidingFile[] = [
+  {
+    path: `${POSTGRES}/lease-expiry.ts`,
+    decides: ['fenced'],
+    functions: ['observe', 'needsWriteProbe', 'expiredLeases'],
+  },
+  {
+    path: `${POSTGRES}/primary-choice.ts`,
+    decides: ['fenced'],
+    functions: ['choosePrimary', 'newestLineage', 'supersedes'],
+  },
+  { path: `${POSTGRES}/seen-state.ts`, decides: ['acknowledged'], functions: ['afterResponse'] },
+]
