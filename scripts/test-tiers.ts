@@ -146,6 +146,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
     { files: ['tests/chaos/etcd/cluster-faults'], cores: 0.4 },
     { files: ['tests/compat/models/models'] },
     { name: 'etcd: store', files: within('tests/chaos/etcd', 'accounts', 'faults', 'store', 'went-back'), cores: 0.3 },
+    { name: 'postgres', files: within('tests/chaos/postgres', 'access', 'cluster', 'faults', 'store'), cores: 0.6 },
     {
       name: 'etcd: brokers',
       files: [

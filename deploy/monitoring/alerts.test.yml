@@ -70,7 +70,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: page }
             exp_annotations:
-              summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
+              summary: The cluster is on hold, because the metadata in etcd or PostgreSQL is lost or older than a broker's disk
               action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
   - name: a background task that keeps failing fires an alert, and a brief failure does not
     interval: 15s

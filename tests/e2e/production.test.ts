@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parseProperties } from '@ottla/base'
-import { loadConfig } from '@ottla/config'
+import { loadConfig, parseMetadataStore } from '@ottla/config'
 import { REPOSITORY } from '../support/processes.ts'
 
 const PAGE = readFileSync(`${REPOSITORY}docs/operate/production.md`, 'utf8')
@@ -27,4 +27,12 @@ test('the production guide uses the same users in its settings and its commands'
   assert.equal(users.length, 2)
   assert.deepEqual(credentials.toSorted(), users.toSorted())
   assert.equal(parseProperties(PAGE.match(/```properties\n(security[^`]*)```/)![1]!).length, 5)
+})
+
+test('the PostgreSQL URL of the production guide verifies the server, and has no password', () => {
+  const location = parseMetadataStore(/^metadata\.store=(postgres:.*)$/m.exec(PAGE)![1]!)
+  assert.ok(location.type === 'postgres' && location.password !== null && 'file' in location.password)
+  assert.equal(location.sslMode, 'verify-full')
+  for (const path of [location.sslRootCert!, location.password.file])
+    assert.ok(PAGE.includes(`LoadCredential=${path.split('/').at(-1)}:`), path)
 })

@@ -18,7 +18,7 @@ const LATER = [
   /^packages\/(console|insight|service)\//,
   /^packages\/(client\/src\/registry|schemas)\//,
   /^packages\/broker\/src\/(metrics|share-partition|telemetry|security\/oauth)\//,
-  /^packages\/metadata\/src\/store\/etcd\//,
+  /^packages\/metadata\/src\/store\/(etcd|postgres|leases)\//,
   /^packages\/broker\/src\/local-cluster\.ts$/,
   /^packages\/server\/src\/(supervisor\/|host\/(?!service-host|client-listeners))/,
   /^packages\/broker\/src\/security\/sasl\/mechanisms\.ts$/,

@@ -5,11 +5,17 @@
  */
 import { existsSync, globSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { PYTHON, run } from './processes.ts'
 
 /** Chromium without its user interface, because that interface accounts for most of the CPU time of each new page. */
 export const CHROMIUM = '/usr/bin/chromium-headless-shell'
+
+/** Debian keeps the server's programs off the PATH, in a folder for each version. `POSTGRES_BIN` names another folder. */
+export function postgresProgram(name: string): string {
+  const [installed = ''] = globSync('/usr/lib/postgresql/*/bin/initdb').toSorted().slice(-1)
+  return join(process.env['POSTGRES_BIN'] ?? dirname(installed), name)
+}
 
 interface Tool {
   /** The package names, separated by spaces. */
@@ -33,6 +39,8 @@ const TOOLS = {
   strace: { package: 'strace', works: () => ends('strace', ['-o', '/dev/null', 'true']) },
   iptables: { package: 'iptables', works: () => ends('iptables', ['--version']) },
   'etcd-server': { package: 'etcd-server', works: () => ends('etcd', ['--version']) },
+  postgresql: { package: 'postgresql', works: () => ends(postgresProgram('postgres'), ['--version']) },
+  pgbouncer: { package: 'pgbouncer', works: () => ends('/usr/sbin/pgbouncer', ['--version']) },
   chromium: { package: 'chromium-headless-shell', works: () => ends(CHROMIUM, ['--version']) },
   nginx: { package: 'nginx', works: () => ends('/usr/sbin/nginx', ['-v']) },
   'syslog-ng': {
@@ -121,7 +129,8 @@ async function install(names: readonly ToolName[]): Promise<void> {
   const script = `${add} || { ${get} update && ${add}; }`
   const lock = join(tmpdir(), 'ottla-apt-get.lock')
   const args = ['--timeout', String(LOCK_SECONDS_MAX), lock, 'sh', '-c', script]
-  const env = { DEBIAN_FRONTEND: 'noninteractive' }
+  // The last two keep sysvinit and systemd from starting the servers on their default ports.
+  const env = { DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1', SYSTEMD_OFFLINE: '1' }
   const finished = await run('flock', args, { env, timeoutMs: INSTALL_MS_MAX })
   if (finished.exitCode !== 0) process.stderr.write(`Cannot install ${packages}: ${finished.errors}\n`)
 }

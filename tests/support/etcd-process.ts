@@ -122,8 +122,8 @@ export class EtcdMember implements AsyncDisposable {
   }
 
   /** Kills the process. Its data is retained. */
-  async kill(): Promise<void> {
-    this.#child?.kill('SIGKILL')
+  async kill(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
+    this.#child?.kill(signal)
     await this.#exited
   }
 

@@ -5,7 +5,7 @@ import {
   brokersFor,
   checkClusterOptions,
   optionsOfBroker,
-  optionsOnEtcd,
+  optionsWithExternalStore,
   withFastLeaderRebalance,
   withListenersOfFiles,
 } from './cluster-options.ts'
@@ -26,7 +26,7 @@ test('brokers advertise consecutive ports, starting at the port that a single br
 
 test('with etcd, an explicit node id applies to the first broker, and brokers claim free ids if none is configured', () => {
   const idOf = (options: StartOptions) => {
-    const { config } = configFor(optionsOnEtcd(options, 3))
+    const { config } = configFor(optionsWithExternalStore(options, 3))
     return config.isNodeIdGiven ? config.nodeId : null
   }
   assert.equal(idOf({ settings: { 'node.id': '10' } }), 12)
@@ -35,9 +35,9 @@ test('with etcd, an explicit node id applies to the first broker, and brokers cl
 })
 
 test('with etcd, the brokers of one machine use consecutive ports', () => {
-  const secured = optionsOnEtcd(file('listeners=SSL://127.0.0.1:5\ninter.broker.listener.name=SSL'), 2)
+  const secured = optionsWithExternalStore(file('listeners=SSL://127.0.0.1:5\ninter.broker.listener.name=SSL'), 2)
   assert.equal(secured.settings?.['listeners'], 'SSL://127.0.0.1:6')
-  assert.equal(optionsOnEtcd({}, 2).port, 9093)
+  assert.equal(optionsWithExternalStore({}, 2).port, 9093)
 })
 
 test('starts one broker per core, but no fewer than the number of brokers that already have data', () => {

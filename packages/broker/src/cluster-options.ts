@@ -46,7 +46,7 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
     const reason = 'a comma separates log directories, and the brokers must share one data directory'
     throw new ConfigError([`Cannot start several brokers in "${dataDirectory}": ${reason}`])
   }
-  for (const name of [...PER_BROKER_SETTINGS, ...(isOnEtcd(options) ? [] : IDS)]) {
+  for (const name of [...PER_BROKER_SETTINGS, ...(hasExternalStore(options) ? [] : IDS)]) {
     if (name in settings) throw new ConfigError([`Cannot set "${name}" when starting multiple brokers together`])
   }
   if (port + brokers - 1 > PORT_MAX)
@@ -55,10 +55,10 @@ export function checkClusterOptions(options: LocalClusterOptions): void {
   if (problem !== null) throw new ConfigError([problem])
 }
 
-/** Whether the brokers share an etcd with the brokers of other machines. Otherwise they have their own metadata store. */
-export function isOnEtcd(options: StartOptions): boolean {
+/** Whether the brokers share etcd or PostgreSQL with the brokers of other machines. Otherwise they have their own metadata store. */
+export function hasExternalStore(options: StartOptions): boolean {
   const { config } = configFor(optionsOfBroker(options, 1))
-  return parseMetadataStore(config.text('metadata.store')!).type === 'etcd'
+  return parseMetadataStore(config.text('metadata.store')!).type !== 'embedded'
 }
 
 /** Opens the metadata store that the brokers share, and adds it to `stack` for disposal. */
@@ -117,10 +117,10 @@ export function brokersFor(cores: number, { dataDirectory = DEFAULT_DIRECTORY }:
 }
 
 /**
- * The options of a broker in a cluster on etcd, where node ids must be unique across machines. A specified node id applies to the first
+ * The options of a broker in a cluster with an external store, where node ids must be unique across machines. A specified node id applies to the first
  * broker, and the others use the following ids. Otherwise each broker claims a free id and stores it in its directory.
  */
-export function optionsOnEtcd(options: StartOptions, id: number): StartOptions {
+export function optionsWithExternalStore(options: StartOptions, id: number): StartOptions {
   const { config } = configFor(options)
   const nodeId = String(config.nodeId + id - 1)
   const ids = config.isNodeIdGiven ? { 'node.id': nodeId, 'broker.id': nodeId } : {}

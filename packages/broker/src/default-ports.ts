@@ -8,7 +8,7 @@ import { bootId, memoryBytesMax, openFilesMax } from '@ottla/base/process'
 import { openNodeFileSender } from '@ottla/base/sending'
 import { EventLoopThreads, NodeThreads, nodeBackgroundThreads, type Threads } from '@ottla/base/threads'
 import { systemClock, systemTimers } from '@ottla/base/time'
-import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
+import { type ExternalLocation, parseMetadataStore } from '@ottla/config'
 import { SUPPORTED_FEATURES } from '@ottla/metadata'
 import { STORE_FILE_NAME, StoreThread } from '@ottla/metadata/thread'
 import { TailBudget } from '@ottla/storage'
@@ -30,7 +30,7 @@ export function portsFor(options: StartOptions): BrokerPorts {
     openThreads,
     openStore: (directory, config) => {
       const location = parseMetadataStore(config.text('metadata.store')!)
-      if (location.type === 'etcd') return openEtcd(location, ports)
+      if (location.type !== 'embedded') return openExternal(location, ports)
       return inMemory ? openMemoryStore() : openDiskStore(directory, ports)
     },
     openEmbeddedStore: async (directory) =>
@@ -72,17 +72,9 @@ function openDiskStore(directory: string, { clock, timers }: BrokerPorts) {
   return new StoreThread(nodeBackgroundThreads).open({ directory, clock, timers })
 }
 
-/**
- * Opens the etcd store. It is imported lazily so that brokers without etcd do not load gRPC. Certificates are always read from the real
- * disk.
- */
-async function openEtcd(location: EtcdLocation, { clock, timers, logger }: BrokerPorts) {
-  const { openConfiguredEtcd } = await import('./cluster/configured-etcd.ts')
-  return openConfiguredEtcd(location, {
-    disk: new NodeDisk(),
-    clock,
-    timers,
-    backgroundThreads: nodeBackgroundThreads,
-    logger,
-  })
+/** Passwords and certificates are always read from the real disk. */
+async function openExternal(location: ExternalLocation, { clock, timers, random, logger }: BrokerPorts) {
+  const { openExternalStore } = await import('./cluster/external-store.ts')
+  const backgroundThreads = nodeBackgroundThreads
+  return openExternalStore(location, { disk: new NodeDisk(), clock, timers, random, backgroundThreads, logger })
 }

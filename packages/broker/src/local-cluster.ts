@@ -9,12 +9,12 @@ import { StoreView } from '@ottla/metadata/memory'
 import { Broker, type StartOptions } from './broker.ts'
 import {
   checkClusterOptions,
-  isOnEtcd,
+  hasExternalStore,
   type LocalClusterOptions,
   lockSharedDirectory,
   openSharedStore,
   optionsOfBroker,
-  optionsOnEtcd,
+  optionsWithExternalStore,
 } from './cluster-options.ts'
 import { portsFor } from './default-ports.ts'
 
@@ -29,12 +29,13 @@ export class LocalCluster implements AsyncDisposable {
   /** Resolves when all brokers are serving. Rejects as `Broker.start` does, and leaves nothing running in that case. */
   static async start(options: LocalClusterOptions): Promise<LocalCluster> {
     checkClusterOptions(options)
-    const onEtcd = isOnEtcd(options)
-    if (onEtcd && options.brokers > 1) throw new ConfigError(['Cannot use etcd for several brokers in one process'])
+    const isExternal = hasExternalStore(options)
+    if (isExternal && options.brokers > 1)
+      throw new ConfigError(['Cannot use etcd or PostgreSQL for several brokers in one process'])
     const stack = new AsyncDisposableStack()
     try {
       lockSharedDirectory(options, stack)
-      const store = onEtcd ? null : await openSharedStore(options, stack)
+      const store = isExternal ? null : await openSharedStore(options, stack)
       const brokers: Broker[] = []
       const memoryBytes = portsFor(options).memoryBytesMax() / options.brokers
       // Start them sequentially: the first broker formats the cluster, and the others then join it.
@@ -44,7 +45,7 @@ export class LocalCluster implements AsyncDisposable {
           memoryBytesMax: () => memoryBytes,
           ...(store !== null && { openStore: async () => new StoreView(store) }),
         }
-        const own = onEtcd ? optionsOnEtcd(options, id) : optionsOfBroker(options, id)
+        const own = isExternal ? optionsWithExternalStore(options, id) : optionsOfBroker(options, id)
         // biome-ignore lint/complexity/noThisInStatic: the subclass starts its own brokers
         brokers.push(stack.use(await this.startBroker({ ...own, ports })))
       }

@@ -1,5 +1,5 @@
-/** The library of `ottla cluster recover`. It needs access to etcd, but no connection to a broker. */
-export { openConfiguredEtcd } from './cluster/configured-etcd.ts'
+/** The library of `ottla cluster recover`. It needs access to the metadata store, but no connection to a broker. */
+export { openExternalStore } from './cluster/external-store.ts'
 export {
   describeRecovery,
   RecoveryError,

@@ -42,8 +42,8 @@ export function addCluster(program: Command, run: Runner): void {
 }
 
 const RECOVER_HELP = `
-STORE is the value of the brokers' metadata.store. The command needs access to etcd, and no connection to a broker.
-Run it when the cluster is on hold: after etcd was emptied or restored, or to move a standalone broker's metadata into etcd.
+STORE is the value of the brokers' metadata.store. The command needs access to that store, and no connection to a broker.
+Run it when the cluster is on hold: after etcd or PostgreSQL has lost data, or to move the metadata into another store.
 After an interruption, run it again. See docs/operate/disaster-recovery.md.`
 
 function addRecover(cluster: Command, run: Runner): void {
@@ -53,7 +53,7 @@ function addRecover(cluster: Command, run: Runner): void {
   ]
   cluster
     .command('recover <store>')
-    .description("show how to load the brokers' newest copy of the metadata into etcd; --execute loads it")
+    .description("show how to load the brokers' newest copy of the metadata into the store; --execute loads it")
     .option('--execute', 'load the metadata, and start a new timeline of leader epochs')
     .option('--without <broker,...>', 'do not wait for these brokers; changes that only they have seen are lost', ids)
     .option('--force', 'start a new timeline although the cluster is not on hold, after a restore of all disks')

@@ -3,7 +3,7 @@ import { assignorName } from './assignor-names.ts'
 import type { BrokerConfig } from './broker-config.ts'
 import { lockoutReason } from './connection-limits.ts'
 import { problemBetweenBrokers } from './inter-broker-credentials.ts'
-import { MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
+import { isExternalStore, MetadataStoreProblem, parseMetadataStore } from './metadata-store.ts'
 import { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 import { items } from './values.ts'
 
@@ -40,16 +40,16 @@ function* roles(config: BrokerConfig): Generator<string> {
   if (config.isSet('process.roles') && !named.includes('broker')) {
     yield 'Cannot start with process.roles=controller: the controller always runs inside a broker, so set process.roles=broker,controller'
   } else if (config.isSet('process.roles') && !named.includes('controller')) {
-    yield 'Cannot start with process.roles=broker: every broker must be able to act as the controller. Set process.roles=broker,controller and, in a cluster, metadata.store=etcd://… on each broker'
+    yield 'Cannot start with process.roles=broker: every broker must be able to act as the controller. Set process.roles=broker,controller and, in a cluster, metadata.store=etcd://… or postgres://… on each broker'
   }
   if (config.isSet('zookeeper.connect') && !config.isSet('metadata.store')) {
-    yield 'Cannot start with zookeeper.connect but no metadata.store: set the same metadata.store=etcd://… on all brokers of a cluster, or metadata.store=embedded for a single broker'
+    yield 'Cannot start with zookeeper.connect but no metadata.store: set the same metadata.store=etcd://… or postgres://… on all brokers of a cluster, or metadata.store=embedded for a single broker'
   }
   const voters = config.list('controller.quorum.voters').length
   const bootstrap = config.list('controller.quorum.bootstrap.servers').length
-  const isOnEtcd = /^etcds?:/.test(config.text('metadata.store')!)
-  if (!isOnEtcd && (voters > 1 || bootstrap > 1)) {
-    yield 'Cannot start with several controllers in controller.quorum.voters or controller.quorum.bootstrap.servers: set the same metadata.store=etcd://… on all brokers instead, otherwise each broker would form a separate cluster'
+  const isExternal = isExternalStore(config.text('metadata.store')!)
+  if (!isExternal && (voters > 1 || bootstrap > 1)) {
+    yield 'Cannot start with several controllers in controller.quorum.voters or controller.quorum.bootstrap.servers: set the same metadata.store=etcd://… or postgres://… on all brokers instead, otherwise each broker would form a separate cluster'
   }
 }
 
@@ -86,7 +86,7 @@ function* replication(config: BrokerConfig): Generator<string> {
   }
   const listener = config.interBrokerListenerName
   const chosen = config.listeners.find(({ name }) => name === listener)
-  const isAlone = !config.text('metadata.store')!.startsWith('etcd')
+  const isAlone = !isExternalStore(config.text('metadata.store')!)
   const problem = isAlone ? null : problemBetweenBrokers(config)
   if (problem !== null) yield problem
   if (chosen !== undefined) return

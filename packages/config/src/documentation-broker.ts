@@ -44,8 +44,9 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The password of the console on a cluster without authentication. Required for access from other machines.',
   'controller.listener.names': 'The controller listeners of a Kafka configuration. Ottla does not open them.',
   'controller.quorum.bootstrap.servers':
-    'Listing more than one controller is rejected unless metadata.store points to etcd.',
-  'controller.quorum.voters': 'Listing more than one controller is rejected unless metadata.store points to etcd.',
+    'Listing more than one controller is rejected unless metadata.store points to etcd or PostgreSQL.',
+  'controller.quorum.voters':
+    'Listing more than one controller is rejected unless metadata.store points to etcd or PostgreSQL.',
   'controller.quota.window.num': 'The number of sample windows for the quota on partition mutations.',
   'controller.quota.window.size.seconds': 'The duration of a sample window for the quota on partition mutations.',
   'cordoned.log.dirs':
@@ -104,7 +105,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
   'internal.remote.log.chapter.segments':
     'The number of segments in one page of the manifest of a tiered partition. For tests.',
   'leader.imbalance.check.interval.seconds':
-    'How often the controller checks for partitions whose leader is not the preferred replica. With --brokers N and no etcd, the default is 10.',
+    'How often the controller checks for partitions whose leader is not the preferred replica. With --brokers N and the embedded store, the default is 10.',
   'leader.replication.throttled.rate':
     'The maximum rate, in bytes per second, at which this broker serves throttled replicas.',
   'listener.security.protocol.map': 'The security protocol of each listener name.',
@@ -139,7 +140,7 @@ export const BROKER_DESCRIPTIONS: Readonly<Record<string, string>> = {
     'The maximum number of fetch sessions. A follower may exceed it while there are fewer than 100 sessions.',
   'max.request.partition.size.limit': 'The maximum number of partitions in one DescribeTopicPartitions response.',
   'metadata.store':
-    'Where the cluster metadata is stored: "embedded" in the log directory of this broker, or etcd://host:port,host:port/prefix.',
+    'Where the cluster metadata is stored: "embedded" in the log directory of this broker, etcd://host:port,host:port/prefix, or postgres://user@host:port/database?schema=name.',
   'metrics.partitions':
     'Whether the metrics of topics and groups have a series for each partition, in addition to totals.',
   'node.id':

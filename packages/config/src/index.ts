@@ -22,7 +22,14 @@ export {
 export type { ConfigKey, ConfigType } from './key.ts'
 export { isEveryAddress, isLoopback, type Listener, localHostOf, misleadingAddresses, sharesPort } from './listeners.ts'
 export { ConfigError, type ConfigSources, type LoadedConfig, loadConfig } from './load.ts'
-export { type EtcdLocation, type MetadataStoreLocation, parseMetadataStore } from './metadata-store.ts'
+export {
+  type EtcdLocation,
+  type ExternalLocation,
+  type MetadataStoreLocation,
+  parseMetadataStore,
+  type StoreNames,
+  storeNamesOf,
+} from './metadata-store.ts'
 export { ObjectStoreProblem, parseObjectStore } from './object-store-location.ts'
 export { patternSize } from './pattern-size.ts'
 export { validatesChecksumOnly, validationProblem } from './produce-validation.ts'

@@ -2,11 +2,13 @@
  * Builds a BrokerConfig from the contents of configuration files and the command line, without doing I/O. Later values take precedence:
  * defaults, then files in order, then overrides.
  */
+
 import { editDistance, namesProvider, nearest, PropertiesError, parseProperties, variablesIn } from '@ottla/base'
 import { BrokerConfig } from './broker-config.ts'
 import { brokenRules } from './constraints.ts'
 import { listenerNames, MECHANISMS, mechanismsOf, OF_MECHANISM, PREFIX, splitListenerKey } from './listener-settings.ts'
 import { namesAnotherMachine, resolveListeners } from './listeners.ts'
+import { isExternalStore } from './metadata-store.ts'
 import { isSecret } from './secret-settings.ts'
 import { BROKER_KEYS } from './tables.ts'
 import { unprotected, uselessSuperUsers } from './unprotected.ts'
@@ -202,7 +204,7 @@ function unknownKey(name: string, where: string, foreign: readonly string[]): st
 
 /** Whether brokers on other machines may have to connect to this broker. */
 function isMultiHostCluster(written: ReadonlyMap<string, string>): boolean {
-  return textOf(written, 'metadata.store')?.startsWith('etcd') === true
+  return isExternalStore(textOf(written, 'metadata.store') ?? '')
 }
 
 /** Like BrokerConfig.text, for use before the BrokerConfig exists. */

@@ -3,7 +3,10 @@
  *
  *   embedded
  *   etcd://[user:password@]host:port[,host:port …][/prefix][?name=value[&name=value …]]
- *   etcds://…   the same over TLS
+ *   etcds://…      the same over TLS
+ *   postgres://…   see postgres-url.ts
+ *
+ * The options of etcd:
  *
  * | option        | value                                                                                      |
  * | ------------- | ------------------------------------------------------------------------------------------ |
@@ -13,7 +16,23 @@
  * | password-file | file whose first line is the password, unless the password follows the user name           |
  * | compact       | true: this cluster may compact etcd's history, which other applications' watches may need  |
  */
-export type MetadataStoreLocation = { readonly type: 'embedded' } | EtcdLocation
+import { POSTGRES_FORM, type PostgresLocation, parsePostgresUrl } from './postgres-url.ts'
+import { decoded, HOSTS_MAX, MetadataStoreProblem } from './store-url.ts'
+
+export { MetadataStoreProblem }
+
+export type MetadataStoreLocation = { readonly type: 'embedded' } | ExternalLocation
+/** A store that the brokers of several machines share. */
+export type ExternalLocation = EtcdLocation | PostgresLocation
+
+/** How messages name an external store. They omit the URL, because it may contain a password. */
+export interface StoreNames {
+  readonly product: 'etcd' | 'PostgreSQL'
+  /** What separates the clusters in one store. */
+  readonly unit: 'prefix' | 'schema'
+  /** Such as `the etcd prefix "/ottla"`. */
+  readonly place: string
+}
 
 export interface EtcdLocation {
   readonly type: 'etcd'
@@ -27,23 +46,33 @@ export interface EtcdLocation {
   readonly account: { readonly user: string; readonly password: { text: string } | { file: string } } | null
 }
 
-/** Thrown for an invalid value. The message is a sentence fragment that gives the reason, and never contains a password. */
-export class MetadataStoreProblem extends Error {
-  override readonly name = 'MetadataStoreProblem'
-}
-
 const FORM = 'etcd://host:port,host:port/prefix'
 const PREFIX_DEFAULT = '/ottla'
 const PORT_DEFAULT = 2379
-const HOSTS_MAX = 16
 const URL_FORM = /^(etcds?):\/\/(?:([^/?@]*)@)?([^/?@]+)(\/[^?]*)?(?:\?(.*))?$/
 const OPTIONS = ['ca', 'cert', 'key', 'user', 'password-file', 'compact']
+
+/** Whether a value names an external store. The value need not be valid. */
+export function isExternalStore(text: string): boolean {
+  return /^(etcds?|postgres(ql)?):/.test(text)
+}
+
+export function storeNamesOf(location: ExternalLocation): StoreNames {
+  return location.type === 'etcd'
+    ? { product: 'etcd', unit: 'prefix', place: `the etcd prefix "${location.prefix}"` }
+    : {
+        product: 'PostgreSQL',
+        unit: 'schema',
+        place: `the PostgreSQL schema "${location.database}.${location.schema}"`,
+      }
+}
 
 /** Parses a `metadata.store` value. Throws MetadataStoreProblem if it is invalid. */
 export function parseMetadataStore(text: string): MetadataStoreLocation {
   if (text === 'embedded') return { type: 'embedded' }
+  if (/^postgres(ql)?:/.test(text)) return parsePostgresUrl(text)
   const match = URL_FORM.exec(text)
-  if (match === null) throw new MetadataStoreProblem(`expected embedded or ${FORM}`)
+  if (match === null) throw new MetadataStoreProblem(`expected embedded or ${FORM} or ${POSTGRES_FORM}`)
   const [, scheme, credentials, hosts, path, query] = match
   if (hasUnescapedPassword(path ?? '', query ?? '')) {
     throw new MetadataStoreProblem(
@@ -134,12 +163,4 @@ function accountOf(credentials: string | undefined, options: ReadonlyMap<string,
   if (file !== undefined) return { user, password: { file } }
   if (password === null) throw new MetadataStoreProblem(`user "${user}" has neither password nor password-file`)
   return { user, password: { text: password } }
-}
-
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    throw new MetadataStoreProblem('a % is not followed by two hexadecimal digits')
-  }
 }

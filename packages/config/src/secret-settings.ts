@@ -13,7 +13,7 @@ export function hasPassword(value: string | null): boolean {
 
 export function isSecret(name: string, value: string): boolean {
   if (hasPassword(value)) return true
-  if (name === 'metadata.store') return false
+  if (name === 'metadata.store') return /[?&]password=/.test(value)
   const key = BROKER_KEYS.get(name.replace(OF_LISTENER, ''))
   // Service settings have no definition in the broker's configuration tables, so they are classified by their name suffix.
   if (key === undefined) return /\.(token|password)$/.test(name)

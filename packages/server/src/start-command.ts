@@ -163,9 +163,9 @@ async function startBrokers(options: StartOptions, context: StartContext): Promi
   return await Supervisor.start({ ...options, brokers, ...processes })
 }
 
-/** Adds the store thread to the options, or terminates the thread if the metadata store is etcd. */
+/** Adds the store thread to the options, or terminates the thread if the metadata store is external. */
 async function withStoreThread(options: StartOptions, thread: StoreThread): Promise<StartOptions> {
-  if (parseMetadataStore(configFor(options).config.text('metadata.store')!).type === 'etcd') {
+  if (parseMetadataStore(configFor(options).config.text('metadata.store')!).type !== 'embedded') {
     await thread.discard()
     return options
   }

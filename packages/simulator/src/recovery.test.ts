@@ -46,7 +46,7 @@ test('a cluster on hold tells clients why, reports no topic as unknown, and stay
   assert.deepEqual([planned!.timeline, planned!.counts.topics, planned!.store], [1, 1, null])
   await cluster.time.run(5_000)
   const failures = await cluster.time.until(client.metadata.refresh().then(() => listTaskFailures(client)))
-  assert.match(failures[0]!.message, /on hold, because the metadata in etcd is missing .*ottla cluster recover/)
+  assert.match(failures[0]!.message, /on hold, because the metadata in the store is missing .*ottla cluster recover/)
   const [unknown, known] = await cluster.time.until(describeTopics(client, ['newer', 't']))
   assert.deepEqual([known!.partitions[0]!.leader, unknown!.error?.error], [-1, 'LEADER_NOT_AVAILABLE'])
   assert.deepEqual(await recover(), planned)

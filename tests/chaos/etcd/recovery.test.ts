@@ -75,6 +75,6 @@ test(
 
     await broker.stop()
     const { errors } = await run(OTTLA, ['start', '--data', dataDir, '--listen', listen])
-    assert.match(errors, /its cluster keeps its metadata in etcd/)
+    assert.match(errors, /without etcd or PostgreSQL: its cluster keeps its metadata in one of them/)
   },
 )

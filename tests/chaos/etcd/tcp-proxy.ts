@@ -27,7 +27,21 @@ export class TcpProxy implements AsyncDisposable {
 
   /** The proxy's address, as `HOST:PORT`. */
   get address(): string {
-    return `127.0.0.1:${(this.#server.address() as { port: number }).port}`
+    return `127.0.0.1:${this.port}`
+  }
+
+  get port(): number {
+    return (this.#server.address() as { port: number }).port
+  }
+
+  /** The number of open connections. */
+  get connections(): number {
+    return this.#sockets.size / 2
+  }
+
+  /** Forwards requests, but leaves the responses on open connections unread, as a paused client does. */
+  stopReadingResponses(): void {
+    for (const socket of this.#sockets) if (socket.remotePort === this.#port) socket.pause()
   }
 
   /** Stops forwarding in both directions. Connections stay open, and new connections are accepted. */

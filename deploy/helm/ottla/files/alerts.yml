@@ -14,7 +14,7 @@ groups:
         expr: max(ottla_cluster_on_hold) > 0
         labels: { severity: page }
         annotations:
-          summary: The cluster is on hold, because the metadata in etcd is lost or older than a broker's disk
+          summary: The cluster is on hold, because the metadata in etcd or PostgreSQL is lost or older than a broker's disk
           action: Check metadata.store for a typo. If there is none, start all brokers, and run "ottla cluster recover".
       - alert: OttlaLeaderless
         expr: max(ottla_leaderless_partitions) > 0

@@ -49,7 +49,7 @@ async function broker(given: Given) {
   const directories = PATHS.map((path) => LogDirectory.open(disk, path, { random, syncs: new SyncQueue(disk) }))
   const store = Object.assign(await storeWith(documents), { isExternal })
   const lifetime = { parts: new AsyncDisposableStack(), restartsAfter: (_: unknown) => false }
-  const options = { directories, nodeId: nodeId ?? null, etcdPrefix: '/otla', ports, lifetime }
+  const options = { directories, nodeId: nodeId ?? null, external: ETCD, ports, lifetime }
   const check = () => timers.until(checkHistory(store, options), { withinMs: 1_000 })
   return { store, disk, timers, lifetime, check, logger: ports.logger }
 }
@@ -65,6 +65,7 @@ const STARTS: Outcome = { held: null, keepsCopy: true, restartsAfter: BOTH }
 const STANDALONE: Outcome = { held: null, keepsCopy: false, restartsAfter: [] }
 const NO_POSITION: Outcome = { ...STARTS, restartsAfter: ['broken'] }
 const holds = (...held: Holding): Outcome => ({ held, keepsCopy: false, restartsAfter: BOTH })
+const ETCD = { product: 'etcd', unit: 'prefix', place: 'the etcd prefix "/otla"' } as const
 const OLDER = 'the metadata in etcd is older than the disk of broker 2'
 const MISSING = 'the metadata in etcd is missing or older than the disk of broker 2'
 const between = (own: string, store: string): Given => ({ own: copyAfter(own), store: documentsAfter(store) })

@@ -1,11 +1,12 @@
 /**
- * A mistyped or unmounted log directory looks like a first start, and so does a new broker with a mistyped etcd prefix. Only a file outside
- * the log directories can show the difference: `cluster.id.file` has the cluster id and a line feed. It is written at the first start,
+ * A mistyped or unmounted log directory looks like a first start, and so does a new broker with a mistyped `metadata.store`. Only a file
+ * outside the log directories can show the difference: `cluster.id.file` has the cluster id and a line feed. It is written at the first start,
  * before the broker serves, and never changed.
  */
 import { resolve } from 'node:path'
 import { type BlockingDisk, DiskError } from '@ottla/base/disk'
 import type { Logger } from '@ottla/base/logging'
+import type { StoreNames } from '@ottla/config'
 import { LogDirectoryError } from '../partition/storage/log-directories.ts'
 import { storeName } from './directory-owners.ts'
 
@@ -13,8 +14,8 @@ export interface FoundCluster {
   /** Empty if there is no cluster yet. */
   readonly clusterId: string
   readonly directories: readonly { readonly path: string }[]
-  /** Null if the metadata is not in etcd. */
-  readonly etcdPrefix: string | null
+  /** Null if the metadata is on the disks of the brokers. */
+  readonly external: StoreNames | null
   readonly disk: BlockingDisk
 }
 
@@ -50,12 +51,12 @@ export function logNewCluster(found: FoundCluster, logger: Logger): void {
   )
 }
 
-function placeOf({ directories, etcdPrefix }: FoundCluster): string {
-  return etcdPrefix === null ? directories.map(({ path }) => `"${resolve(path)}"`).join(', ') : storeName(etcdPrefix)
+function placeOf({ directories, external }: FoundCluster): string {
+  return external === null ? directories.map(({ path }) => `"${resolve(path)}"`).join(', ') : storeName(external)
 }
 
-function checkOf({ etcdPrefix }: FoundCluster): string {
-  return etcdPrefix === null
+function checkOf({ external }: FoundCluster): string {
+  return external === null
     ? 'Check that the disk is mounted, and check log.dirs, --data and metadata.store'
     : 'Check metadata.store for a typo'
 }

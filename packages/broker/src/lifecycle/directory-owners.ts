@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path'
 import type { Disk } from '@ottla/base/disk'
-import { type BrokerConfig, parseMetadataStore } from '@ottla/config'
+import { type BrokerConfig, parseMetadataStore, type StoreNames, storeNamesOf } from '@ottla/config'
 import { STORE_FILE_NAME } from '@ottla/metadata/thread'
 import { type LogDirectory, LogDirectoryError } from '../partition/storage/log-directories.ts'
 import { readMetaProperties } from '../partition/storage/meta-properties.ts'
@@ -13,19 +13,19 @@ export interface Owner {
   /** The cluster in the metadata store. Empty if there is none yet. */
   readonly clusterId: string
   readonly nodeId: number
-  /** Null if the metadata is not in etcd. */
-  readonly etcdPrefix: string | null
+  /** Null if the metadata is on the disks of the brokers. */
+  readonly external: StoreNames | null
   readonly disk: Disk
 }
 
-export function etcdPrefixOf(config: BrokerConfig): string | null {
+export function externalStoreOf(config: BrokerConfig): StoreNames | null {
   const location = parseMetadataStore(config.text('metadata.store')!)
-  return location.type === 'etcd' ? location.prefix : null
+  return location.type === 'embedded' ? null : storeNamesOf(location)
 }
 
 /** Names the store in a message. The URL is omitted, because it may contain a password. */
-export function storeName(etcdPrefix: string | null): string {
-  return etcdPrefix === null ? 'the metadata store' : `the etcd prefix "${etcdPrefix}"`
+export function storeName(external: StoreNames | null): string {
+  return external?.place ?? 'the metadata store'
 }
 
 /** Throws LogDirectoryError or DiskError. */
@@ -47,11 +47,11 @@ export function checkOwners(directories: readonly LogDirectory[], owner: Owner):
   for (const directory of directories) directory.checkOwner(owner)
 }
 
-function mismatchOf({ clusterId, etcdPrefix }: Owner): string {
-  const store = storeName(etcdPrefix)
+function mismatchOf({ clusterId, external }: Owner): string {
+  const store = storeName(external)
   if (clusterId !== '')
     return `${store} has cluster ${clusterId}. Check metadata.store for a typo. If there is none, see "Two cluster ids" in docs/operate/etcd.md`
-  if (etcdPrefix !== null)
-    return `${store} has no cluster. Check metadata.store for a typo. If etcd has lost its data, restore its newest snapshot`
-  return `no directory in log.dirs has that cluster's ${STORE_FILE_NAME}. Mount and list the directory that has it, or set metadata.store if the cluster uses etcd`
+  if (external !== null)
+    return `${store} has no cluster. Check metadata.store for a typo. If ${external.product} has lost its data, restore its newest snapshot`
+  return `no directory in log.dirs has that cluster's ${STORE_FILE_NAME}. Mount and list the directory that has it, or set metadata.store if the cluster uses etcd or PostgreSQL`
 }

@@ -18,7 +18,7 @@ import { directoryName } from '../partition/storage/partition-directories.ts'
 import type { StartOptions } from '../start-options.ts'
 import type { Assembly } from './assembly.ts'
 import { checkClusterIdFile, logNewCluster, writeClusterIdFile } from './cluster-id-file.ts'
-import { checkOwners, etcdPrefixOf } from './directory-owners.ts'
+import { checkOwners, externalStoreOf } from './directory-owners.ts'
 import { endUse } from './open-storage.ts'
 
 const PRINCIPAL_RULES = 'ssl.principal.mapping.rules'
@@ -31,7 +31,7 @@ export async function register(parts: Assembly, { warnsOfNewCluster }: StartOpti
   const { random, logger } = ports
   const { directories, store } = storage
   const { clusterId } = image()
-  const place = { directories, etcdPrefix: etcdPrefixOf(storage.config), disk: ports.disk }
+  const place = { directories, external: externalStoreOf(storage.config), disk: ports.disk }
   checkOwners(directories, { ...place, clusterId, nodeId: brokerId })
   const idFile = storage.config.text('cluster.id.file')
   if (idFile !== null) checkClusterIdFile(idFile, { ...place, clusterId })

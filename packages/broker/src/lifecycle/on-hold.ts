@@ -26,7 +26,7 @@ import { HistoryBroken } from '../cluster/history/metadata-copy.ts'
 import { servedOnHold } from '../handlers/dispatch/served-on-hold.ts'
 import { type Assembly, assemble } from './assembly.ts'
 import type { Held } from './check-history.ts'
-import { etcdPrefixOf, storeName } from './directory-owners.ts'
+import { externalStoreOf, storeName } from './directory-owners.ts'
 import { advertisedListeners } from './join-cluster.ts'
 import type { BrokerStorage } from './open-storage.ts'
 
@@ -40,7 +40,7 @@ export async function assembleOnHold(
   { held, ports, lifetime }: HoldOptions,
 ): Promise<Assembly> {
   const start = held.isStoreEmpty
-    ? `First check metadata.store for a typo: ${storeName(etcdPrefixOf(storage.config))} has no metadata. If the URL is right, start`
+    ? `First check metadata.store for a typo: ${storeName(externalStoreOf(storage.config))} has no metadata. If the URL is right, start`
     : 'Start'
   ports.logger.error(
     `The cluster is on hold, because ${held.hold.reason}. Brokers serve no records and delete nothing. ${start} all brokers, and run "ottla cluster recover"`,
@@ -53,7 +53,10 @@ export async function assembleOnHold(
   const stop = new AbortController()
   const reporting = report(storage, { held, ports, signal: stop.signal }).catch((error) => {
     if (!stop.signal.aborted)
-      lifetime.fail('This broker cannot report its copy of the metadata. Check etcd, and restart the broker', error)
+      lifetime.fail(
+        'This broker cannot report its copy of the metadata. Check the metadata store, and restart the broker',
+        error,
+      )
   })
   lifetime.parts.defer(() => {
     stop.abort()

@@ -20,7 +20,7 @@ import { copyPathsIn } from '../cluster/history/copy-paths.ts'
 import { LogDirectory } from '../partition/storage/log-directories.ts'
 import type { BrokerPorts } from '../start-options.ts'
 import type { HistoryCheck } from './check-history.ts'
-import { etcdPrefixOf } from './directory-owners.ts'
+import { externalStoreOf } from './directory-owners.ts'
 import type { BrokerLifetime } from './lifetime.ts'
 import { findMetadataDirectory } from './metadata-directory.ts'
 
@@ -46,15 +46,15 @@ export async function openStorage(
   const { disk, random } = ports
   const syncs = new SyncQueue(disk, { directories: config.logDirs })
   const directories = config.logDirs.map((path) => lifetime.parts.use(LogDirectory.open(disk, path, { random, syncs })))
-  const [paths, etcdPrefix] = [directories.map(({ path }) => path), etcdPrefixOf(config)]
-  const storePath = etcdPrefix === null ? await findMetadataDirectory(paths, ports) : paths[0]!
+  const [paths, external] = [directories.map(({ path }) => path), externalStoreOf(config)]
+  const storePath = external === null ? await findMetadataDirectory(paths, ports) : paths[0]!
   const opened = await lifetime.open(ports.openStore(storePath, config))
   const isAlone = !opened.isShared
   let checked: HistoryCheck = { store: opened, copy: null, held: null }
   if (opened.isExternal === true || config.logDirs.flatMap(copyPathsIn).some((path) => disk.exists(path))) {
     const { checkHistory } = await import('./check-history.ts')
     const nodeId = config.isNodeIdGiven ? config.nodeId : null
-    checked = await lifetime.step(checkHistory(opened, { directories, nodeId, etcdPrefix, ports, lifetime }))
+    checked = await lifetime.step(checkHistory(opened, { directories, nodeId, external, ports, lifetime }))
   }
   const { store, held } = checked
   let nodeId = held?.brokerId ?? null

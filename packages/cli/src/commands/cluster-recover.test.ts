@@ -2,6 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { typoWarning } from './cluster-recover.ts'
 
+const NAMES = { product: 'PostgreSQL', unit: 'schema', place: '' } as const
 const POSITION = { timeline: 0, counter: 3 }
 
 for (const [rule, store, state, warns] of [
@@ -12,6 +13,9 @@ for (const [rule, store, state, warns] of [
 ] as const) {
   test(`the plan for ${rule} ${warns ? 'suspects a' : 'suspects no'} typo`, () => {
     const brokers = [{ id: 1, state: 'ready', position: POSITION } as const, { id: 2, state, position: null }]
-    assert.equal(/metadata\.store .* typo/.test(typoWarning({ store, brokers })), warns)
+    assert.equal(
+      /^This PostgreSQL schema has no .*metadata\.store .* typo/.test(typoWarning({ store, brokers }, NAMES)),
+      warns,
+    )
   })
 }

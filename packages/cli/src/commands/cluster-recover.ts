@@ -3,8 +3,8 @@ import { systemRandom } from '@ottla/base'
 import { NodeLogger } from '@ottla/base/logging'
 import { nodeBackgroundThreads } from '@ottla/base/threads'
 import { systemTimers } from '@ottla/base/time'
-import { describeRecovery, openConfiguredEtcd, type RecoverySummary, recover } from '@ottla/broker/recovery'
-import { type EtcdLocation, parseMetadataStore } from '@ottla/config'
+import { describeRecovery, openExternalStore, type RecoverySummary, recover } from '@ottla/broker/recovery'
+import { type ExternalLocation, parseMetadataStore, type StoreNames, storeNamesOf } from '@ottla/config'
 import { UsageError } from '../arguments.ts'
 import { type CommandContext, print } from '../context.ts'
 import { countOf, fields, json, table } from '../output.ts'
@@ -18,7 +18,7 @@ export interface RecoverOptions {
   readonly json?: boolean
 }
 
-/** Running brokers need about 15 seconds to notice that etcd was replaced. */
+/** Running brokers need about 15 seconds to notice that the store was replaced. */
 const WAIT_MS = 30_000
 
 const NOT_ON_HOLD =
@@ -26,7 +26,7 @@ const NOT_ON_HOLD =
 
 /** A broker with a typo in its URL finds an empty store too, and its peers then never report. */
 const MAY_BE_TYPO =
-  'This etcd prefix has no metadata, and not every broker has reported. First check this URL and metadata.store on every broker for a typo: ' +
+  'has no metadata, and not every broker has reported. First check this URL and metadata.store on every broker for a typo: ' +
   'if the cluster is running under another URL, correct the setting, and do not recover.\n\n'
 
 const STATES = {
@@ -40,9 +40,9 @@ export async function recoverCluster(context: CommandContext, url: string, optio
   const { clock, disk, signal, streams } = context
   const { execute = false, without = [], force = false, wait: waitMs = WAIT_MS } = options
   const logger = new NodeLogger({ clock, level: 'error', format: 'human', write: (line) => streams.writeError(line) })
-  const ports = { clock, timers: systemTimers }
+  const ports = { clock, timers: systemTimers, random: systemRandom }
   const location = locationOf(url)
-  await using store = await openConfiguredEtcd(location, {
+  await using store = await openExternalStore(location, {
     ...ports,
     disk,
     logger,
@@ -53,42 +53,41 @@ export async function recoverCluster(context: CommandContext, url: string, optio
       ids.length === 0 ? 'Waiting for a broker to report a hold.\n' : `Waiting for broker ${ids.join(', ')}.\n`,
     )
   const run = execute ? recover : describeRecovery
-  const { prefix } = location
-  const summary = await run({ ...ports, store, prefix, random: systemRandom, signal, without, force, waitMs, onWait })
+  const names = storeNamesOf(location)
+  const summary = await run({ ...ports, store, names, signal, without, force, waitMs, onWait })
   if (options.json === true)
     return await print(context, json({ recovered: execute && summary !== null, plan: summary }))
   if (summary === null) return await print(context, NOT_ON_HOLD)
   const outcome = execute
     ? `The cluster continues in timeline ${summary.timeline}. The brokers resume by themselves, and clients need no restart.`
     : 'Nothing was changed. To recover, run the command again with --execute.'
-  await print(context, `${execute ? '' : typoWarning(summary)}${planText(summary)}\n${outcome}\n`)
+  await print(context, `${execute ? '' : typoWarning(summary, names)}${planText(summary, names)}\n${outcome}\n`)
 }
 
-export function typoWarning({ store, brokers }: Pick<RecoverySummary, 'store' | 'brokers'>): string {
-  return store === null && brokers.some(({ state }) => state === 'missing' || state === 'given-up') ? MAY_BE_TYPO : ''
+export function typoWarning(
+  { store, brokers }: Pick<RecoverySummary, 'store' | 'brokers'>,
+  { product, unit }: StoreNames,
+): string {
+  return store === null && brokers.some(({ state }) => state === 'missing' || state === 'given-up')
+    ? `This ${product} ${unit} ${MAY_BE_TYPO}`
+    : ''
 }
 
-function locationOf(url: string): EtcdLocation {
+function locationOf(url: string): ExternalLocation {
   try {
     const location = parseMetadataStore(url)
-    if (location.type === 'etcd') return location
+    if (location.type !== 'embedded') return location
   } catch (error) {
     // The message omits the URL, which may contain a password.
     throw new UsageError(`Invalid store: ${(error as Error).message}`)
   }
-  throw new UsageError('Invalid store: expected the etcd:// or etcds:// URL of metadata.store')
+  throw new UsageError('Invalid store: expected the etcd://, etcds:// or postgres:// URL of metadata.store')
 }
 
-function planText({
-  clusterId,
-  reason,
-  source,
-  store,
-  brokers,
-  counts,
-  timeline,
-  leaderEpochMin,
-}: RecoverySummary): string {
+function planText(
+  { clusterId, reason, source, store, brokers, counts, timeline, leaderEpochMin }: RecoverySummary,
+  { product }: StoreNames,
+): string {
   const positionText = (position: RecoverySummary['store']): string =>
     position === null ? 'none' : `timeline ${position.timeline}, change ${position.counter}`
   const contents = [
@@ -100,8 +99,8 @@ function planText({
   const head = fields([
     ['cluster', clusterId],
     ['on hold', reason === null ? 'no; --execute interrupts all brokers for a few seconds' : `yes, because ${reason}`],
-    ['etcd has', positionText(store)],
-    ['continue from', `${source === null ? 'etcd' : `the copy of broker ${source}`}: ${contents.join(', ')}`],
+    [`${product} has`, positionText(store)],
+    ['continue from', `${source === null ? product : `the copy of broker ${source}`}: ${contents.join(', ')}`],
     ['new timeline', `${timeline}, with leader epochs from ${leaderEpochMin}`],
   ])
   const rows = brokers.map(({ id, position, state }) => [id, positionText(position), STATES[state]])

@@ -86,7 +86,8 @@ export const chinese: Texts = {
       advice: task === 'link' ? '请运行 ottla link describe。' : '请查看该 broker 的日志。',
     }),
     'on-hold': () => ({
-      message: '集群已暂停：etcd 中的元数据丢失或已过时，或者运维人员请求了恢复。broker 不读写记录，也不删除任何数据。',
+      message:
+        '集群已暂停：元数据存储中的元数据丢失或已过时，或者运维人员请求了恢复。broker 不读写记录，也不删除任何数据。',
       advice: '请先检查 metadata.store 是否写错。如果没有，请启动所有 broker，然后运行 ottla cluster recover。',
     }),
     'no-leader': ({ topic, partitions, running }) => ({

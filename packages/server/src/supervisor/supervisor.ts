@@ -1,6 +1,6 @@
 /**
  * Runs several brokers on one machine, each in its own process (`ottla start --brokers 3`), so that each can use its own core. This process
- * serves no clients. It owns the metadata store, which the brokers reach over IPC; with etcd, the brokers connect to the store directly. If
+ * serves no clients. It owns the metadata store, which the brokers reach over IPC; they connect to etcd or PostgreSQL directly. If
  * this process dies, the brokers exit too: all acknowledged data is on disk, and is recovered at the next startup.
  */
 
@@ -8,13 +8,13 @@ import { aborted, deferred } from '@ottla/base'
 import type { ChildProcesses } from '@ottla/base/child-processes'
 import {
   checkClusterOptions,
+  hasExternalStore,
   isFormatted,
-  isOnEtcd,
   type LocalClusterOptions,
   lockSharedDirectory,
   openSharedStore,
   optionsOfBroker,
-  optionsOnEtcd,
+  optionsWithExternalStore,
   portsFor,
   withFastLeaderRebalance,
   withListenersOfFiles,
@@ -57,11 +57,11 @@ export class Supervisor implements AsyncDisposable {
     checkClusterOptions(options)
     const { clock, timers, logger } = portsFor(options)
     const { ports: _, services: __, brokers: count, ...plain } = options
-    const onEtcd = isOnEtcd(options)
+    const isExternal = hasExternalStore(options)
     const stack = new AsyncDisposableStack()
     try {
       lockSharedDirectory(options, stack)
-      const store = onEtcd ? null : await openSharedStore(options, stack)
+      const store = isExternal ? null : await openSharedStore(options, stack)
       const failed = deferred<never>()
       failed.promise.catch(() => {})
       const onFailedStart = (why: Explanation): void => {
@@ -90,7 +90,9 @@ export class Supervisor implements AsyncDisposable {
       const supervised: readonly SupervisedBroker[] = Array.from({ length: count }, (_, index) => {
         const id = index + 1
         const mayStart = index === 0 ? Promise.resolve() : formatted.promise
-        const own = onEtcd ? optionsOnEtcd(plain, id) : optionsOfBroker(withFastLeaderRebalance(plain), id)
+        const own = isExternal
+          ? optionsWithExternalStore(plain, id)
+          : optionsOfBroker(withFastLeaderRebalance(plain), id)
         return new SupervisedBroker({ ...common, name: `broker-${id}`, options: own, mayStart })
       })
       stack.defer(async () => void (await Promise.all(supervised.map((broker) => broker[Symbol.asyncDispose]()))))

@@ -209,7 +209,7 @@ export interface RegisterBroker {
   readonly directories: readonly Uuid[]
   /** The data generation of each log directory, by directory id. */
   readonly generations: ReadonlyMap<Uuid, number>
-  /** Whether the broker is standalone, that is, runs without etcd. Absent means false. */
+  /** Whether the broker is standalone, that is, has no external metadata store. Absent means false. */
   readonly isAlone?: boolean
   /** Whether the log directory with this id contains the partition's log. Called only if the broker has lost data. Default: false. */
   readonly hasLog?: (directory: Uuid, partition: { readonly topicName: string; readonly index: number }) => boolean

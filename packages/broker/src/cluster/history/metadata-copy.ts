@@ -238,7 +238,7 @@ export class MetadataCopy implements MetadataKeeper, AsyncDisposable {
       logger.info('The local copy of the metadata is current again', { event: 'metadata-copy.written', ...TASK })
     else
       logger.error(
-        'Cannot write the local copy of the metadata, so a recovery from the loss of etcd depends on the other brokers. Free space or repair the disk',
+        'Cannot write the local copy of the metadata, so a recovery from the loss of the metadata store depends on the other brokers. Free space or repair the disk',
         { event: 'metadata-copy.write-failed', ...TASK, error },
       )
   }

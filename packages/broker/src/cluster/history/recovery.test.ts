@@ -64,7 +64,8 @@ async function cluster(documents: Documents = RESTORED, reports: Copies = REPORT
   time.advance(50_000)
   const defaults: RecoveryOptions = {
     ...{ store, clock: time, timers: time, random: seededRandom('recovery'), signal: new AbortController().signal },
-    ...{ prefix: '/otla', without: [], force: false, waitMs: WAIT_MS, onWait: (ids) => waits.push(ids) },
+    names: { product: 'etcd', place: 'the etcd prefix "/otla"' },
+    ...{ without: [], force: false, waitMs: WAIT_MS, onWait: (ids) => waits.push(ids) },
   }
   const bounded = <Result>(running: Promise<Result>) => time.until(running, { withinMs: 2 * WAIT_MS })
   return {
@@ -250,9 +251,9 @@ for (const [rule, documents, reports, force, waits, outcome] of UNCHANGED) {
   })
 }
 
-test('without a prefix, a message names the store in general', async () => {
+test('without its names, a message names the store in general', async () => {
   const { time, defaults } = await cluster({}, {})
-  const { prefix: _, ...options } = defaults
+  const { names: _, ...options } = defaults
   await assert.rejects(time.until(recover(options)), rejection(/metadata to the metadata store\./))
 })
 

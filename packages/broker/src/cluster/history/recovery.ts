@@ -7,6 +7,7 @@
  */
 import { assert, type Random } from '@ottla/base'
 import type { Clock, Timers } from '@ottla/base/time'
+import type { StoreNames } from '@ottla/config'
 import {
   type ChangeSet,
   CLUSTER_KEY,
@@ -44,8 +45,8 @@ export interface RecoveryOptions {
   readonly timers: Timers
   readonly random: Random
   readonly signal: AbortSignal
-  /** The store's prefix in etcd, for messages. */
-  readonly prefix?: string
+  /** How messages name the store. */
+  readonly names?: Pick<StoreNames, 'product' | 'place'>
   /** The ids of the brokers to give up. */
   readonly without: readonly number[]
   /** Whether to start a new timeline even if the cluster is not on hold. */
@@ -106,7 +107,7 @@ export async function recover(options: RecoveryOptions): Promise<RecoverySummary
     if ((await readHistory(options.store)).terms.some(({ id }) => id === termId)) return summaryOf(survey)
   }
   throw new RecoveryError(
-    'Cannot recover: etcd does not accept the writes. Check its health, and run the command again',
+    `Cannot recover: ${options.names?.product ?? nameOf(options)} does not accept the writes. Check its health, and run the command again`,
   )
 }
 
@@ -232,8 +233,8 @@ function unreported({ store, plan: { awaited: ids } }: Survey, options: Recovery
   )
 }
 
-function nameOf({ prefix }: RecoveryOptions): string {
-  return prefix === undefined ? 'the metadata store' : `the etcd prefix "${prefix}"`
+function nameOf({ names }: RecoveryOptions): string {
+  return names?.place ?? 'the metadata store'
 }
 
 function missingBrokers(ids: readonly number[]): RecoveryError {

@@ -44,7 +44,7 @@ const STRAY_REASONS = {
   moved:
     'Renamed the directory of a partition that was reassigned to other brokers. Its records are preserved; remove it once the partition has a leader and no records are missing',
   reloaded:
-    'Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or etcd was restored. Its records are preserved; remove it when they are no longer needed',
+    'Renaming the directory of a replica that is missing from the reloaded metadata. Either it was deleted while this broker was disconnected, or the metadata store was restored. Its records are preserved; remove it when they are no longer needed',
   future:
     'Renamed the incomplete copy of a moving replica that this broker no longer hosts. Remove it when its records are no longer needed',
   older:
