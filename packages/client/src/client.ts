@@ -18,14 +18,20 @@ import { Metadata } from './metadata.ts'
 import { MissingTopics } from './missing-topics.ts'
 import { checkOptions } from './option-names.ts'
 import type { NewCompress } from './producer/compressor.ts'
+import type { RequestReport } from './request-reports.ts'
 import { type Backoff, DEFAULT_BACKOFF, retryRequest } from './retry.ts'
-import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+import type { CustomSaslOptions, SaslOptions, SaslTokenOptions } from './sasl.ts'
 import type { SslOptions } from './ssl.ts'
 import type { Tracing } from './tracing.ts'
 
 export interface ClientOptions {
   /** `host:port[,host:port…]`, IPv6 in brackets. Default: `127.0.0.1:9092`. */
   readonly bootstrap?: string
+  /**
+   * Returns `host:port` of some brokers, for a cluster whose addresses change. Called whenever no known broker can be reached, and so at the
+   * start if no other address is given.
+   */
+  readonly findBrokers?: () => readonly string[] | Promise<readonly string[]>
   /** The name of this client in the broker's logs and quotas. Default: `ottla-client`. */
   readonly clientId?: string
   /**
@@ -38,6 +44,8 @@ export interface ClientOptions {
   readonly ssl?: boolean | SslOptions
   /** Authenticates with SASL. */
   readonly sasl?: SaslOptions | SaslTokenOptions
+  /** Authenticates with a SASL mechanism that the application implements, instead of `sasl`. */
+  readonly customSasl?: CustomSaslOptions
   /** The principal on whose behalf a broker-hosted service connects. @internal */
   readonly caller?: Caller
   /** The timeout for a response, in ms. Default: 30,000. */
@@ -47,6 +55,8 @@ export interface ClientOptions {
    * console[level](message)`.
    */
   readonly onEvent?: (event: ClientEvent) => void
+  /** Called when a request is sent, and when it gets its response or times out. Fetches and heartbeats are requests too. */
+  readonly onRequest?: (report: RequestReport) => void
   /** Creates an OpenTelemetry span for every send, handler call and job: `new Tracing(api)`. Default: no spans. */
   readonly tracing?: Tracing<unknown>
   /** The metadata age, in ms, after which it is refreshed. Default: 300,000. */
@@ -77,6 +87,8 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
   checkOptions('openClient', options)
   if (typeof ssl === 'object') checkOptions('ssl', ssl)
   if (sasl !== undefined) checkOptions('sasl', sasl)
+  if (sasl !== undefined && options.customSasl !== undefined)
+    throw new TypeError('Cannot authenticate with both sasl and customSasl: omit one of them')
   if (options.tracing !== undefined && typeof options.tracing.startSends !== 'function')
     throw new TypeError("Invalid tracing: pass new Tracing(api), where api is the module '@opentelemetry/api'")
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
@@ -121,14 +133,15 @@ export class Client {
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
-    const { connectTimeoutMs, requestTimeoutMs, metadataAgeMsMax, sasl, caller, clientId = 'ottla-client' } = options
+    const { connectTimeoutMs, requestTimeoutMs, metadataAgeMsMax, caller, clientId = 'ottla-client' } = options
+    const { bootstrap, findBrokers, onRequest, sasl = options.customSasl } = options
     this.ports = ports
     this.tracing = options.tracing ?? null
     this.backoff = options.backoff ?? DEFAULT_BACKOFF
     this.events = new ClientEvents(clientId, options.onEvent)
     this.connections = new Connections({
       ...ports,
-      bootstrap: parseBootstrap(options.bootstrap ?? DEFAULT_BOOTSTRAP),
+      bootstrap: findBrokers !== undefined && !bootstrap ? [] : parseBootstrap(bootstrap ?? DEFAULT_BOOTSTRAP),
       clientId,
       backoff: this.backoff,
       events: this.events,
@@ -136,6 +149,8 @@ export class Client {
       onUnresponsive: () => void this.metadata.refresh().catch(() => undefined),
       ...(sasl === undefined ? {} : { sasl }),
       ...(caller === undefined ? {} : { caller }),
+      ...(findBrokers === undefined ? {} : { findBrokers }),
+      ...(onRequest === undefined ? {} : { onRequest }),
       ...(connectTimeoutMs === undefined ? {} : { connectTimeoutMs }),
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
     })

@@ -4,7 +4,8 @@ import type { Clock, Timers } from '@ottla/base/time'
 import type { Caller } from './api-versions.ts'
 import type { Address } from './bootstrap.ts'
 import type { FrameMemory } from './frame-reader.ts'
-import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+import type { RequestReport } from './request-reports.ts'
+import type { AnySasl } from './sasl.ts'
 
 export interface BrokerConnectionOptions extends Address {
   readonly network: Network
@@ -31,11 +32,13 @@ export interface BrokerConnectionOptions extends Address {
    */
   readonly frameMemory?: FrameMemory
   /** Authenticates before the first request. */
-  readonly sasl?: SaslOptions | SaslTokenOptions
+  readonly sasl?: AnySasl
   /** @internal */
   readonly caller?: Caller
   /** Called with the throttle time, in ms, when the broker throttles this client (KIP-219). */
   readonly onThrottled?: (throttleMs: number) => void
+  /** Called when a request is sent, and when it gets its response or times out. */
+  readonly onRequest?: (report: RequestReport) => void
   /** Default: 0. */
   readonly firstCorrelationId?: number
   /** Whether to close the connection with a TCP reset, so that a failed request cannot reach the broker later. Default: false. */

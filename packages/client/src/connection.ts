@@ -32,7 +32,8 @@ import {
 } from './errors.ts'
 import { FrameReader } from './frame-reader.ts'
 import { type Pending, PendingRequests } from './pending-requests.ts'
-import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+import { RequestReports } from './request-reports.ts'
+import type { AnySasl } from './sasl.ts'
 
 export type { BrokerConnectionOptions, RequestOptions } from './connection-options.ts'
 
@@ -58,7 +59,8 @@ export class BrokerConnection {
   readonly #pending: PendingRequests
   readonly #resetsOnClose: boolean
   readonly #onThrottled: ((throttleMs: number) => void) | undefined
-  readonly #sasl: SaslOptions | SaslTokenOptions | undefined
+  readonly #reports: RequestReports | null
+  readonly #sasl: AnySasl | undefined
   /** The time after which the connection must re-authenticate before it sends another request. */
   #reauthDueMs = Number.POSITIVE_INFINITY
   #isLoggingIn = false
@@ -118,6 +120,10 @@ export class BrokerConnection {
       isArriving: () => this.#frames.isWithinFrame,
       onTimeout: (pending) => this.#onTimeout(pending),
     })
+    const { onRequest, clock } = options
+    this.#reports = onRequest
+      ? new RequestReports({ broker: this.address, clock, queue: this.#pending, onRequest })
+      : null
     stream.handlers = {
       readInto: () => this.#frames.readTarget,
       onData: (bytes) => this.#onData(bytes),
@@ -296,6 +302,7 @@ export class BrokerConnection {
     this.#correlationId = correlationId === CORRELATION_ID_MAX ? 0 : correlationId + 1
     pending.correlationId = correlationId
     this.#pending.send(pending)
+    this.#reports?.sent(pending)
     if (pending.expectsResponse) this.#stream.write(parts)
     else this.#stream.write(parts, () => this.#taken(pending))
   }
@@ -349,10 +356,13 @@ export class BrokerConnection {
       this.#pending.throttled(throttleTimeMs)
       this.#onThrottled?.(throttleTimeMs)
     }
+    this.#reports?.responded(pending, { response, bytes: frame.length })
     pending.response.resolve(response)
   }
 
-  #onTimeout({ api, expectsResponse, timeoutMs }: Pending): void {
+  #onTimeout(pending: Pending): void {
+    const { api, expectsResponse, timeoutMs } = pending
+    this.#reports?.timedOut(pending)
     const what = expectsResponse ? `No response to ${api.name} from` : `Cannot send ${api.name} to`
     this.#close(new RequestTimeoutError(`${what} ${this.address} in ${Math.round(timeoutMs)} ms`))
   }

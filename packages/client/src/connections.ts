@@ -11,14 +11,15 @@ import { type Network, NetworkError } from '@ottla/base/network'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { unlessAborted } from './abort.ts'
 import type { Caller } from './api-versions.ts'
-import { type Address, addressText } from './bootstrap.ts'
+import { type Address, addressText, parseBootstrap } from './bootstrap.ts'
 import { BrokerEndpoint } from './broker-endpoint.ts'
 import type { ClientEvents } from './client-events.ts'
 import { BrokerConnection } from './connection.ts'
 import { AuthenticationError, BrokersUnreachableError, DisposedError } from './errors.ts'
 import type { FrameMemory } from './frame-reader.ts'
+import type { RequestReport } from './request-reports.ts'
 import { type Backoff, backoffMs, DEFAULT_BACKOFF } from './retry.ts'
-import type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+import type { AnySasl } from './sasl.ts'
 
 /**
  * A lane is a separate connection to each broker for one kind of request. `main` carries requests that return immediately, `change` carries
@@ -41,13 +42,16 @@ export interface ConnectionsOptions {
   readonly timers: Timers
   readonly random: Random
   readonly bootstrap: readonly Address[]
+  /** Replaces the bootstrap addresses when no broker can be reached. */
+  readonly findBrokers?: () => readonly string[] | Promise<readonly string[]>
+  readonly onRequest?: (report: RequestReport) => void
   readonly clientId: string
   /** Default: 10,000 ms. If several brokers can be tried, each connection attempt is limited to a third of this timeout. */
   readonly connectTimeoutMs?: number
   /** Default: 30,000 ms. */
   readonly requestTimeoutMs?: number
   readonly backoff?: Backoff
-  readonly sasl?: SaslOptions | SaslTokenOptions
+  readonly sasl?: AnySasl
   readonly caller?: Caller
   readonly events: ClientEvents
   /** Called when a broker is unresponsive, so that the client refreshes its metadata from another broker. */
@@ -63,6 +67,7 @@ export class Connections {
   readonly #connectTimeoutMs: number
   readonly #endpoints = new Map<string, BrokerEndpoint>()
   readonly #disposing = new AbortController()
+  #bootstrap: readonly Address[]
   #brokers: ReadonlyMap<number, Broker> = new Map()
   #checkTimer: Timer | null = null
   #laneCount = 0
@@ -71,6 +76,7 @@ export class Connections {
 
   constructor(options: ConnectionsOptions) {
     this.#options = options
+    this.#bootstrap = options.bootstrap
     this.#connectTimeoutMs = options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS
   }
 
@@ -102,7 +108,7 @@ export class Connections {
     this.#brokers = brokers
     const nowMs = this.#options.clock.monotonicMs()
     const listed = new Set(Array.from(brokers.values(), addressText))
-    const bootstrapAddresses = new Set(this.#options.bootstrap.map(addressText))
+    const bootstrapAddresses = new Set(this.#bootstrap.map(addressText))
     for (const [key, endpoint] of this.#endpoints) {
       const address = addressText(endpoint.address)
       const isChangeLane = endpoint.isOpen && key.startsWith('change ')
@@ -133,7 +139,7 @@ export class Connections {
    * other known brokers starting at a random position, the bootstrap addresses, and unresponsive brokers. Each is tried once, without
    * backoff. Rejects with BrokersUnreachableError, or with AuthenticationError if a broker was reached.
    */
-  async any(options: { signal?: AbortSignal; lane?: Lane } = {}): Promise<BrokerConnection> {
+  async any(options: { signal?: AbortSignal; lane?: Lane; hasSearched?: boolean } = {}): Promise<BrokerConnection> {
     const { lane = 'main' } = options
     const nowMs = this.#options.clock.monotonicMs()
     const rank = (endpoint: BrokerEndpoint): number => {
@@ -166,6 +172,9 @@ export class Connections {
         failures.push(message.includes(address) ? message : `${address}: ${message}`)
       }
     }
+    const { findBrokers } = this.#options
+    if (findBrokers !== undefined && !options.hasSearched && (await this.#findsNewAddress(findBrokers, options.signal)))
+      return await this.any({ ...options, hasSearched: true })
     // An authentication error takes precedence: the other addresses may be unreachable for unrelated reasons.
     if (authError !== null) throw authError
     throw new BrokersUnreachableError(`Cannot reach any broker (${failures.join('; ')})`, { cause })
@@ -200,9 +209,19 @@ export class Connections {
     await Promise.all(endpoints.map((endpoint) => endpoint.connection?.[Symbol.asyncDispose]()))
   }
 
+  /** Replaces the bootstrap addresses, and returns whether one of them has not been tried. A failure of `find` is retriable. */
+  async #findsNewAddress(find: NonNullable<ConnectionsOptions['findBrokers']>, signal?: AbortSignal): Promise<boolean> {
+    const tried = new Set([...this.#brokers.values(), ...this.#bootstrap].map(addressText))
+    const finding = (async () => await find())().catch((cause: unknown) => {
+      throw new BrokersUnreachableError(`Cannot find the brokers: ${errorMessageOf(cause)}`, { cause })
+    })
+    this.#bootstrap = parseBootstrap((await unlessAborted(finding, signal)).join(','))
+    return this.#bootstrap.some((address) => !tried.has(addressText(address)))
+  }
+
   /** Returns the distinct addresses to try, known brokers before bootstrap addresses. Both lists start at a random position. */
   #candidates(): Address[] {
-    const all = [...this.#rotated([...this.#brokers.values()]), ...this.#rotated(this.#options.bootstrap)]
+    const all = [...this.#rotated([...this.#brokers.values()]), ...this.#rotated(this.#bootstrap)]
     return [...new Map(all.map((address) => [addressText(address), address])).values()]
   }
 
@@ -245,7 +264,7 @@ export class Connections {
     if (waitMs > 0) await timers.sleep(waitMs, { signal })
     const { host, port } = endpoint.address
     const timeouts = requestTimeoutMs === undefined ? { connectTimeoutMs } : { connectTimeoutMs, requestTimeoutMs }
-    const { sasl, caller, events } = this.#options
+    const { sasl, caller, events, onRequest } = this.#options
     const broker = addressText(endpoint.address)
     try {
       endpoint.connection = await BrokerConnection.open({
@@ -260,6 +279,7 @@ export class Connections {
         ...timeouts,
         ...(sasl === undefined ? {} : { sasl }),
         ...(caller === undefined ? {} : { caller }),
+        ...(onRequest === undefined ? {} : { onRequest }),
         ...(endpoint.frameMemory === undefined ? {} : { frameMemory: endpoint.frameMemory }),
       })
       endpoint.failures = 0
@@ -290,7 +310,7 @@ export class Connections {
   }
 
   #isBootstrap(address: Address): boolean {
-    return this.#options.bootstrap.some((one) => addressText(one) === addressText(address))
+    return this.#bootstrap.some((one) => addressText(one) === addressText(address))
   }
 
   /**

@@ -19,8 +19,9 @@ export type { ClientFacts, LateFormat, Sends } from './legacy/deprecated-types.t
 export type { TopicMetadata } from './metadata.ts'
 export { type Isolation, listOffsets, type OffsetSpec } from './offsets.ts'
 export { checkOptions } from './option-names.ts'
+export type { RequestReport } from './request-reports.ts'
 export { type Backoff, isLostConnection, isRetriable, retryRequest } from './retry.ts'
-export type { SaslOptions, SaslTokenOptions } from './sasl.ts'
+export type { CustomSaslOptions, SaslOptions, SaslTokenOptions } from './sasl.ts'
 export type { PemText, SslOptions } from './ssl.ts'
 export { type OpenTelemetryApi, Tracing } from './tracing.ts'
 export {

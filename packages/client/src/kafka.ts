@@ -24,7 +24,7 @@ import type { SchemaRegistry, SchemaRegistryOptions } from './registry/schema-re
 import { UnsentCalls } from './unsent-calls.ts'
 
 export interface KafkaOptions extends Omit<ClientOptions, 'bootstrap'> {
-  /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. */
+  /** The bootstrap brokers: `['host:port', …]`, or a comma-separated string. With `findBrokers`, it may be empty. */
   readonly brokers: string | readonly string[]
   /** The options of the shared producers, which `send` and the queues use. Queues always wait for all in-sync replicas. */
   readonly producer?: Omit<ProducerOptions, 'transactionalId' | 'transactionTimeoutMs'>
@@ -59,7 +59,7 @@ export class Kafka {
   constructor(options: KafkaOptions) {
     checkOptions('Kafka', options)
     const { brokers, producer = {}, ...others } = options
-    if (brokers === undefined || brokers.length === 0)
+    if (brokers === undefined || (brokers.length === 0 && options.findBrokers === undefined))
       throw new TypeError("Kafka requires at least one bootstrap broker: brokers: ['HOST:PORT']")
     this.#options = { ...others, bootstrap: typeof brokers === 'string' ? brokers : brokers.join(',') }
     checkOptions('Producer', producer)
@@ -159,7 +159,7 @@ export class Kafka {
     const { url } = options
     if (url !== undefined) return new SchemaRegistry({ ...options, url })
     const { bootstrap, ssl = false, sasl } = this.#options
-    const given = parseBootstrap(bootstrap!)
+    const given = parseBootstrap(bootstrap || (await this.#options.findBrokers!()).join(','))
     const access = { tls: ssl === false ? undefined : tlsOf(ssl), sasl: options.auth === undefined ? sasl : undefined }
     const address = (): RegistryAddress =>
       builtInAddress({ ...access, brokers: [...given, ...(this.#opened?.connections.brokers.values() ?? [])] })

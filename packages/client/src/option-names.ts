@@ -6,6 +6,7 @@ import { nearest } from '@ottla/base'
 
 const CLIENT = {
   bootstrap: true,
+  findBrokers: true,
   clientId: true,
   waitForBrokersMs: true,
   connectTimeoutMs: true,
@@ -14,7 +15,9 @@ const CLIENT = {
   backoff: true,
   ssl: true,
   sasl: true,
+  customSasl: true,
   onEvent: true,
+  onRequest: true,
   tracing: true,
   caller: true,
   ports: true,
@@ -24,7 +27,7 @@ const { bootstrap: _byAnotherName, ...KAFKA_CLIENT } = CLIENT
 const KAFKA = { ...KAFKA_CLIENT, brokers: true, producer: true }
 const WAIT = { signal: true, timeoutMs: true }
 
-const SSL = { ca: true, cert: true, key: true, passphrase: true, checkHostName: true }
+const SSL = { ca: true, cert: true, key: true, passphrase: true, checkHostName: true, nodeOptions: true }
 
 const SASL = {
   mechanism: true,
@@ -55,6 +58,7 @@ const PRODUCER = {
   partitioner: true,
   isRelay: true,
   onTopicMissing: true,
+  onLogStart: true,
 }
 
 const FETCH = {
@@ -153,10 +157,12 @@ export const OPTION_NAMES = {
 } as const
 
 /** Options that only Ottla's own tools and tests use. */
-export const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTopicMissing']
+export const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTopicMissing', 'onLogStart']
 
 /** Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an error. */
 const ADDED: Readonly<Record<string, readonly string[]>> = {
+  openClient: ['findBrokers', 'customSasl', 'onRequest'],
+  ssl: ['nodeOptions'],
   'GroupConsumer.join': ['autoCreateTopics'],
   'ShareConsumer.join': ['autoCreateTopics'],
 }

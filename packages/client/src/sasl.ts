@@ -1,11 +1,13 @@
 /** Client-side SASL authentication: one exchange on a new connection, and re-authentication before the session expires (KIP-368). */
-import { systemRandom } from '@ottla/base'
+import { errorMessageOf, systemRandom } from '@ottla/base'
 import type { Timers } from '@ottla/base/time'
 import { type AnyApi, errorCode, errorName, type RequestInputOf, type ResponseOf } from '@ottla/protocol'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
 import { isScram, ScramClient, ScramError, type ScramMechanism } from '@ottla/protocol/sasl'
+import { type Address, parseBootstrap } from './bootstrap.ts'
 import { AuthenticationError } from './errors.ts'
+import { isLostConnection } from './retry.ts'
 import { tokenFrom } from './token-function.ts'
 
 export interface SaslOptions {
@@ -28,6 +30,23 @@ export interface SaslTokenOptions {
   readonly extensions?: Readonly<Record<string, string>>
 }
 
+/** A SASL mechanism that the application implements, such as AWS_MSK_IAM. */
+export interface CustomSaslOptions {
+  /** The name of the mechanism, in upper or lower case. */
+  readonly mechanism: string
+  /**
+   * Called for each authentication and re-authentication. `send` passes one token to the broker and resolves with its reply. If the
+   * function rejects, the connection fails with AuthenticationError.
+   */
+  readonly authenticate: (exchange: {
+    readonly host: string
+    readonly port: number
+    readonly send: (token: Uint8Array) => Promise<Buffer>
+  }) => Promise<void>
+}
+
+export type AnySasl = SaslOptions | SaslTokenOptions | CustomSaslOptions
+
 /** The connection that is being authenticated. Its other requests wait until the requests sent through this interface have completed. */
 interface SaslChannel {
   readonly address: string
@@ -46,22 +65,22 @@ type SendToken = (token: string) => Promise<string>
  * Resolves with the time until re-authentication, in ms, or Infinity if the session does not expire. Rejects with AuthenticationError if
  * the broker rejects the credentials.
  */
-export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTokenOptions): Promise<number> {
+export async function logIn(connection: SaslChannel, sasl: AnySasl): Promise<number> {
   const mechanism = sasl.mechanism.toUpperCase()
   const { address, timers } = connection
   await negotiateMechanism(connection, mechanism)
   let sessionMs = 0
-  const sendToken: SendToken = async (token) => {
+  const send = async (token: string | Uint8Array): Promise<Buffer> => {
     const response = await connection.request(SaslAuthenticate, { authBytes: Buffer.from(token) })
     sessionMs = response.sessionLifetimeMs
-    if (response.errorCode === 0) return response.authBytes.toString()
+    if (response.errorCode === 0) return response.authBytes
     const why = response.errorMessage ?? errorName(response.errorCode)
-    throw new AuthenticationError(
-      `Cannot authenticate to ${address} ${'token' in sasl ? 'with a token' : `as "${sasl.username}"`}: ${why}`,
-    )
+    throw new AuthenticationError(`Cannot authenticate to ${address} ${credentialsOf(sasl)}: ${why}`)
   }
+  const sendToken: SendToken = async (token) => (await send(token)).toString()
   try {
-    if ('token' in sasl)
+    if (isCustom(sasl)) await authenticateCustom(sasl, { address, send })
+    else if ('token' in sasl)
       await authenticateOAuthBearer(
         {
           token: await tokenFrom(sasl.token, { timers, timeoutMs: sasl.tokenTimeoutMs }),
@@ -77,6 +96,37 @@ export async function logIn(connection: SaslChannel, sasl: SaslOptions | SaslTok
   }
   const { least, most } = SESSION_SHARE
   return sessionMs > 0 ? sessionMs * (least + (most - least) * systemRandom.float()) : Number.POSITIVE_INFINITY
+}
+
+/** The option `sasl` may have fields that the client does not know, so a custom mechanism is recognized by its lack of credentials. */
+function isCustom(sasl: AnySasl): sasl is CustomSaslOptions {
+  return 'authenticate' in sasl && !('token' in sasl) && !('username' in sasl)
+}
+
+function credentialsOf(sasl: AnySasl): string {
+  if (isCustom(sasl)) return `with ${sasl.mechanism}`
+  return 'token' in sasl ? 'with a token' : `as "${sasl.username}"`
+}
+
+async function authenticateCustom(
+  sasl: CustomSaslOptions,
+  { address, send }: { address: string; send: (token: Uint8Array) => Promise<Buffer> },
+): Promise<void> {
+  const [{ host, port }] = parseBootstrap(address) as [Address]
+  // The mechanism may wrap the error of a lost connection, which must stay retriable.
+  let lost: unknown = null
+  const observed = (token: Uint8Array): Promise<Buffer> =>
+    send(token).catch((error: unknown) => {
+      if (isLostConnection(error)) lost = error
+      throw error
+    })
+  try {
+    await sasl.authenticate({ host, port, send: observed })
+  } catch (cause) {
+    if (lost !== null || cause instanceof AuthenticationError) throw lost ?? cause
+    const text = `Cannot authenticate to ${address} ${credentialsOf(sasl)}: ${errorMessageOf(cause)}`
+    throw new AuthenticationError(text, { cause })
+  }
 }
 
 async function negotiateMechanism(connection: SaslChannel, mechanism: string): Promise<void> {

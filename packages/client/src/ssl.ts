@@ -1,4 +1,5 @@
 /** The client's `ssl` option, which takes certificates as PEM data rather than files. */
+import type { ConnectionOptions } from 'node:tls'
 import { type ClientTls, clientTls } from '@ottla/base/tls'
 
 /** One or more PEM blocks. */
@@ -16,6 +17,11 @@ export interface SslOptions {
   readonly passphrase?: string
   /** Whether a broker's certificate must match the host that the client connects to. Default: true. */
   readonly checkHostName?: boolean
+  /**
+   * Options of Node's `tls.connect`, such as `servername` or `pfx`, which override the options above. With `rejectUnauthorized: false`,
+   * anyone on the network can pose as a broker.
+   */
+  readonly nodeOptions?: ConnectionOptions
 }
 
 /**
@@ -23,7 +29,7 @@ export interface SslOptions {
  * clients.
  */
 export function tlsOf(ssl: true | SslOptions): ClientTls {
-  const { ca, cert, key, passphrase, checkHostName = true } = ssl === true ? {} : ssl
+  const { ca, cert, key, passphrase, checkHostName = true, nodeOptions } = ssl === true ? {} : ssl
   const settings: Readonly<Record<string, string | undefined>> = {
     'ssl.keystore.type': 'PEM',
     'ssl.truststore.type': 'PEM',
@@ -36,7 +42,8 @@ export function tlsOf(ssl: true | SslOptions): ClientTls {
   const readFile = (path: string): never => {
     throw new Error(`Cannot read ${path}: the TLS options expect PEM data, not file paths`)
   }
-  return clientTls({ setting: (name) => settings[name] ?? null, readFile })
+  const tls = clientTls({ setting: (name) => settings[name] ?? null, readFile })
+  return nodeOptions === undefined ? tls : { ...tls, nodeOptions }
 }
 
 function pemText(given: PemText): string {

@@ -13,6 +13,7 @@ export { type GroupPartition, type MemberIdentity, partitionKey } from './group/
 export {
   type CommittedOffset,
   commitOnce,
+  fetchAllOnce,
   fetchOnce,
   type GroupOffsets,
   type NewOffset,

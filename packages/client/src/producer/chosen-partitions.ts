@@ -29,7 +29,11 @@ export function partitionChooser(option: PartitionerOption | undefined): ChooseP
 }
 
 const byLegacyHash: ChoosePartition = ({ key = null }, { partitionCount }) =>
-  key === null ? null : (legacyHash(key) & 0x7fffffff) % partitionCount
+  key === null ? null : legacyPartitionForKey(key, partitionCount)
+
+export function legacyPartitionForKey(key: RecordBytes, partitionCount: number): number {
+  return (legacyHash(key) & 0x7fffffff) % partitionCount
+}
 
 /**
  * Computes the murmur2 hash with the bugs of kafkajs 1, which multiplied floating-point numbers, losing the lowest bits of large products,

@@ -50,9 +50,18 @@ export interface ProducerOptions {
   readonly isRelay?: boolean
   /** Creates a topic that was deleted while records for it are buffered. It replaces `autoCreateTopics` for this case. @internal */
   readonly onTopicMissing?: (topic: string) => Promise<unknown>
+  /** Receives the log start offset with each acknowledged batch, or −1 if the broker has not reported it. @internal */
+  readonly onLogStart?: (partition: { readonly topic: string; readonly partition: number }, offset: number) => void
 }
 
-type Optional = 'compressionLevel' | 'recordBytesMax' | 'transactionalId' | 'partitioner' | 'isRelay' | 'onTopicMissing'
+type Optional =
+  | 'compressionLevel'
+  | 'recordBytesMax'
+  | 'transactionalId'
+  | 'partitioner'
+  | 'isRelay'
+  | 'onTopicMissing'
+  | 'onLogStart'
 /** The options with defaults applied. */
 export type ProducerSettings = Required<Omit<ProducerOptions, Optional>> & Pick<ProducerOptions, Optional>
 

@@ -85,6 +85,7 @@ export class Producer {
       topicTimeoutMs: this.#options.topicTimeoutMs,
       isFull: () => accumulator.isFull,
       onTopicMissing: (topic) => this.#recreate(topic),
+      onLogStart: this.#options.onLogStart,
       onSettled: (batch) => {
         accumulator.settled(batch)
         this.#unregisterIfIdle()

@@ -24,6 +24,7 @@ import {
 } from './produce-request.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import { ProducerIds } from './producer-ids.ts'
+import type { ProducerOptions } from './producer-options.ts'
 import { isBeforeAppend, RejectedBatchError } from './rejection.ts'
 
 const ADVICE: Partial<Record<ErrorName, string>> = {
@@ -51,6 +52,7 @@ export interface SenderOptions {
   readonly isFull: () => boolean
   /** Called repeatedly while a topic with buffered records does not exist. */
   readonly onTopicMissing: (topic: string) => void
+  readonly onLogStart?: ProducerOptions['onLogStart']
   /** Called for each batch that is acknowledged or has failed. */
   readonly onSettled: (batch: ProducerBatch) => void
   /** Splits a batch that is too large for its topic. */
@@ -313,9 +315,13 @@ export class Sender {
     this.#onFailure(sent, failure, { atOnce: hasNewLeader })
   }
 
-  #stored({ queue, batch }: SentBatch, response: { baseOffset: number; logAppendTimeMs: number }): void {
+  #stored(
+    { queue, batch }: SentBatch,
+    response: { baseOffset: number; logAppendTimeMs: number; logStartOffset?: number },
+  ): void {
     if (batch.isSettled) return
     const { baseOffset, logAppendTimeMs } = response
+    this.#options.onLogStart?.(queue, response.logStartOffset ?? -1)
     const { topic, partition } = queue
     this.#complete(batch, () => queue.succeeded(batch, { topic, partition, baseOffset, logAppendTimeMs }))
   }

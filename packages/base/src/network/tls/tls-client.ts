@@ -67,6 +67,7 @@ export function tlsOptions(tls: ClientTls, host: string): ConnectionOptions {
     // Set explicitly, because the default depends on NODE_TLS_REJECT_UNAUTHORIZED, which may have been set for another application.
     rejectUnauthorized: true,
     ...(tls.checksHostName ? {} : { checkServerIdentity: () => undefined }),
+    ...tls.nodeOptions,
   }
 }
 

@@ -27,4 +27,6 @@ export interface ServerTls extends TlsSettings {
 export interface ClientTls extends TlsSettings {
   /** Whether the client verifies the server's host name against its certificate. */
   readonly checksHostName: boolean
+  /** Options of `tls.connect` that override all other settings. */
+  readonly nodeOptions?: object
 }
