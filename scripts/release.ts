@@ -1,6 +1,7 @@
 /**
- * `npm run release` builds the package of the current commit, and checks it from outside: installed into an empty project, it must pass the
- * smoke program. It publishes nothing; .github/workflows/release.yml runs it for a tag, and publishes the file that it has checked.
+ * `npm run release` builds the packages `ottla` and `ottla-kafkajs` of the current commit, and checks them from outside: installed into an
+ * empty project, `ottla` must pass the smoke program, and `ottla-kafkajs` its package test. It publishes nothing;
+ * .github/workflows/release.yml runs it for a tag, and publishes the file of `ottla` that it has checked.
  *
  *   release.ts [TAG]     the tag, if given, must match the version
  */
@@ -11,6 +12,7 @@ import { join } from 'node:path'
 import { VERSION } from '@ottla/base'
 import { ROOT } from './test-tiers.ts'
 
+const ADAPTER = './packages/kafkajs'
 const CHART = 'deploy/helm/ottla/Chart.yaml'
 
 /** Returns the reasons why the repository at `root` cannot be released. */
@@ -35,17 +37,23 @@ function release(tag: string | undefined): number {
   for (const problem of problems) console.error(`Cannot release: ${problem}`)
   if (problems.length > 0) return 1
   const tarball = `ottla-${VERSION}.tgz`
+  const adapter = `ottla-kafkajs-${JSON.parse(readFileSync(join(ROOT, ADAPTER, 'package.json'), 'utf8')).version}.tgz`
   const options = { cwd: ROOT, stdio: 'inherit' } as const
   try {
     execFileSync('npm', ['pack', '--silent'], options)
     execFileSync(process.execPath, ['tests/compat/platforms/run.ts', '--package', tarball, 'native'], options)
+    execFileSync('npm', ['pack', '--silent', ADAPTER], options)
+    const env = { ...process.env, OTTLA_KAFKAJS_PACKAGE: join(ROOT, adapter) }
+    execFileSync(process.execPath, ['--test', 'tests/compat/kafkajs/package.test.ts'], { ...options, env })
   } catch (error) {
-    rmSync(join(ROOT, tarball), { force: true })
+    for (const file of [tarball, adapter]) rmSync(join(ROOT, file), { force: true })
     console.error(`Cannot release: ${(error as Error).message}`)
     return 1
   }
-  const hash = createHash('sha256').update(readFileSync(join(ROOT, tarball)))
-  console.log(`${hash.digest('hex')}  ${tarball}`)
+  for (const file of [tarball, adapter]) {
+    const hash = createHash('sha256').update(readFileSync(join(ROOT, file)))
+    console.log(`${hash.digest('hex')}  ${file}`)
+  }
   return 0
 }
 

@@ -55,6 +55,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       name: 'cli, server, console, nestjs',
       files: ['packages/{cli,server,service,insight,console,gateway,nestjs}/src/**/*'],
     },
+    { name: 'kafkajs', files: ['packages/kafkajs/src/**/*'], cores: 0.5 },
     { name: 'streams', files: ['packages/streams/src/**/*'] },
     { name: 'sql', files: ['packages/sql/src/**/*'] },
     { name: 'registry', files: ['packages/registry/src/**/*'] },
@@ -199,6 +200,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.6,
     },
+    { name: 'kafkajs package', files: within('tests/compat/kafkajs', 'package', 'types'), cores: 0.7 },
     { files: within('tests/compat', 'round-trip', 'manual-languages'), cores: 0.7 },
   ],
   // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run ends.

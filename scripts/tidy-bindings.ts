@@ -1,11 +1,11 @@
 /**
- * Checks that no module has mutable state, because many brokers may run in one process, and that only codec.ts uses `any`. A module may
- * fill a table while it loads. Functions must not modify such a table later.
+ * Checks that no module has mutable state, because many brokers may run in one process, and that only codec.ts and the types for
+ * kafkajs's programs use `any`. A module may fill a table while it loads. Functions must not modify such a table later.
  */
 import { type Node, SyntaxKind } from 'typescript/unstable/ast'
 import { descendants, type Finding, finding, type SourceUnit } from './tidy-source.ts'
 
-const MAY_USE_ANY = ['packages/protocol/src/codec.ts']
+const MAY_USE_ANY = ['packages/protocol/src/codec.ts', 'packages/kafkajs/types/index.d.ts']
 
 /** These folders contain programs that run once in their own process, so they may have module state. */
 const MAY_HOLD_STATE = ['tests/', 'packages/bench/', 'scripts/']

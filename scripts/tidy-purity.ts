@@ -67,6 +67,8 @@ const ADAPTERS: Readonly<Record<string, readonly string[]>> = {
   'packages/client/src/client-events.ts': ['process'],
   // An environment variable states the form of old Avro decimals for all readers of a process, including unchanged applications.
   'packages/schemas/src/legacy/prefixed-decimal.ts': ['process'],
+  // Programs written for kafkajs set its log level, and Node's certificate check, in environment variables.
+  'packages/kafkajs/src/adapter/environment.ts': ['process'],
   // No two keys with nearly equal SHA-256 hashes are known, so this test replaces the hash function.
   'packages/storage/src/compaction/offset-map.test.ts': ['node:crypto as a value'],
   // DuckDB opens these files by their paths.

@@ -27,8 +27,8 @@ const TERMS: Readonly<Record<string, string>> = {
  */
 const EXEMPT = /^(scripts\/tidy(-wording|\.test)\.ts$|tests\/compat\/oracle\/scenarios\/)/
 const LOG_CALL = /\b(logger|log)\??\.(debug|info|warn|error)$|\blogger\??\.?\[\w+\]$/i
-/** The NestJS transport writes to NestJS's logger. */
-const LOGGING_PACKAGES = /^packages\/(?!bench|simulator|nestjs)/
+/** The NestJS transport writes to NestJS's logger, and the kafkajs package to the application's. */
+const LOGGING_PACKAGES = /^packages\/(?!bench|simulator|nestjs|kafkajs)/
 
 export function wordingFindings(units: readonly SourceUnit[]): Finding[] {
   return units.flatMap((unit) => [

@@ -27,7 +27,7 @@ jobs:
         with:
           node-version: 26
       # npm authenticates as a trusted publisher, with the job's OIDC token.
-      - run: npm publish ./ottla-*.tgz --provenance --access public
+      - run: npm publish ./ottla-[0-9]*.tgz --provenance --access public
 
   image-and-chart:
     needs: test

@@ -53,7 +53,7 @@ jobs:
       - run: npm run release -- ${TAG:+"$TAG"}
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
-      - run: mkdir packed && cp ottla-*.tgz tests/compat/platforms/smoke.mjs packed
+      - run: mkdir packed && cp ottla-[0-9]*.tgz tests/compat/platforms/smoke.mjs packed
       - uses: actions/upload-artifact@v4
         with:
           name: package
@@ -76,7 +76,7 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
-      - run: echo '{}' > package.json && npm install ./ottla-*.tgz && node smoke.mjs
+      - run: echo '{}' > package.json && npm install ./ottla-[0-9]*.tgz && node smoke.mjs
         shell: bash
 
   alpine:
@@ -88,4 +88,4 @@ jobs:
       - uses: actions/download-artifact@v5
         with:
           name: package
-      - run: echo '{}' > package.json && npm install ./ottla-*.tgz && node smoke.mjs
+      - run: echo '{}' > package.json && npm install ./ottla-[0-9]*.tgz && node smoke.mjs

@@ -1,6 +1,6 @@
 /**
  * Maps the kafkajs options of NestJS applications to Ottla client options. Other options are passed through, and Ottla's client rejects
- * them if they are unknown.
+ * them if they are unknown. packages/kafkajs shares this file and messages.ts, so neither may import NestJS.
  */
 
 import type { Backoff, SaslOptions, SaslTokenOptions } from '@ottla/client'
@@ -103,8 +103,15 @@ function sslOptions(ssl: boolean | Given): boolean | object {
 
 function saslOptions({ oauthBearerProvider, ...rest }: Given): SaslOptions | SaslTokenOptions {
   if (oauthBearerProvider === undefined) return rest as unknown as SaslOptions
-  const provide = oauthBearerProvider as () => Promise<{ value: string }>
-  return { mechanism: 'oauthbearer', token: async () => (await provide()).value }
+  const provide = oauthBearerProvider as () => Promise<{ value: string; extensions?: Record<string, string> }>
+  // The provider returns the extensions with each token, and the client reads them after the token.
+  const extensions: Record<string, string> = {}
+  const token = async (): Promise<string> => {
+    const provided = await provide()
+    Object.assign(extensions, provided.extensions)
+    return provided.value
+  }
+  return { mechanism: 'oauthbearer', token, extensions }
 }
 
 type Partitioner = () => (record: {

@@ -5,6 +5,8 @@ import type { NewRecordHeader } from '@ottla/protocol/records'
 
 type Bytes = Buffer | string
 
+const NO_HEADERS: readonly NewRecordHeader[] = []
+
 /** An outgoing message. */
 export interface NewMessage {
   readonly key?: Bytes | null
@@ -26,37 +28,55 @@ export interface ReceivedMessage {
 }
 
 export function receivedMessage({ key, value, timestampMs, offset, headers }: ConsumerRecord): ReceivedMessage {
-  const byName = new Map<string, (Buffer | null)[]>()
-  for (const header of headers) {
-    const values = byName.get(header.key)
-    if (values === undefined) byName.set(header.key, [header.value])
-    else values.push(header.value)
-  }
-  const entries = Array.from(byName, ([name, values]) => [name, values.length === 1 ? values[0]! : values] as const)
   return {
     key,
     value,
     timestamp: `${timestampMs}`,
     attributes: 0,
     offset: `${offset}`,
-    // Object.fromEntries is used instead of assignment, because the sender may have named a header `__proto__`.
-    headers: Object.fromEntries(entries),
+    headers: headersByName(headers),
   }
 }
 
-export function producerRecord({ key, value, partition, headers, timestamp }: NewMessage): ProducerRecord {
-  return {
-    key: key ?? null,
-    value: value ?? null,
-    headers: Object.entries(headers ?? {}).flatMap(([name, values]) =>
-      (Array.isArray(values) ? values : [values]).map((one) => header(name, one)),
-    ),
-    ...(partition == null ? {} : { partition }),
-    ...(timestamp == null ? {} : { timestampMs: Number(timestamp) }),
+export function headersByName(headers: ConsumerRecord['headers']): ReceivedMessage['headers'] {
+  if (headers.length === 0) return {}
+  const byName = new Map<string, ReceivedMessage['headers'][string]>()
+  for (const { key, value } of headers) {
+    const earlier = byName.get(key)
+    if (Array.isArray(earlier)) earlier.push(value)
+    else byName.set(key, earlier === undefined ? value : [earlier, value])
   }
+  // Object.fromEntries is used instead of assignment, because the sender may have named a header `__proto__`.
+  return Object.fromEntries(byName)
 }
 
-function header(key: string, value: unknown): NewRecordHeader {
-  if (value === null || value === undefined) return { key, value: null }
-  return { key, value: value instanceof Uint8Array ? value : String(value) }
+export function producerRecord(message: NewMessage): ProducerRecord {
+  return recordFor(message.partition, message)
+}
+
+/** Like `producerRecord`, for a partition that the caller has chosen. */
+export function recordFor(
+  partition: NewMessage['partition'],
+  { key, value, headers, timestamp }: NewMessage,
+): ProducerRecord {
+  const record: { -readonly [Name in keyof ProducerRecord]: ProducerRecord[Name] } = {
+    key: bytesOf(key),
+    value: bytesOf(value),
+    headers: headers == null ? NO_HEADERS : headerList(headers),
+  }
+  if (partition != null) record.partition = partition
+  if (timestamp != null) record.timestampMs = Number(timestamp)
+  return record
+}
+
+function headerList(headers: NonNullable<NewMessage['headers']>): NewRecordHeader[] {
+  return Object.entries(headers).flatMap(([key, values]) =>
+    (Array.isArray(values) ? values : [values]).map((one) => ({ key, value: bytesOf(one) })),
+  )
+}
+
+/** Anything but bytes is printed, such as a number in a header. */
+function bytesOf(value: unknown): Uint8Array | string | null {
+  if (value === null || value === undefined) return null
+  return typeof value === 'string' || value instanceof Uint8Array ? value : String(value)
 }

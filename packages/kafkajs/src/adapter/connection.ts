@@ -1,0 +1,172 @@
+/** The client of one producer, consumer or admin client: its options, its lifetime, and the events of its requests. */
+import { errorMessageOf } from '@ottla/base'
+import { systemClock } from '@ottla/base/time'
+import { type Client, type ClientEvent, type ClientOptions, openClient, type RequestReport } from '@ottla/client'
+import { DisposedError } from '@ottla/client/errors'
+import { clientOptions } from '@ottla/nestjs/kafkajs-options'
+import type { KafkaConfig, Logger, RetryOptions } from '../../types/index.js'
+import { check, checkArray, checkName } from './error-mapping.ts'
+import { KafkaJSConnectionError } from './errors.ts'
+import { Events, type Role } from './events.ts'
+import { RetryPolicy } from './retry-policy.ts'
+import { checkSasl, nodeTlsOptions, saslOptions } from './security.ts'
+
+export interface ConnectionOptions {
+  readonly role: Role
+  readonly config: KafkaConfig
+  readonly logger: Logger
+  readonly retry: RetryOptions | undefined
+  readonly metadataMaxAge?: number | undefined
+}
+
+/** Receives what the client reports. */
+export interface Observer {
+  onRequest(report: RequestReport): void
+  onEvent(event: ClientEvent): void
+}
+
+const NAMESPACES = { producer: 'Producer', consumer: 'Consumer', admin: 'Admin' }
+/** The client gives each of several brokers a third of its timeout, whereas `connectionTimeout` applies to each broker. */
+const TIMEOUT_SHARES = 3
+
+export class Connection {
+  readonly logger: Logger
+  readonly events: Events
+  readonly retry: RetryPolicy
+  readonly requestTimeoutMs: number
+  observer: Observer | null = null
+  readonly #options: ConnectionOptions
+  readonly #clientId: string
+  #opening: Promise<Client> | null = null
+  #current: Client | null = null
+  #closing = new AbortController()
+  /** The brokers for which requests are queued, with the last reported count. */
+  readonly #queueSizes = new Map<string, number>()
+
+  constructor(options: ConnectionOptions) {
+    const { role, config, logger, retry } = options
+    this.#options = options
+    this.#clientId = config.clientId ?? 'kafkajs'
+    this.logger = logger.namespace(NAMESPACES[role])
+    this.events = new Events(role, this.logger)
+    this.retry = new RetryPolicy({ ...config.retry, ...retry })
+    this.requestTimeoutMs = config.requestTimeout ?? 30_000
+  }
+
+  /** The client, or null unless it is open. */
+  get current(): Client | null {
+    return this.#current
+  }
+
+  /** Aborts at the next `close`. */
+  get closing(): AbortSignal {
+    return this.#closing.signal
+  }
+
+  /** Returns the client, and opens it if necessary. */
+  client(): Promise<Client> {
+    this.#opening ??= this.#open(this.closing)
+    return this.#opening
+  }
+
+  async connect(): Promise<void> {
+    await this.client()
+    this.events.emit('CONNECT')
+  }
+
+  async disconnect(): Promise<void> {
+    const opening = this.#opening
+    this.#opening = null
+    this.#current = null
+    this.#closing.abort(new DisposedError(this.#options.role))
+    this.#closing = new AbortController()
+    await (await opening?.catch(() => null))?.[Symbol.asyncDispose]()
+    this.events.emit('DISCONNECT')
+  }
+
+  /** The members that producers, consumers and admin clients have in common. */
+  commonMembers<Names>() {
+    return {
+      events: this.events.names as Names,
+      on: (name: string, listener: (event: never) => unknown) => this.events.on(name, listener),
+      logger: () => this.logger,
+    }
+  }
+
+  async #open(signal: AbortSignal): Promise<Client> {
+    try {
+      const client = await this.retry.run(() => openClient(this.#clientOptions(), { signal }), { signal })
+      if (!signal.aborted) this.#current = client
+      return client
+    } catch (error) {
+      if (!signal.aborted) this.#opening = null
+      throw error
+    }
+  }
+
+  #clientOptions(): ClientOptions {
+    const { config, logger, metadataMaxAge } = this.#options
+    const { ssl, sasl, connectionTimeout = 1000, authenticationTimeout = 10_000 } = config
+    const mapped = {
+      connectionTimeout: TIMEOUT_SHARES * connectionTimeout + (sasl ? authenticationTimeout : 0),
+      requestTimeout: this.requestTimeoutMs,
+    }
+    return {
+      ...clientOptions(mapped),
+      ...(ssl ? { ssl: { nodeOptions: nodeTlsOptions(ssl) } } : {}),
+      ...(sasl ? saslOptions(sasl, logger) : {}),
+      ...(metadataMaxAge === undefined ? {} : { metadataAgeMsMax: metadataMaxAge }),
+      findBrokers: () => bootstrapOf(config),
+      clientId: this.#clientId,
+      onEvent: (event) => this.#onEvent(event),
+      onRequest: (report) => this.#onRequest(report),
+    }
+  }
+
+  #onEvent(event: ClientEvent): void {
+    this.observer?.onEvent(event)
+    const { type, level, message } = event
+    if (type === 'send-repeated') return
+    this.logger[type === 'connection-failed' ? 'error' : level === 'info' ? 'debug' : level](message, { event: type })
+  }
+
+  #onRequest(report: RequestReport): void {
+    this.observer?.onRequest(report)
+    const { stage, broker, apiKey, apiName, apiVersion, correlationId, waitingCount: queueSize } = report
+    const clientId = this.#clientId
+    if (queueSize !== (this.#queueSizes.get(broker) ?? 0)) {
+      if (queueSize === 0) this.#queueSizes.delete(broker)
+      else this.#queueSizes.set(broker, queueSize)
+      this.events.emit('REQUEST_QUEUE_SIZE', { broker, clientId, queueSize })
+    }
+    const key = stage === 'timed-out' ? 'REQUEST_TIMEOUT' : 'REQUEST'
+    if (stage === 'sent' || !this.events.has(key)) return
+    const [duration, pendingDuration] = [Math.round(report.durationMs), Math.round(report.queuedMs)]
+    const sentAt = systemClock.wallMs() - duration
+    const request = { broker, clientId, apiKey, apiName, apiVersion, correlationId }
+    const outcome = key === 'REQUEST' ? { size: report.responseBytes, duration } : {}
+    this.events.emit(key, { ...request, createdAt: sentAt - pendingDuration, sentAt, pendingDuration, ...outcome })
+  }
+}
+
+async function bootstrapOf({ brokers }: KafkaConfig): Promise<string[]> {
+  let list: string[]
+  try {
+    list = typeof brokers === 'function' ? await brokers() : brokers
+  } catch (error) {
+    throw new KafkaJSConnectionError(`Cannot connect: the function for brokers has failed: ${errorMessageOf(error)}`)
+  }
+  checkArray(list, 'brokers', { lengthMin: 1 })
+  for (const broker of list) checkName(broker, 'broker')
+  return list
+}
+
+/** Throws for options that cannot work, so that a program fails when it starts. */
+export function checkSupported({ socketFactory, sasl }: KafkaConfig): void {
+  if (sasl) checkSasl(sasl)
+  check(
+    socketFactory == null,
+    'The option socketFactory is not supported, because the client opens its own sockets. Pass TLS options, such as servername, in ssl. ' +
+      'For a proxy or a tunnel, let the brokers advertise its address (advertised.listeners)',
+  )
+}

@@ -1,0 +1,288 @@
+/** The consumer: its subscription, and its life from `run` through crashes and restarts to `stop`. */
+import { asError } from '@ottla/base'
+import { pause, systemTimers } from '@ottla/base/time'
+import { Coordinator } from '@ottla/client'
+import { listTopics } from '@ottla/client/admin'
+import type * as Api from '../../../types/index.js'
+import { describeGroup } from '../admin/groups.ts'
+import type { Connection } from '../connection.ts'
+import { BEGINNING } from '../constants.ts'
+import { check, checkArray, checkName, mappedError, parsePartition } from '../error-mapping.ts'
+import { KafkaJSNumberOfRetriesExceeded } from '../errors.ts'
+import { byTopic, parseNewOffset } from '../offset-lists.ts'
+import type { OnCommitted } from '../transaction.ts'
+import { PartitionAssigners } from './assigners.ts'
+import { clusterOf } from './cluster.ts'
+import { Controls, type Selection } from './controls.ts'
+import { Member } from './member.ts'
+import { type Run, type Settings, settingsOf } from './settings.ts'
+
+/** How many causes of an error are followed. A cause may refer to itself. */
+const CAUSES_MAX = 100
+
+export function createConsumer(
+  connection: Connection,
+  config: Api.ConsumerConfig,
+  commitListeners: Set<OnCommitted>,
+): Api.Consumer {
+  const consumer = new Consumer(connection, config, commitListeners)
+  return {
+    ...connection.commonMembers<Api.ConsumerEvents>(),
+    connect: () => connection.connect(),
+    disconnect: () => consumer.disconnect(),
+    subscribe: (subscription) => consumer.subscribe(subscription),
+    run: (options = {}) => consumer.run(options),
+    stop: () => consumer.stop(),
+    pause: (selection = []) => consumer.setPaused(selection, true),
+    resume: (selection = []) => consumer.setPaused(selection, false),
+    paused: () => consumer.paused(),
+    seek: (target) => consumer.seek(target),
+    commitOffsets: (offsets = []) => consumer.commitOffsets(offsets),
+    describeGroup: () =>
+      connection.retry.run(async () => await describeGroup(await connection.client(), config.groupId)),
+  }
+}
+
+/** One attempt to consume, which ends with a stop or a crash. */
+interface Attempt {
+  readonly run: Run
+  readonly controls: Controls
+  readonly ending: AbortController
+  /** True from a crash until the restart. The application may take over meanwhile. */
+  isDelayed: boolean
+  member: Member | null
+  /** Resolves when the member has joined, or the attempt has ended. */
+  ready: Promise<void>
+  stopping: Promise<void> | null
+}
+
+class Consumer {
+  readonly #connection: Connection
+  readonly #settings: Settings
+  readonly #cluster: Api.Cluster
+  readonly #assigners: readonly Api.Assigner[]
+  readonly #commitListeners: Set<OnCommitted>
+  readonly #topics = new Map<string, boolean>()
+  /** `run` waits for these, because some programs do not await `subscribe`. */
+  readonly #subscribing = new Set<Promise<void>>()
+  #attempt: Attempt | null = null
+  /** Counts the application's calls of `run` and `stop`. Such a call during a crash cancels the restart. */
+  #commandCount = 0
+
+  constructor(connection: Connection, config: Api.ConsumerConfig, commitListeners: Set<OnCommitted>) {
+    const { groupId, partitionAssigners = [PartitionAssigners.roundRobin], allowAutoTopicCreation = true } = config
+    this.#connection = connection
+    this.#settings = settingsOf(config)
+    this.#commitListeners = commitListeners
+    this.#cluster = clusterOf(connection, { createsTopics: allowAutoTopicCreation })
+    this.#assigners = partitionAssigners.map((create) =>
+      create({ groupId, logger: connection.logger, cluster: this.#cluster }),
+    )
+  }
+
+  async subscribe({
+    topic,
+    topics,
+    fromBeginning = false,
+  }: Partial<Api.ConsumerSubscribeTopic & Api.ConsumerSubscribeTopics>): Promise<void> {
+    check(this.#attempt?.isDelayed ?? true, 'Cannot subscribe while the consumer is running: call stop first')
+    const wanted = topics ?? (topic ? [topic] : undefined)
+    checkArray(wanted, 'topics')
+    for (const one of wanted!) if (!isPattern(one)) checkName(one, 'topic')
+    const subscribing = this.#add(wanted!, Boolean(fromBeginning))
+    this.#subscribing.add(subscribing)
+    await subscribing.finally(() => this.#subscribing.delete(subscribing))
+  }
+
+  async run(config: Api.ConsumerRunConfig): Promise<void> {
+    if (this.#attempt?.stopping) await this.#attempt.stopping
+    const { groupId } = this.#settings
+    if (this.#attempt?.isDelayed === false)
+      return this.#connection.logger.warn('The consumer is already running', { groupId })
+    this.#commandCount++
+    this.#attempt?.ending.abort()
+    const memory = { firstCounts: new Map(), startOffsets: new Map() }
+    await this.#begin(
+      {
+        connection: this.#connection,
+        settings: this.#settings,
+        config: { ...config },
+        topics: this.#topics,
+        ...memory,
+      },
+      0,
+    )
+  }
+
+  async stop(): Promise<void> {
+    this.#commandCount++
+    if (this.#attempt !== null) await this.#end(this.#attempt)
+  }
+
+  async disconnect(): Promise<void> {
+    await this.stop()
+    await this.#connection.disconnect()
+  }
+
+  setPaused(selection: Selection, isPaused: boolean): void {
+    for (const entry of selection) {
+      checkName(entry?.topic, 'topic')
+      if (entry.partitions !== undefined) checkArray(entry.partitions, 'partitions')
+      entry.partitions?.forEach(parsePartition)
+    }
+    this.#running(isPaused ? 'pause' : 'resume')
+    this.#setPaused(selection, isPaused)
+  }
+
+  paused(): Api.TopicPartitions[] {
+    const attempt = this.#attempt
+    const owned = [...(attempt?.member?.generation?.offsets.partitions.values() ?? [])]
+    const paused = owned.filter((one) => attempt!.controls.isPaused(one)).sort((a, b) => a.partition - b.partition)
+    return byTopic(paused, ({ partition }) => partition)
+  }
+
+  seek(target: Api.TopicPartitionOffset): void {
+    const parsed = parseNewOffset(target, { least: BEGINNING })
+    const { controls, member } = this.#running('seek')
+    controls.seek(parsed)
+    member?.generation?.applyControls()
+  }
+
+  async commitOffsets(given: readonly Api.TopicPartitionOffsetAndMetadata[]): Promise<void> {
+    const offsets = given.map((row) => parseNewOffset(row))
+    const attempt = this.#running('commit')
+    if (attempt.member?.generation == null) await attempt.ready
+    const generation = attempt.member?.generation
+    check(generation != null, 'Cannot commit: the consumer has stopped before it joined its group')
+    await generation.offsets.commit(offsets).catch((error: unknown) => {
+      throw this.#connection.retry.finalError(mappedError(error), Number.POSITIVE_INFINITY)
+    })
+  }
+
+  #running(action: string): Attempt {
+    check(this.#attempt !== null, `Cannot ${action}: the consumer is not running; call run first`)
+    return this.#attempt
+  }
+
+  #setPaused(selection: Selection, isPaused: boolean): void {
+    this.#attempt?.controls.setPaused(selection, isPaused)
+    this.#attempt?.member?.generation?.applyControls()
+  }
+
+  async #add(wanted: readonly (string | RegExp)[], fromBeginning: boolean): Promise<void> {
+    const connection = this.#connection
+    const client = wanted.some(isPattern) ? await connection.client() : null
+    const existing = client === null ? [] : await connection.retry.run(() => listTopics(client))
+    // `search` ignores the position that a global expression keeps between calls of `test`.
+    const matching = (pattern: RegExp): string[] =>
+      existing.map(({ name }) => name).filter((name) => name.search(pattern) >= 0)
+    const names = wanted.flatMap((one) => (isPattern(one) ? matching(one) : [one]))
+    for (const name of names) this.#topics.set(name, fromBeginning)
+    await this.#cluster.addMultipleTargetTopics(names)
+  }
+
+  #begin(run: Run, delayMs: number): Promise<void> {
+    const parts = { controls: new Controls(), ending: new AbortController(), member: null, stopping: null }
+    const attempt: Attempt = { run, ...parts, isDelayed: delayMs > 0, ready: Promise.resolve() }
+    this.#attempt = attempt
+    attempt.ready = this.#join(attempt, delayMs)
+    return attempt.ready
+  }
+
+  /** Never rejects: a failure is a crash, and the call resolves after the crash was reported. */
+  async #join(attempt: Attempt, delayMs: number): Promise<void> {
+    const { run, controls, ending } = attempt
+    const connection = this.#connection
+    let crashing: Promise<void> | undefined
+    const crash = (error: unknown): void => {
+      if (!ending.signal.aborted) crashing = this.#crash(attempt, asError(error))
+    }
+    try {
+      if (delayMs > 0) await pause(delayMs, { timers: systemTimers, signal: ending.signal })
+      attempt.isDelayed = false
+      await Promise.allSettled(this.#subscribing)
+      ending.signal.throwIfAborted()
+      const client = await connection.client()
+      connection.events.emit('CONNECT')
+      const topics = [...run.topics.keys()]
+      await connection.retry.run(() => client.metadata.findAll(topics), { signal: ending.signal })
+      ending.signal.throwIfAborted()
+      for (const topic of topics)
+        if (!run.firstCounts.has(topic))
+          run.firstCounts.set(topic, client.metadata.topic(topic)?.partitions.length ?? 0)
+      const session = { ...run, client, controls, coordinator: new Coordinator(client, run.settings.groupId) }
+      attempt.member = new Member(session, {
+        assigners: this.#assigners,
+        crash,
+        setPaused: (...args) => this.#setPaused(...args),
+      })
+      connection.observer = attempt.member
+      this.#commitListeners.add(this.#onCommitted)
+      await attempt.member.start()
+    } catch (error) {
+      crash(error)
+    }
+    await crashing
+  }
+
+  readonly #onCommitted: OnCommitted = (groupId, offsets) => {
+    if (groupId === this.#settings.groupId) this.#attempt?.member?.generation?.offsets.markCommitted(offsets)
+  }
+
+  #end(attempt: Attempt): Promise<void> {
+    const { isDelayed } = attempt
+    attempt.ending.abort()
+    attempt.stopping ??= (async () => {
+      await attempt.member?.stop()
+      this.#attempt = null
+      this.#connection.observer = null
+      this.#commitListeners.delete(this.#onCommitted)
+      if (!isDelayed) this.#connection.events.emit('STOP')
+      this.#connection.logger.info('The consumer has stopped', { groupId: this.#settings.groupId })
+    })()
+    return attempt.stopping
+  }
+
+  async #crash(attempt: Attempt, error: Error): Promise<void> {
+    const connection = this.#connection
+    const { groupId } = this.#settings
+    const commandCount = this.#commandCount
+    const { retryCount, retryTime } = error as Partial<KafkaJSNumberOfRetriesExceeded>
+    connection.logger.error(`The consumer has crashed with ${error.name}: ${error.message}`, {
+      groupId,
+      retryCount,
+      stack: error.stack,
+    })
+    await this.#end(attempt)
+    if (this.#attempt === null) await connection.disconnect()
+    const restart = mayRestart(error) && (await this.#allowsRestart(error)) && commandCount === this.#commandCount
+    if (restart) {
+      const delayMs = Math.max(1, retryTime ?? connection.retry.backoffMs(1))
+      connection.logger.error(`The consumer restarts in ${delayMs} ms`, { groupId, retryCount, retryTime: delayMs })
+      void this.#begin(attempt.run, delayMs)
+    }
+    connection.events.emit('CRASH', { error, groupId, restart })
+  }
+
+  async #allowsRestart(error: Error): Promise<boolean> {
+    const { restartOnFailure = async () => true } = this.#connection.retry.options
+    try {
+      return Boolean(await restartOnFailure(error))
+    } catch (thrown) {
+      const message = `restartOnFailure has failed, so the consumer restarts: ${asError(thrown).message}`
+      this.#connection.logger.error(message, { groupId: this.#settings.groupId })
+      return true
+    }
+  }
+}
+
+/** Also recognizes a regular expression of another realm, as in a test runner's sandbox. */
+function isPattern(topic: unknown): topic is RegExp {
+  return Object.prototype.toString.call(topic) === '[object RegExp]'
+}
+
+function mayRestart(error: Error): boolean {
+  let first: { cause?: unknown; retriable?: unknown } = error
+  for (let depth = 0; first.cause != null && depth < CAUSES_MAX; depth++) first = first.cause
+  return error instanceof KafkaJSNumberOfRetriesExceeded || first.retriable === true
+}

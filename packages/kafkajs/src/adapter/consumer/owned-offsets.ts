@@ -1,0 +1,191 @@
+/** The offsets of the partitions that a member owns in one generation: where each starts, what is processed, and what is committed. */
+import { errorMessageOf } from '@ottla/base'
+import { systemClock } from '@ottla/base/time'
+import { isRetriable, listOffsets, retryRequest } from '@ottla/client'
+import {
+  commitOnce,
+  fetchAllOnce,
+  type GroupPartition,
+  type MemberIdentity,
+  type NewOffset,
+  PartitionPosition,
+  partitionKey,
+} from '@ottla/client/consumer'
+import { type ErrorName, ProtocolError } from '@ottla/protocol'
+import { BEGINNING } from '../constants.ts'
+import { byTopic, partitionOffset, processedOffset } from '../offset-lists.ts'
+import type { Session } from './settings.ts'
+
+export interface OwnedPartition extends GroupPartition {
+  readonly key: string
+  readonly position: PartitionPosition
+  /** The first offset that is not processed. */
+  resolved: number
+  committed: number
+  /** Whether a handler, its backoff or a seek is in progress. */
+  isBusy: boolean
+  /** The consecutive failures of the handler without progress. */
+  failures: number
+  /** The seconds for which the running handler has neither finished a message nor called `heartbeat`; null if none runs. */
+  silentSeconds: number | null
+}
+
+/** How long a request for offsets is retried, in ms. */
+const RETRY_MS_MAX = 10_000
+/** These errors mean that the generation has ended. */
+const SUPERSEDED: readonly ErrorName[] = ['REBALANCE_IN_PROGRESS', 'ILLEGAL_GENERATION', 'UNKNOWN_MEMBER_ID']
+
+export class OwnedOffsets {
+  readonly partitions = new Map<string, OwnedPartition>()
+  readonly #session: Session
+  readonly #identity: MemberIdentity
+  readonly #onSuperseded: () => void
+  /** Commits are sent one at a time, so that a retried commit cannot overwrite a later one. */
+  #lastCommit: Promise<unknown> = Promise.resolve()
+  #committedAtMs = systemClock.monotonicMs()
+
+  constructor(session: Session, options: { identity: MemberIdentity; onSuperseded: () => void }) {
+    this.#session = session
+    this.#identity = options.identity
+    this.#onSuperseded = options.onSuperseded
+  }
+
+  /**
+   * Finds the first offset of each partition. A start at the end is remembered and, with `autoCommit`, committed. Otherwise a crash or a
+   * rebalance before the first commit would move the start to the new end, and skip records.
+   */
+  async load(partitions: readonly GroupPartition[], signal: AbortSignal): Promise<void> {
+    if (partitions.length === 0) return
+    const { client, coordinator, settings, startOffsets, config } = this.#session
+    const limits = { timeoutMs: RETRY_MS_MAX, signal }
+    const rows = await retryRequest(
+      client,
+      () => fetchAllOnce(coordinator, { partitions, identity: this.#identity, signal }),
+      limits,
+    )
+    const known = rows.map((row) => ({
+      ...row,
+      offset: row.offset === -1 ? (startOffsets.get(partitionKey(row)) ?? -1) : row.offset,
+    }))
+    const queries = known.filter(({ offset }) => offset < 0).map((row) => ({ ...row, at: this.#startOf(row) }))
+    const found = await listOffsets(client, queries, { isolation: settings.fetch.isolation, ...limits })
+    for (const start of [...known.filter(({ offset }) => offset >= 0), ...found]) this.#add(start)
+    const ends = found.filter((_, index) => queries[index]!.at === 'end')
+    for (const end of ends) startOffsets.set(partitionKey(end), end.offset)
+    if (config.autoCommit !== false) await this.#tolerating(this.#send(ends))
+  }
+
+  uncommitted(): NewOffset[] {
+    const changed = this.partitions.values().filter((owned) => this.#nextOffset(owned) !== owned.committed)
+    return Array.from(changed, (owned) => ({
+      topic: owned.topic,
+      partition: owned.partition,
+      offset: this.#nextOffset(owned),
+    }))
+  }
+
+  /** A consumer that never commits continues here after a rebalance or a crash, instead of repeating all since its start. */
+  rememberPositions(): void {
+    const { startOffsets } = this.#session
+    for (const owned of this.partitions.values())
+      if (startOffsets.has(owned.key)) startOffsets.set(owned.key, this.#nextOffset(owned))
+  }
+
+  /** Whether `autoCommitInterval` or `autoCommitThreshold` is reached. */
+  get isCommitDue(): boolean {
+    const { autoCommitInterval: intervalMs, autoCommitThreshold: threshold } = this.#session.config
+    if (intervalMs != null && systemClock.monotonicMs() - this.#committedAtMs >= intervalMs) return true
+    if (threshold == null) return false
+    return (
+      this.partitions.values().reduce((count, { resolved, committed }) => count + resolved - committed, 0) >= threshold
+    )
+  }
+
+  /** Commits the given offsets, or the processed ones. Rejects with the client's errors. */
+  commit(given?: readonly NewOffset[]): Promise<void> {
+    const committing = this.#lastCommit.then(async () => {
+      const offsets = given ?? this.uncommitted()
+      await this.#send(offsets)
+      this.#committedAtMs = systemClock.monotonicMs()
+      if (offsets.length === 0) return
+      const entryOf = (row: NewOffset) =>
+        given === undefined ? processedOffset(row) : { ...partitionOffset(row), metadata: row.metadata ?? null }
+      const { memberId, epoch: groupGenerationId } = this.#identity
+      const { connection, settings } = this.#session
+      connection.events.emit('COMMIT_OFFSETS', {
+        groupId: settings.groupId,
+        memberId,
+        groupGenerationId,
+        topics: byTopic(offsets, entryOf),
+      })
+    })
+    this.#lastCommit = committing.catch(() => {})
+    return committing
+  }
+
+  /** Commits the processed offsets, unless `autoCommit` is off. Rejects only for an error that a later commit would meet too. */
+  async autoCommit(): Promise<void> {
+    if (this.#session.config.autoCommit !== false) await this.#tolerating(this.commit())
+  }
+
+  markCommitted(offsets: readonly NewOffset[]): void {
+    for (const row of offsets) {
+      const owned = this.partitions.get(partitionKey(row))
+      if (owned !== undefined) owned.committed = row.offset
+    }
+  }
+
+  /** A pending seek backwards counts already, because the partition may have another owner before the seek is applied. */
+  #nextOffset({ key, resolved }: OwnedPartition): number {
+    const target = this.#session.controls.seeks.get(key)?.offset ?? resolved
+    return target < 0 ? resolved : Math.min(resolved, target)
+  }
+
+  #startOf({ topic, partition, offset }: NewOffset): 'beginning' | 'end' {
+    const { topics, firstCounts } = this.#session
+    const isAdded = partition >= (firstCounts.get(topic) ?? 0)
+    return offset === BEGINNING || topics.get(topic) || isAdded ? 'beginning' : 'end'
+  }
+
+  #add({ topic, partition, offset }: NewOffset): void {
+    const key = partitionKey({ topic, partition })
+    const position = new PartitionPosition({ topic, partition, offset, untilOffset: Number.POSITIVE_INFINITY })
+    const state = { resolved: offset, committed: offset, isBusy: false, failures: 0, silentSeconds: null }
+    this.partitions.set(key, { topic, partition, key, position, ...state })
+  }
+
+  async #send(offsets: readonly NewOffset[]): Promise<void> {
+    if (offsets.length === 0) return
+    const { client, coordinator } = this.#session
+    const attempt = async (): Promise<void> => {
+      const outcomes = await commitOnce(coordinator, { offsets, identity: this.#identity })
+      const failed = outcomes.find(({ error }) => error !== 'NONE')
+      if (failed === undefined) return
+      const { topic, partition, error } = failed
+      if (SUPERSEDED.includes(error)) this.#onSuperseded()
+      throw new ProtocolError(
+        error,
+        `Cannot commit the offset of "${topic}-${partition}" in group "${coordinator.key}": ${error}`,
+      )
+    }
+    // The offsets of a deleted topic can never be committed, and retries would hold up the other partitions.
+    const canRetry = (error: unknown): boolean =>
+      isRetriable(error) && !hasName(error, ['UNKNOWN_TOPIC_OR_PARTITION', ...SUPERSEDED])
+    await retryRequest(client, attempt, { timeoutMs: RETRY_MS_MAX, canRetry })
+    this.markCommitted(offsets)
+  }
+
+  async #tolerating(committing: Promise<void>): Promise<void> {
+    try {
+      await committing
+    } catch (error) {
+      if (!isRetriable(error) && !hasName(error, SUPERSEDED)) throw error
+      const { connection, settings } = this.#session
+      connection.logger.warn(`${errorMessageOf(error)}. Messages may be delivered again`, { groupId: settings.groupId })
+    }
+  }
+}
+
+function hasName(error: unknown, names: readonly ErrorName[]): boolean {
+  return error instanceof ProtocolError && names.includes(error.error)
+}

@@ -1,0 +1,44 @@
+/** The built-in partitioners, and the metadata that partitioners and assigners receive. */
+import { systemRandom } from '@ottla/base'
+import type { TopicMetadata } from '@ottla/client'
+import { legacyPartitionForKey } from '@ottla/client/producer'
+import { errorCode } from '@ottla/protocol'
+import { partitionForKey } from '@ottla/protocol/records'
+import type { ICustomPartitioner, PartitionMetadata } from '../../types/index.js'
+
+/** The number of values that a topic's first turn is chosen from, so that producers do not all start with the same partition. */
+const FIRST_TURNS = 2 ** 20
+
+const DefaultPartitioner = partitionerWith(partitionForKey)
+
+export const Partitioners = {
+  DefaultPartitioner,
+  JavaCompatiblePartitioner: DefaultPartitioner,
+  LegacyPartitioner: partitionerWith(legacyPartitionForKey),
+}
+
+/** Messages without a key go to the partitions in turn, and skip those that have no leader. */
+function partitionerWith(byKey: (key: Buffer, partitionCount: number) => number): ICustomPartitioner {
+  return () => {
+    const turns = new Map<string, number>()
+    return ({ topic, partitionMetadata: all, message: { partition, key } }) => {
+      if (partition != null) return partition
+      if (key != null) return byKey(Buffer.isBuffer(key) ? key : Buffer.from(String(key)), all.length)
+      let turn = (turns.get(topic) ?? systemRandom.below(FIRST_TURNS)) + 1
+      for (let left = all.length; left > 0 && all[turn % all.length]!.leader < 0; left--) turn++
+      turns.set(topic, turn)
+      return all[turn % all.length]!.partitionId
+    }
+  }
+}
+
+export function partitionMetadataOf(topic: TopicMetadata | undefined): PartitionMetadata[] {
+  return (topic?.partitions ?? []).map(({ partition, leaderId, replicas, isr, offlineReplicas }) => ({
+    partitionErrorCode: errorCode(leaderId < 0 ? 'LEADER_NOT_AVAILABLE' : 'NONE'),
+    partitionId: partition,
+    leader: leaderId,
+    replicas: [...replicas],
+    isr: [...isr],
+    offlineReplicas: [...offlineReplicas],
+  }))
+}

@@ -1,0 +1,81 @@
+/** The `retry` option: which errors are retried, how long the backoff is, and which error ends the retries. */
+import { systemRandom } from '@ottla/base'
+import { retry, systemTimers } from '@ottla/base/time'
+import type { RetryOptions } from '../../types/index.js'
+import { mappedError } from './error-mapping.ts'
+import { KafkaJSNonRetriableError, KafkaJSNumberOfRetriesExceeded } from './errors.ts'
+
+/** Errors with these names indicate a bug, which another attempt would not fix. */
+const BUGS: readonly unknown[] = ['TypeError', 'RangeError', 'SyntaxError', 'ReferenceError']
+/** The limit of `totalBackoffMs`, which timers must be able to wait. */
+const TOTAL_MS_MAX = 7 * 24 * 3_600_000
+
+export class RetryPolicy {
+  readonly options: RetryOptions
+  readonly retries: number
+
+  constructor(options: RetryOptions) {
+    this.options = options
+    this.retries = options.retries ?? 5
+  }
+
+  /** The approximate sum of all backoffs. */
+  get totalBackoffMs(): number {
+    let total = 0
+    for (let failures = 1; failures <= this.retries; failures++) {
+      const backoffMs = this.#meanBackoffMs(failures)
+      if (backoffMs === this.#meanBackoffMs(failures + 1))
+        return Math.min(TOTAL_MS_MAX, total + Math.max(1, backoffMs) * (this.retries - failures + 1))
+      total += backoffMs
+    }
+    return Math.min(TOTAL_MS_MAX, total)
+  }
+
+  backoffMs(failures: number): number {
+    const jitter = (this.options.factor ?? 0.2) * (2 * systemRandom.float() - 1)
+    return Math.ceil(this.#meanBackoffMs(failures) * (1 + jitter))
+  }
+
+  /** Returns the error that ends the attempts after this many failures, or null if there is another attempt. */
+  finalError(error: unknown, failures: number): Error | null {
+    if (!isRetriable(error)) return nonRetriable(error)
+    return failures > this.retries ? this.exhausted(error) : null
+  }
+
+  exhausted(error: unknown): Error {
+    const { retries: retryCount } = this
+    return new KafkaJSNumberOfRetriesExceeded(error as Error, { retryCount, retryTime: this.backoffMs(retryCount + 1) })
+  }
+
+  /** Calls the client until it succeeds. An error that `canRetry` declines is thrown at once, as a kafkajs error. */
+  async run<Result>(
+    attempt: () => Promise<Result>,
+    { canRetry = isRetriable, signal }: { canRetry?: (error: unknown) => boolean; signal?: AbortSignal } = {},
+  ): Promise<Result> {
+    try {
+      return await retry(attempt, {
+        timers: systemTimers,
+        canRetry: (error, failures) => failures <= this.retries && canRetry(mappedError(error)),
+        backoffMs: (failures) => this.backoffMs(failures),
+        signal,
+      })
+    } catch (thrown) {
+      const error = mappedError(thrown)
+      throw canRetry(error) && signal?.aborted !== true ? this.exhausted(error) : error
+    }
+  }
+
+  #meanBackoffMs(failures: number): number {
+    const { initialRetryTime = 300, multiplier = 2, maxRetryTime = 30_000 } = this.options
+    return Math.min(maxRetryTime, initialRetryTime * multiplier ** (failures - 1) || 0)
+  }
+}
+
+export function isRetriable(error: unknown): boolean {
+  const { retriable, name } = Object(error) as { retriable?: unknown; name?: unknown }
+  return retriable !== false && !BUGS.includes(name)
+}
+
+export function nonRetriable(error: unknown): Error {
+  return new KafkaJSNonRetriableError(error as Error, { cause: (Object(error) as Error).cause ?? error })
+}

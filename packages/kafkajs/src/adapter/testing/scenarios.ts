@@ -1,0 +1,484 @@
+/** Programs whose results, errors and events must be the same on kafkajs and on the adapter. Each returns what it has observed. */
+import { gunzipSync, gzipSync } from 'node:zlib'
+import type * as Api from '../../../types/index.js'
+import { failure, QUICK_RETRY, range, recorded, type Stage, shapeOf, until } from './stage.ts'
+
+type Scenario = (stage: Stage) => Promise<unknown>
+
+const keysOf = (payload: unknown): string[] => Object.keys(payload as object).sort()
+
+async function readAll(consumer: Api.Consumer, count: number): Promise<Api.EachMessagePayload[]> {
+  const seen: Api.EachMessagePayload[] = []
+  await consumer.run({ eachMessage: async (payload) => void seen.push(payload) })
+  await until(() => seen.length >= count)
+  await consumer.stop()
+  return seen
+}
+
+export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+  async 'exports, constants and members'({ library, kafka }) {
+    const all = Object.entries(library).filter(([name]) => name !== 'default')
+    const classes = all
+      .filter(([name]) => name.startsWith('KafkaJS'))
+      .map(([name, kind]) => [name, Object.getPrototypeOf(kind).name])
+    const constants = all.filter(([name]) => /Types$|Source$|Level$/.test(name))
+    const parts = [
+      kafka.producer({ createPartitioner: library.Partitioners.LegacyPartitioner }),
+      kafka.consumer({ groupId: 'g' }),
+      kafka.admin(),
+    ]
+    const members = parts.map((part) => [keysOf(part), part.events])
+    return [keysOf(library), Object.fromEntries(classes), Object.fromEntries(constants), members]
+  },
+
+  async 'keys keep their partitions'({ library }) {
+    const partitionMetadata = range(12).map((partitionId) => ({
+      partitionId,
+      leader: partitionId % 3 ? 0 : -1,
+    })) as never
+    const keys = [
+      ...range(200).map((index) => `customer ${'é'.repeat(index % 7)}${index}`),
+      '',
+      42,
+      Buffer.from([255, 0, 128]),
+    ]
+    return Object.entries(library.Partitioners)
+      .sort()
+      .map(([, create]) => {
+        const choose = create()
+        const partitionOf = (key: unknown) =>
+          choose({ topic: 't', partitionMetadata, message: { key: key as string, value: null } })
+        return [
+          keys.map(partitionOf),
+          range(16)
+            .map(() => partitionOf(null))
+            .sort(),
+        ]
+      })
+  },
+
+  async 'the format of subscriptions and assignments'({ library }) {
+    const { MemberMetadata, MemberAssignment } = library.AssignerProtocol
+    const metadata = MemberMetadata.encode({ version: 1, topics: ['a', 'b'], userData: Buffer.from('x') })
+    const assignment = MemberAssignment.encode({ version: 7, assignment: { a: [2, 0] } } as never)
+    return [
+      metadata,
+      assignment,
+      MemberMetadata.decode(metadata),
+      MemberAssignment.decode(assignment),
+      MemberAssignment.decode(Buffer.alloc(0)),
+    ]
+  },
+
+  async 'log levels and namespaces'({ library, config }) {
+    const entries: unknown[] = []
+    const logCreator =
+      (level: number) =>
+      ({ log: { timestamp, ...log }, ...entry }: Api.LogEntry) =>
+        entries.push([level, entry, log, timestamp.length])
+    const logger = new library.Kafka({ ...config, logLevel: 2, logCreator }).logger()
+    const named = logger.namespace('Shop')
+    named.info('hidden')
+    named.warn('shown', { order: 7 })
+    logger.namespace('Own', 5).debug('shown')
+    logger.setLogLevel(4)
+    named.info('shown now')
+    return entries
+  },
+
+  async 'messages, headers and the results of sends'(stage) {
+    const topic = await stage.topic(2)
+    const producer = await stage.producer()
+    const headers = { one: 'a', many: ['b', Buffer.from('c')] }
+    const messages = [
+      { partition: 1, key: 'k', value: 'v', headers, timestamp: '1700000000000' },
+      { partition: 0, key: Buffer.from([7]), value: null, timestamp: '1700000000001' },
+      { partition: 1, value: Buffer.alloc(0), timestamp: '1700000000002' },
+    ]
+    const results = [
+      await producer.send({ topic, messages }),
+      await producer.sendBatch({
+        topicMessages: [
+          { topic, messages },
+          { topic, messages },
+        ],
+        compression: 1,
+        acks: 1,
+      }),
+      await producer.send({ topic, messages: [] }),
+      await producer.send({ topic, messages, acks: 0 }),
+    ]
+    const seen = (await readAll(await stage.subscribed(), 12)).sort((a, b) => a.partition - b.partition)
+    const read = seen.map(({ partition, message }) => {
+      const { batchContext, ...fields } = message as Api.KafkaMessage & { batchContext: object }
+      return [partition, fields, keysOf(batchContext)]
+    })
+    return [results, read, await stage.committed()]
+  },
+
+  async 'a custom partitioner and a registered codec'(stage) {
+    const topic = await stage.topic(3)
+    const { CompressionCodecs: codecs } = stage.library
+    const builtIn = codecs[1]
+    codecs[1] = () => ({
+      compress: async ({ buffer }: { buffer: Buffer }) => gzipSync(buffer),
+      decompress: async (bytes: Buffer) => gunzipSync(bytes),
+    })
+    const calls: unknown[] = []
+    const producer = await stage.producer({ createPartitioner: () => (call) => calls.push(call) % 3 })
+    const stored = await producer.send({
+      topic,
+      compression: 1,
+      messages: [{ value: 'a', partition: 0 }, { value: 'b' }],
+    })
+    const seen = await readAll(await stage.subscribed(), 2)
+    codecs[1] = builtIn
+    return [calls, stored, seen.map(({ partition, message }) => `${partition} ${message.value}`).sort()]
+  },
+
+  async 'errors of a producer'(stage) {
+    const topic = await stage.topic()
+    const messages = [{ value: 'v' }]
+    const producer = await stage.producer({ allowAutoTopicCreation: false, retry: QUICK_RETRY })
+    const idempotent = await stage.producer({ idempotent: true })
+    return [
+      await failure(() => producer.send({ topic: '', messages })),
+      await failure(() => producer.send({ topic, messages: [{ key: 'k' } as never] })),
+      await failure(() => producer.send({ topic: `${topic}-missing`, messages })),
+      await failure(() => producer.send({ topic: 'not valid', messages })),
+      await failure(() => producer.send({ topic, messages: [{ value: Buffer.alloc(2 ** 21) }] })),
+      await failure(() => producer.transaction()),
+      await failure(() => producer.on('unknown' as never, () => {})),
+      await failure(() => idempotent.send({ topic, messages, acks: 1 })),
+      await producer.disconnect().then(() => failure(() => producer.send({ topic, messages }))),
+      await producer.connect().then(() => producer.send({ topic, messages })),
+    ]
+  },
+
+  async 'brokers as a function, and errors of connect'(stage) {
+    const connect = (brokers: Api.KafkaConfig['brokers']) =>
+      stage.owned(new stage.library.Kafka({ ...stage.config, brokers, retry: QUICK_RETRY }).admin()).connect()
+    await connect(async () => stage.config.brokers as string[])
+    return [await failure(() => connect([])), await failure(() => connect(() => [undefined as never]))]
+  },
+
+  async 'the events of a consumer, in order'(stage) {
+    await stage.filled(3)
+    const consumer = stage.consumer()
+    const log: unknown[] = []
+    for (const key of [
+      'CONNECT',
+      'GROUP_JOIN',
+      'START_BATCH_PROCESS',
+      'END_BATCH_PROCESS',
+      'COMMIT_OFFSETS',
+      'STOP',
+      'DISCONNECT',
+    ] as const) {
+      consumer.on(consumer.events[key], (event) => {
+        const { memberId, leaderId, duration, ...payload } = event.payload ?? {}
+        log.push([keysOf(event), event.type, payload, typeof memberId, typeof leaderId, typeof duration])
+      })
+    }
+    const frequent = (['HEARTBEAT', 'FETCH_START', 'FETCH', 'REQUEST'] as const).map((key) => recorded(consumer, key))
+    const commits = recorded(consumer, 'COMMIT_OFFSETS')
+    await consumer.connect()
+    await consumer.subscribe({ topic: new RegExp(`^${stage.name}$`), fromBeginning: true })
+    await consumer.run({ eachMessage: async ({ message }) => void log.push(message.offset) })
+    await until(() => commits.length > 0 && frequent.every(({ length }) => length > 0))
+    const { members, ...group } = await consumer.describeGroup()
+    await consumer.disconnect()
+    const assignment = stage.library.AssignerProtocol.MemberAssignment.decode(members[0]!.memberAssignment)
+    return [log, frequent.map(([first]) => keysOf(first)), frequent[1]![0], group, keysOf(members[0]), assignment]
+  },
+
+  async 'subscribe creates its topic, and starts at the end'(stage) {
+    const producer = await stage.filled(2)
+    const [consumer, created] = [stage.consumer(), `${stage.name}-created`]
+    await consumer.subscribe({ topics: [stage.name] })
+    await consumer.subscribe({ topics: [created], fromBeginning: true })
+    const exists = (await stage.admin.listTopics()).includes(created)
+    await producer.send({ topic: created, messages: [{ value: 'early' }] })
+    const values: string[] = []
+    await consumer.run({ eachMessage: async ({ message }) => void values.push(`${message.value}`) })
+    await until(() => values.length === 1)
+    await producer.send({ topic: stage.name, messages: [{ value: 'late' }] })
+    await until(() => values.length === 2)
+    return [exists, values]
+  },
+
+  async 'errors of a consumer'(stage) {
+    const topic = await stage.topic()
+    const consumer = stage.consumer({ allowAutoTopicCreation: false })
+    const calls = [
+      () => stage.kafka.consumer({} as never),
+      () => stage.kafka.consumer({ groupId: 'g', heartbeatInterval: 5, sessionTimeout: 5 }),
+      () => consumer.subscribe({} as never),
+      () => consumer.subscribe({ topics: [1 as never] }),
+      () => consumer.subscribe({ topic: `${topic}-missing` }),
+      () => consumer.seek({ topic, partition: 0, offset: '1' }),
+      () => consumer.pause([{ topic }]),
+      () => consumer.commitOffsets([{ topic, partition: 0, offset: '-1' }]),
+    ]
+    const errors = []
+    for (const call of calls) errors.push(await failure(call))
+    return [errors, consumer.paused()]
+  },
+
+  async 'eachBatch continues after the resolved offset'(stage) {
+    await stage.filled(5)
+    const consumer = await stage.subscribed()
+    const commits = recorded(consumer, 'COMMIT_OFFSETS')
+    const log: unknown[] = []
+    await consumer.run({
+      eachBatchAutoResolve: false,
+      async eachBatch({ batch, resolveOffset, uncommittedOffsets, isRunning, isStale, heartbeat }) {
+        for (const { offset } of batch.messages.slice(0, 2)) resolveOffset(offset)
+        await heartbeat()
+        const { topics } = uncommittedOffsets()
+        const offsets = [
+          batch.firstOffset(),
+          batch.lastOffset(),
+          batch.highWatermark,
+          batch.offsetLag(),
+          batch.offsetLagLow(),
+        ]
+        log.push([
+          offsets,
+          batch.isEmpty(),
+          isRunning(),
+          isStale(),
+          topics.flatMap(({ partitions }) => partitions.map(({ offset }) => offset)),
+        ])
+      },
+    })
+    await until(() => commits.length === 3)
+    return [log, await stage.committed()]
+  },
+
+  async 'commits by threshold, and by hand'(stage) {
+    await stage.filled(5)
+    const consumer = await stage.subscribed()
+    const commits = recorded(consumer, 'COMMIT_OFFSETS') as unknown as Api.Offsets[]
+    await consumer.run({ autoCommitThreshold: 2, eachMessage: async () => {} })
+    await until(() => commits.length === 3)
+    await consumer.stop()
+    await consumer.run({ autoCommit: false, eachMessage: async () => {} })
+    await consumer.commitOffsets([{ topic: stage.name, partition: 0, offset: '1', metadata: 'note' }])
+    const offsets = commits.map(({ topics }) => `${topics[0]!.partitions[0]!.offset}`)
+    return [offsets, await stage.admin.fetchOffsets({ groupId: stage.name })]
+  },
+
+  async 'seek before and within a batch'(stage) {
+    await stage.filled(6)
+    const consumer = await stage.subscribed()
+    const seek = (offset: string) => consumer.seek({ topic: stage.name, partition: 0, offset })
+    const offsets: string[] = []
+    const running = consumer.run({
+      async eachMessage({ message }) {
+        if (offsets.push(message.offset) === 2) seek('-2')
+        if (offsets.length === 3) seek('4')
+      },
+    })
+    seek('2')
+    await running
+    await until(async () => (await stage.committed())[0] === '6')
+    return offsets
+  },
+
+  async 'pause stops one partition after the current message'(stage) {
+    await stage.filled(3, 2)
+    const consumer = await stage.subscribed()
+    const seen: string[] = []
+    let resume = (): void => {}
+    await consumer.run({
+      partitionsConsumedConcurrently: 2,
+      async eachMessage({ partition, message, pause }) {
+        seen.push(`${partition} ${message.offset}`)
+        if (partition === 0 && message.offset === '0') resume = pause()
+      },
+    })
+    await until(async () => (await stage.committed()).join() === '1,3')
+    const during = [consumer.paused(), seen.toSorted()]
+    resume()
+    await until(() => seen.length === 6)
+    consumer.pause([{ topic: stage.name }])
+    consumer.resume([{ topic: stage.name, partitions: [0] }])
+    return [during, seen.slice(4), consumer.paused()]
+  },
+
+  async 'a failing handler is retried, crashes and restarts'(stage) {
+    await stage.filled(3)
+    const consumer = await stage.subscribed({ retry: QUICK_RETRY })
+    const log: unknown[] = []
+    for (const key of ['STOP', 'DISCONNECT', 'GROUP_JOIN'] as const)
+      consumer.on(consumer.events[key], () => log.push(key))
+    consumer.on(consumer.events.CRASH, ({ payload }) =>
+      log.push([shapeOf(payload.error), payload.error.message, payload.restart]),
+    )
+    let failures = 0
+    await consumer.run({
+      async eachMessage({ message }) {
+        log.push(message.offset)
+        if (message.offset === '1' && ++failures <= 4) throw new Error('The database is down')
+      },
+    })
+    await until(() => log.includes('2'))
+    return [...log]
+  },
+
+  async 'a bug in a handler, or restartOnFailure, ends the consumer'(stage) {
+    await stage.filled(2)
+    const outcomes = []
+    for (const error of [new TypeError('A bug'), new Error('Declined')]) {
+      const consumer = await stage.subscribed({ retry: { retries: 0, restartOnFailure: async () => false } })
+      const crashes = recorded(consumer, 'CRASH')
+      await consumer.run({
+        eachMessage: ({ message }) => (message.offset === '1' ? Promise.reject(error) : Promise.resolve()),
+      })
+      await until(() => crashes.length > 0)
+      outcomes.push([shapeOf(crashes[0]!['error']), crashes[0]!['restart'], await stage.committed()])
+    }
+    return outcomes
+  },
+
+  async 'a custom assigner'(stage) {
+    await stage.filled(1, 3)
+    const { MemberMetadata, MemberAssignment } = stage.library.AssignerProtocol
+    const userData = Buffer.from('zone a')
+    const calls: unknown[] = []
+    const lastOnly: Api.PartitionAssigner = ({ cluster, groupId }) => ({
+      name: 'LastOnly',
+      version: 1,
+      protocol: ({ topics }) => ({
+        name: 'LastOnly',
+        metadata: MemberMetadata.encode({ version: 1, topics, userData }),
+      }),
+      async assign({ members: [member], topics }) {
+        const partitions = cluster
+          .findTopicPartitionMetadata(topics[0]!)
+          .toSorted((a, b) => a.partitionId - b.partitionId)
+        calls.push([groupId, topics, partitions, MemberMetadata.decode(member!.memberMetadata)])
+        const assignment = { [topics[0]!]: [2], other: [0] }
+        return [
+          {
+            memberId: member!.memberId,
+            memberAssignment: MemberAssignment.encode({ version: 1, assignment, userData }),
+          },
+        ]
+      },
+    })
+    const consumer = await stage.subscribed({ partitionAssigners: [lastOnly] })
+    const [joins, unsubscribed] = [recorded(consumer, 'GROUP_JOIN'), recorded(consumer, 'RECEIVED_UNSUBSCRIBED_TOPICS')]
+    const partitions = (await readAll(consumer, 1)).map(({ partition }) => partition)
+    const { memberId: _, ...warning } = unsubscribed[0]!
+    return [calls, partitions, joins[0]!['groupProtocol'], joins[0]!['memberAssignment'], warning]
+  },
+
+  async 'transactions commit, abort and fence'(stage) {
+    const topic = await stage.topic()
+    const config = { transactionalId: stage.name, retry: { retries: 20, initialRetryTime: 10, maxRetryTime: 100 } }
+    const producer = await stage.producer(config)
+    const log: unknown[] = []
+    for (const [index, end] of (['commit', 'abort', 'commit'] as const).entries()) {
+      const transaction = await producer.transaction()
+      log.push(await failure(() => producer.transaction()))
+      await transaction.send({ topic, messages: [{ value: `${end} ${index}` }] })
+      await transaction.sendOffsets({
+        consumerGroupId: `${topic}-source`,
+        topics: [{ topic, partitions: [{ partition: 0, offset: `${index + 1}` }] }],
+      })
+      log.push(
+        transaction.isActive(),
+        await transaction[end](),
+        transaction.isActive(),
+        await failure(() => transaction.commit()),
+      )
+    }
+    await until(async () => (await stage.admin.fetchTopicOffsets(topic))[0]!.high === '6')
+    const values = (await readAll(await stage.subscribed(), 2)).map(
+      ({ message }) => `${message.offset} ${message.value}`,
+    )
+    log.push(values, await stage.admin.fetchOffsets({ groupId: `${topic}-source` }))
+    const fenced = await producer.transaction()
+    await fenced.send({ topic, messages: [{ value: 'fenced' }] })
+    await (await (await stage.producer(config)).transaction()).abort()
+    const { type, code } = await fenced.commit().catch((error) => error.cause ?? error)
+    return [log, type, code]
+  },
+
+  async 'admin: topics, records and settings'({ admin, name: topic }) {
+    const topics = [{ topic, numPartitions: 2, configEntries: [{ name: 'retention.ms', value: '5000000' }] }]
+    const query = { resources: [{ type: 2, name: topic, configNames: ['retention.ms'] }], includeSynonyms: true }
+    const change = {
+      resources: [{ type: 2, name: topic, configEntries: [{ name: 'retention.ms', value: '6000000' }] }],
+      validateOnly: false,
+    }
+    return [
+      await admin.createTopics({ topics }),
+      await admin.createTopics({ topics }),
+      await failure(() => admin.createTopics({ topics: [{ topic: 'not valid' }] })),
+      await failure(() => admin.createTopics({ topics: [...topics, ...topics] })),
+      await admin.createPartitions({ topicPartitions: [{ topic, count: 3 }] }),
+      await failure(() => admin.createPartitions({ topicPartitions: [{ topic, count: 1 }] })),
+      await admin.fetchTopicMetadata({ topics: [topic] }),
+      await failure(() => admin.fetchTopicMetadata({ topics: [`${topic}-missing`] })),
+      await failure(() => admin.fetchTopicOffsets(`${topic}-missing`)),
+      await admin.describeConfigs(query),
+      await admin.alterConfigs(change),
+      await admin.describeConfigs(query),
+      await admin.describeCluster(),
+      await admin.listPartitionReassignments({}),
+      await failure(() =>
+        admin.alterPartitionReassignments({
+          topics: [{ topic, partitionAssignment: [{ partition: 0, replicas: [99] }] }],
+        }),
+      ),
+      await admin.deleteTopics({ topics: [topic] }),
+      await failure(() => admin.deleteTopics({ topics: [topic] })),
+    ]
+  },
+
+  async 'admin: offsets and groups'(stage) {
+    const { admin, name: topic, name: groupId } = stage
+    const producer = await stage.filled(4)
+    const log: unknown[] = [
+      await admin.fetchTopicOffsetsByTimestamp(topic, 1),
+      await admin.fetchTopicOffsetsByTimestamp(topic, 2 ** 50),
+    ]
+    await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '1' }] })
+    log.push(await producer.send({ topic, messages: [{ value: 'after' }] }))
+    log.push(await admin.fetchTopicOffsets(topic), await stage.committed(), await admin.describeGroups([groupId]))
+    const consumer = await stage.subscribed()
+    await consumer.run({ eachMessage: async () => {} })
+    log.push(
+      await failure(() => admin.resetOffsets({ groupId, topic, earliest: true })),
+      await failure(() => admin.deleteGroups([groupId])),
+    )
+    await consumer.disconnect()
+    log.push(
+      (await admin.listGroups()).groups.filter((group) => group.groupId === groupId),
+      await admin.deleteGroups([groupId]),
+    )
+    return log
+  },
+
+  async 'admin: ACLs'({ admin, name }) {
+    const acl = {
+      resourceType: 2,
+      resourceName: `${name}-locked`,
+      resourcePatternType: 3,
+      principal: 'User:ann',
+      host: '*',
+      operation: 3,
+      permissionType: 3,
+    }
+    return [
+      await admin.createAcls({ acl: [acl] }),
+      await admin.describeAcls(acl),
+      await admin.deleteAcls({ filters: [acl] }),
+      await admin.describeAcls(acl),
+      await failure(() => admin.createAcls({ acl: [{ ...acl, operation: 99 as never }] })),
+    ]
+  },
+}

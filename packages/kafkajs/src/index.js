@@ -1,0 +1,2 @@
+// dd-trace instruments the class that this file exports.
+module.exports = require('../dist/index.cjs').Kafka
