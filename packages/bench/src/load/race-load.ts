@@ -16,7 +16,14 @@ import { platformatic } from './race/platformatic.ts'
 import type { RaceCodec, RaceTarget, RacingClient } from './race/racing-client.ts'
 import { valuesOf } from './values.ts'
 
-const CLIENTS: Readonly<Record<Racer, RacingClient>> = { ottla, kafkajs, platformatic, 'kafka-ts': kafkaTs, confluent }
+const CLIENTS: Readonly<Record<Racer, RacingClient>> = {
+  ottla,
+  'ottla-kafkajs': kafkajs,
+  kafkajs,
+  platformatic,
+  'kafka-ts': kafkaTs,
+  confluent,
+}
 
 /** How the records are sent: by many concurrent callers with one record per call, or by a few callers with many records per call. */
 const CALLS = {

@@ -4,7 +4,7 @@ import { type Argv, numberOf, runGenerator } from '../child.ts'
 import { sourceFile } from '../paths.ts'
 import type { Contender, Row, Sample } from '../row.ts'
 import type { Field } from '../systems/field.ts'
-import { FOREIGN_RACERS, installRacer, type Racer } from '../systems/racers.ts'
+import { FOREIGN_RACERS, installAdapter, installRacer, type Racer } from '../systems/racers.ts'
 import { temporaryTopic } from '../systems/topics.ts'
 import { RUN_MS_MAX } from '../workbench.ts'
 
@@ -14,7 +14,7 @@ interface Workload {
   readonly codec: 'none' | 'lz4'
 }
 
-const RACERS: readonly Racer[] = ['ottla', ...FOREIGN_RACERS]
+const RACERS: readonly Racer[] = ['ottla', 'ottla-kafkajs', ...FOREIGN_RACERS]
 const PARTITIONS = 6
 const PRODUCE_MS = 2000
 const SMALL_BYTES = 100
@@ -55,7 +55,11 @@ function rowOf(field: Field, load: Workload): Row {
 function contenderOf({ bench, ottla }: Field, racer: Racer, { act, bytes, codec }: Workload): Contender {
   const install = async (): Promise<Argv> => {
     await ottla.install()
-    return racer === 'ottla' ? [] : ['--modules', await bench.once(racer, () => installRacer(racer))]
+    if (racer === 'ottla') return []
+    return [
+      '--modules',
+      await bench.once(racer, () => (racer === 'ottla-kafkajs' ? installAdapter() : installRacer(racer))),
+    ]
   }
   const open: Contender['open'] = async () => {
     const client = ['--client', racer, ...(await install())]

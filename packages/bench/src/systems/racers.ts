@@ -2,14 +2,15 @@
  * The JavaScript clients that are compared with Ottla's client, and their versions. When a selected workload needs a client, `npm install`
  * installs it into a cache outside the repository.
  */
-import { existsSync, mkdirSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { REPOSITORY } from '../../../../tests/support/processes.ts'
 import { runCommand } from '../child.ts'
 import { CACHE } from '../paths.ts'
 
-export type Racer = 'ottla' | 'kafkajs' | 'platformatic' | 'kafka-ts' | 'confluent'
+export type Racer = 'ottla' | 'ottla-kafkajs' | 'kafkajs' | 'platformatic' | 'kafka-ts' | 'confluent'
 
-export type ForeignRacer = Exclude<Racer, 'ottla'>
+export type ForeignRacer = Exclude<Racer, 'ottla' | 'ottla-kafkajs'>
 
 interface Installation {
   readonly packages: readonly string[]
@@ -45,6 +46,22 @@ export async function installRacer(name: ForeignRacer): Promise<string> {
     await npmInstall(path, packages, retryWith)
   })
   mkdirSync(mark)
+  return path
+}
+
+/** Packs this clone's adapter and installs it under the name `kafkajs`, so that it runs the program of kafkajs. Returns the directory. */
+export async function installAdapter(): Promise<string> {
+  const path = join(REPOSITORY, 'node_modules/.cache/ottla-kafkajs-racer')
+  rmSync(path, { recursive: true, force: true })
+  mkdirSync(path, { recursive: true })
+  await runCommand('npm', ['pack', join(REPOSITORY, 'packages/kafkajs'), '--pack-destination', path], {
+    timeoutMs: INSTALL_MS_MAX,
+  })
+  await npmInstall(
+    path,
+    [`kafkajs@file:${globSync(join(path, '*.tgz'))[0]}`, ...INSTALLATIONS.kafkajs.packages.slice(1)],
+    {},
+  )
   return path
 }
 
