@@ -40,7 +40,7 @@ test('each type of kafkajs is interchangeable with ours, and an application comp
   const compilerOptions = {
     strict: true,
     noEmit: true,
-    skipLibCheck: true,
+    skipLibCheck: false,
     module: 'nodenext',
     lib: ['es2022'],
     types: ['node'],
