@@ -8,6 +8,7 @@ import { alterPartitionReassignments, createTopics, electLeaders } from '@ottla/
 import { readValues } from '@ottla/client/testing/whole-topic.ts'
 import { errorName } from '@ottla/protocol'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
+import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { SimulatedCluster } from './cluster.ts'
 
 const PRODUCE_VERSION = 9
@@ -97,10 +98,16 @@ class Transfer implements AsyncDisposable {
     await this.cluster[Symbol.asyncDispose]()
   }
 
-  async #produce(acks: -1 | 0 | 1): Promise<void> {
-    const { time, network, image } = this.cluster
+  /** Connects to the first leader. */
+  async connect(): Promise<RawClient> {
+    const { network, image } = this.cluster
     const { host, port } = image.brokers.get(this.replicas[0])!.listeners[0]!
-    using connection = new RawClient(await network.join('producer').connect({ host, port, timeoutMs: 1000 }))
+    return new RawClient(await network.join('producer').connect({ host, port, timeoutMs: 1000 }))
+  }
+
+  async #produce(acks: -1 | 0 | 1): Promise<void> {
+    const { time } = this.cluster
+    using connection = await this.connect()
     let responses = Promise.resolve()
     let endMs = Number.POSITIVE_INFINITY
     for (let number = 0; this.#isSending && !connection.ended && time.monotonicMs() < endMs; number++) {
@@ -153,6 +160,54 @@ for (const [name, operate] of Object.entries(OPERATIONS)) {
   }
 }
 
+test('batches with acks=0 are appended during the hold, and do not prolong it', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, replicas } = transfer
+  await transfer.preferNext()
+  transfer.produce(0)
+  const partitions = cluster.broker(replicas[0]).partitions()
+  const partition = partitions.find(({ topicName }) => topicName === 't')!
+  const request = electLeaders(transfer.client, 'preferred', { partitions: [{ topic: 't', partition: 0 }] })
+  await cluster.time.untilTrue(() => partition.leaderRole!.transferHold.isActive)
+  const { logEndOffset } = partition
+  await cluster.time.untilTrue(() => !partition.isLeader)
+  assert.ok(partition.logEndOffset > logEndOffset)
+  await cluster.time.until(request)
+  await transfer.stopProducers()
+  assert.equal(transfer.undrainedCount, 0)
+})
+
+test('a former leader responds to Metadata before it disconnects, and loses no batch with acks=0 that it can append', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, client, replicas } = transfer
+  const { time } = cluster
+  await time.until(createTopics(client, [{ name: 'stays', assignments: [replicas] }]))
+  await transfer.preferNext()
+  await transfer.elect()
+  await time.run(1000)
+  using connection = await time.until(transfer.connect())
+  const send = (name: string, value: string, acks = 0): void => {
+    const records = batchOf({ records: [{ value, timestampMs: time.wallMs() }] })
+    const topicData = [{ name, partitionData: [{ index: 0, records }] }]
+    connection.send(Produce, PRODUCE_VERSION, { acks, timeoutMs: 30_000, topicData })
+  }
+  // A paused client stands for a distant one, which has not received the FIN yet.
+  connection.pause()
+  send('t', 'misdirected')
+  connection.send(Metadata, 12, { topics: [{ name: 't' }] })
+  send('stays', 'before the FIN')
+  await time.run(200)
+  send('t', 'misdirected')
+  send('stays', 'would be sent again', 1)
+  send('stays', 'after the FIN')
+  connection.resume()
+  const metadata = await time.until(connection.receive(Metadata, 12))
+  assert.equal(metadata!.topics[0]!.partitions[0]!.leaderId, replicas[1])
+  assert.equal(await time.until(connection.frame()), null)
+  await time.run(1000)
+  assert.deepEqual(await time.until(readValues(client, 'stays')), ['before the FIN', 'after the FIN'])
+})
+
 const OBSTACLES: Readonly<Record<string, (transfer: Transfer) => () => void>> = {
   'the leader is unresponsive': ({ cluster, replicas: [leader] }) => {
     cluster.pauseBroker(leader)
@@ -203,6 +258,29 @@ test('the held batches are appended if the change cannot be committed', async ()
   assert.ok(transfer.sent.every(({ outcome }) => outcome === 'NONE'))
   const longestMs = Math.max(...transfer.sent.map(({ waitMs }) => waitMs))
   assert.ok(longestMs > 2900 && longestMs < 3300, `${longestMs} ms`)
+})
+
+test('the held batches are appended if the controller fails before it commits', async () => {
+  await using transfer = await Transfer.start()
+  const { cluster, replicas, spare: controller } = transfer
+  await transfer.preferNext()
+  transfer.produce(-1)
+  await cluster.time.run(200)
+  const { leaderRole } = cluster
+    .broker(replicas[0])
+    .partitions()
+    .find(({ topicName }) => topicName === 't')!
+  cluster.disk(replicas[1]).holdSyncs()
+  await cluster.time.run(50)
+  void electLeaders(transfer.client, 'preferred').catch(() => null)
+  await cluster.time.untilTrue(() => leaderRole!.transferHold.isActive)
+  cluster.pauseBroker(controller)
+  cluster.disk(replicas[1]).releaseSyncs()
+  await cluster.time.run(3500)
+  await transfer.stopProducers()
+  assert.ok(transfer.sent.every(({ outcome, waitMs }) => outcome === 'NONE' && waitMs < 3300))
+  cluster.continueBroker(controller)
+  assert.deepEqual(await transfer.storedValues(), transfer.sent.map(({ value }) => value).toSorted())
 })
 
 test('a replica that fails during the wait is not elected', async () => {

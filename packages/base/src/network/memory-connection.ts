@@ -114,7 +114,7 @@ export class MemoryConnection implements Connection {
   end(): void {
     this.#isEnded = true
     // From now on, read and discard the peer's bytes, so that this end notices when the peer closes.
-    this.resume()
+    if (!this.handlers.readsAfterEnd?.()) this.resume()
     this.schedule()
   }
 
@@ -222,7 +222,7 @@ export class MemoryConnection implements Connection {
   #deliver(): void {
     const peer = this.#peer
     while (this.#inFlight.length > 0 && (peer.#isClosed || !peer.#isPaused)) {
-      const isReading = !peer.#isEnded && !peer.#isClosed
+      const isReading = !peer.#isClosed && (!peer.#isEnded || peer.handlers.readsAfterEnd?.() === true)
       const readBuffer = (isReading && peer.handlers.readInto?.()) || null
       const piece = this.#takePiece(this.#inFlight[0]!, readBuffer?.length ?? READ_BYTES_MAX)
       this.#inFlightBytes -= piece.length

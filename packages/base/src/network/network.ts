@@ -69,7 +69,7 @@ export interface Connection {
   /** Stops calls to `onData` until `resume` is called. TCP flow control then slows the peer down. */
   pause(): void
   resume(): void
-  /** Closes after all written bytes are sent. */
+  /** Closes after all written bytes are sent. What the peer still sends is discarded, unless the owner `readsAfterEnd`. */
   end(): void
   /** Closes immediately. The kernel still sends the bytes that it has accepted, and all other bytes are lost. Idempotent. */
   destroy(): void
@@ -86,6 +86,11 @@ export interface ConnectionHandlers {
    * if the client has none.
    */
   onSecured?(certificate: Buffer | null): void
+  /**
+   * Whether `end` only closes the sending side. `onData`, `pause` and `resume` then work as before, until the peer closes too. A real socket
+   * waits at most a second for that.
+   */
+  readsAfterEnd?(): boolean
   /**
    * Returns a buffer of at least one byte that the next read may fill from its start; `onData` then receives a view of it. Returns null if
    * the owner expects little data. Called after each `onData`, but not by every kind of connection. The buffer must stay valid until the

@@ -107,7 +107,7 @@ export class ConnectionOnSocket implements Connection {
   }
 
   #deliver(bytes: Buffer): void {
-    if (!this.#isEnding) this.handlers.onData(bytes)
+    if (!this.#isEnding || this.handlers.readsAfterEnd?.()) this.handlers.onData(bytes)
   }
 
   write(parts: readonly Uint8Array[], written?: () => void): void {
@@ -154,13 +154,15 @@ export class ConnectionOnSocket implements Connection {
     close?.()
   }
 
-  /**
-   * Reads and discards the peer's remaining bytes until the peer closes, or until LINGER_MS_MAX after the kernel has accepted the
-   * last byte.
-   */
+  /** Reads the peer's remaining bytes until the peer closes, or until LINGER_MS_MAX after the kernel has accepted the last byte. */
   end(): void {
+    if (this.#socket.destroyed) return
+    if (!this.#isEnding) this.#endSending()
+    if (!this.handlers.readsAfterEnd?.()) this.resume()
+  }
+
+  #endSending(): void {
     const socket = this.#socket
-    if (this.#isEnding || socket.destroyed) return
     this.#isEnding = true
     let { takenBytes } = this
     const sending = setInterval(() => {
@@ -174,7 +176,6 @@ export class ConnectionOnSocket implements Connection {
     })
     socket.once('close', () => clearInterval(sending))
     socket.end()
-    this.resume()
   }
 
   destroy(): void {

@@ -284,6 +284,19 @@ function closing(makeNetwork: () => Network): void {
       assert.deepEqual([client.closes, server.closes], [1, 1])
     }))
 
+  for (const readsAfterEnd of [true, false]) {
+    test(`after end(), the bytes that the peer has sent are ${readsAfterEnd ? 'read on request' : 'discarded'}`, () =>
+      joined(makeNetwork(), async ({ client, server }) => {
+        void client.write('r')
+        await server.reads(1)
+        server.connection.handlers.readsAfterEnd = () => readsAfterEnd
+        server.connection.end()
+        void client.write(Buffer.alloc(300_000))
+        await Promise.all([client.closed(), server.closed()])
+        assert.equal(server.receivedBytes, readsAfterEnd ? 300_001 : 1)
+      }))
+  }
+
   test('still sends a response that was written before the peer half-closed the connection', () =>
     joined(makeNetwork(), async ({ client, server }) => {
       const reply = Buffer.alloc(500_000, 'e')

@@ -1,11 +1,13 @@
 /**
  * Produce (0): appends one batch to each partition. An error in one partition does not affect the others. The response waits until all
- * batches are as durable as `acks` requires. With acks=0 there is no response, and an error closes the connection.
+ * batches are as durable as `acks` requires. With acks=0 there is no response, and an error closes the connection
+ * (gracefully after a change of leader: produce/misdirected-batches.ts).
  *
  * The batches are appended before the handler returns, so the connection's next Produce starts immediately. In three cases a batch has to
  * wait, and the connection's next requests wait with it to preserve batch order:
  *
- * - its partition is being opened on this broker, moved to another log directory, or compared with the object store (produce/pending-partitions.ts);
+ * - its partition is being opened on this broker, moved to another log directory or leader, or compared with the object store
+ *   (produce/pending-partitions.ts);
  * - it is expensive to decompress or compress, and is inspected in a worker thread (partition/leader/batch-inspector.ts);
  * - it may begin a transaction in its partition, which the transaction coordinator has to confirm (`appendInTransaction`).
  */
@@ -41,6 +43,7 @@ import type { TransactionGuard } from '../partition/leader/transaction-guards.ts
 import type { Partition } from '../partition/partition.ts'
 import { LeaderHints } from './partitions/leader-hint.ts'
 import { findPartition, missingTopic, resolveTopic } from './partitions/lookup.ts'
+import { MisdirectedBatchError } from './produce/misdirected-batches.ts'
 import { holdsBatches, PendingPartitions, type RequestedPartition } from './produce/pending-partitions.ts'
 import type { BrokerParts } from './request/broker-parts.ts'
 import {
@@ -122,7 +125,14 @@ function produceAll(producing: Producing): Postponed[] {
     const rows = new Array<Row>(partitionData.length)
     for (let at = 0; at < rows.length; at++) {
       const { index, records } = partitionData[at]!
-      const batch = produceBatch(producing, topic, { name, topicId, byId, index, records: records! })
+      const batch = produceBatch(producing, topic, {
+        name,
+        topicId,
+        byId,
+        index,
+        acks: request.acks,
+        records: records!,
+      })
       if (batch instanceof Promise) postponed.push({ rows, at, batch })
       else rows[at] = batch
     }
@@ -137,7 +147,8 @@ function produceBatch(producing: Producing, topic: TopicImage | ErrorName, reque
   if (rejection !== null) return failedRow(index, rejection.error, rejection.message)
   const partition = find(producing, topic, requested)
   const isFound = typeof partition !== 'string'
-  const mayCome = coming !== null && (isFound ? holdsBatches(partition) : partition !== 'TOPIC_AUTHORIZATION_FAILED')
+  const mayCome =
+    coming !== null && (isFound ? holdsBatches(partition, requested) : partition !== 'TOPIC_AUTHORIZATION_FAILED')
   const arrival = mayCome ? coming.arrivalOf(requested, records.length) : null
   if (arrival !== null) return produceOnArrival(producing, requested, arrival)
   return isFound ? appendTo(producing, topic as TopicImage, partition, records) : failedRow(index, partition)
@@ -486,12 +497,17 @@ function postAppendError(partition: Partition, error: Error): ErrorName {
 }
 
 /** Completes a request with acks=0, which has no response. Closes the connection if a batch has failed. */
-function closedOnError({ responses }: ProduceReply): null {
+function closedOnError({ responses }: ProduceReply): Promise<never> | null {
+  let isMisdirected = false
   for (const { partitionResponses } of responses) {
-    const bad = partitionResponses.find(({ errorCode }) => errorCode !== 0)
-    if (bad) throw new ConnectionCloseError(`a batch sent with acks=0 failed with error ${bad.errorCode}`)
+    for (const { errorCode } of partitionResponses) {
+      if (errorCode === NOT_LEADER) isMisdirected = true
+      else if (errorCode !== 0)
+        throw new ConnectionCloseError(`a batch sent with acks=0 failed with error ${errorCode}`)
+    }
   }
-  return null
+  // The connection serves further requests, so this must not throw: the dispatcher would ignore `holdNext`.
+  return isMisdirected ? Promise.reject(new MisdirectedBatchError()) : null
 }
 
 /** From version 10, a producer that contacted the wrong broker receives the current leader (KIP-951), if this broker knows it. */

@@ -9,6 +9,7 @@ import { Produce } from '@ottla/protocol/apis/00-produce.ts'
 import { Fetch } from '@ottla/protocol/apis/01-fetch.ts'
 import { ListOffsets } from '@ottla/protocol/apis/02-list-offsets.ts'
 import { RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import { MISDIRECTED_SERVE_MS, MisdirectedBatchError } from '../handlers/produce/misdirected-batches.ts'
 import { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { ConnectionCloseError, type Handled, type RequestContext, type ServedApi } from '../handlers/request/handler.ts'
 import { allowAll } from '../security/authorizer.ts'
@@ -39,6 +40,8 @@ const REQUESTS = {
   followerFetch: requestBytes(Fetch, VERSION, { ...PIPELINED, extendsLast: false }),
   extension: requestBytes(Fetch, VERSION, PIPELINED),
 }
+
+const UNACKNOWLEDGED = requestBytes(Produce, 9, { acks: 0, timeoutMs: 1000, topicData: [] })
 
 interface Call {
   readonly reply: Deferred<Reply | null>
@@ -381,6 +384,66 @@ test('a closing connection sends earlier responses, and serves no further reques
   await fixture.time.settle()
   assert.deepEqual([fixture.arrived(), fixture.client.ended, fixture.closed], [[1], true, 1])
   assert.equal(fixture.share.usedBytes, 0)
+})
+
+/** A connection whose first request was a batch with acks=0 for another leader. */
+async function misdirected(...following: Buffer[]): Promise<Fixture> {
+  const fixture = await Fixture.open()
+  fixture.handle = ({ reply }) =>
+    fixture.calls.length === 1 ? Promise.reject(new MisdirectedBatchError()) : reply.promise
+  await fixture.write(UNACKNOWLEDGED, ...following)
+  return fixture
+}
+
+test('after a misdirected batch, a connection serves briefly, and closes once it has responded', async () => {
+  const fixture = await misdirected(REQUESTS.listOffsets)
+  const { time, client, calls } = fixture
+  await fixture.respond(1)
+  await time.run(MISDIRECTED_SERVE_MS - 1)
+  await fixture.write(REQUESTS.produce)
+  await time.run(100)
+  await fixture.write(REQUESTS.produce)
+  assert.deepEqual([calls.length, fixture.arrived().length, client.ended], [3, 1, false])
+  await fixture.respond(2)
+  assert.deepEqual([calls.length, fixture.arrived().length, client.ended], [3, 1, true])
+  assert.deepEqual([fixture.closed, fixture.share.usedBytes, fixture.logger.lines.length], [1, 0, 1])
+})
+
+test('further misdirected batches do not postpone the close', async () => {
+  const fixture = await misdirected()
+  fixture.handle = () => Promise.reject(new MisdirectedBatchError())
+  await fixture.time.run(MISDIRECTED_SERVE_MS - 1)
+  await fixture.write(UNACKNOWLEDGED)
+  await fixture.time.run(1)
+  assert.deepEqual([fixture.calls.length, fixture.client.ended, fixture.logger.lines.length], [2, true, 1])
+})
+
+test('after its FIN, a connection executes only the requests without a response', async () => {
+  const fixture = await misdirected()
+  const { time, client, calls } = fixture
+  fixture.handle = () => null
+  client.pause()
+  await time.run(MISDIRECTED_SERVE_MS)
+  await fixture.write(REQUESTS.produce, REQUESTS.listOffsets, REQUESTS.consumerFetch)
+  assert.equal(calls.length, 1)
+  await fixture.write(UNACKNOWLEDGED, REQUESTS.listOffsets, UNACKNOWLEDGED)
+  assert.equal(calls.length, 3)
+  client.resume()
+  await time.settle()
+  assert.deepEqual([fixture.arrived(), fixture.closed, fixture.share.usedBytes], [[], 1, 0])
+})
+
+test('a shutdown ends a graceful close in each of its steps', async () => {
+  for (const afterMs of [0, MISDIRECTED_SERVE_MS]) {
+    const fixture = await misdirected()
+    fixture.client.pause()
+    await fixture.time.run(afterMs)
+    fixture.connection.finish()
+    await fixture.write(UNACKNOWLEDGED)
+    fixture.client.resume()
+    await fixture.time.settle()
+    assert.deepEqual([fixture.calls.length, fixture.closed, fixture.share.usedBytes], [1, 1, 0])
+  }
 })
 
 test('after a request that closes the connection, later responses are released without being sent', async () => {

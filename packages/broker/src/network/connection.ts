@@ -15,7 +15,12 @@ import { HandshakeError, type Connection as Socket } from '@ottla/base/network'
 import type { MessagePart } from '@ottla/base/sending'
 import type { Clock, Timer, Timers } from '@ottla/base/time'
 import { Produce } from '@ottla/protocol/apis/00-produce.ts'
-import { bytesOf, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import { bytesOf, type Dispatched, type EncodedReply, type RequestDispatcher } from '../handlers/dispatch/dispatcher.ts'
+import {
+  expectsNoResponse,
+  MISDIRECTED_SERVE_MS,
+  MisdirectedBatchError,
+} from '../handlers/produce/misdirected-batches.ts'
 import type { ClientIdentity } from '../handlers/request/client-identity.ts'
 import { ConnectionCloseError } from '../handlers/request/handler.ts'
 import { apiKeyAt, FrameAssembler } from './frame-assembler.ts'
@@ -74,6 +79,7 @@ const PROGRESS_MIN = 0.01
 
 /** Placeholder for a dropped response, which the client expects but will never receive. */
 const NEVER = 'never'
+const SKIPPED: Dispatched = { reply: null }
 
 /** An entry in the ordered response queue. `reply` is undefined while the response is pending, and null if the request has no response. */
 interface Slot {
@@ -113,6 +119,9 @@ export class ClientConnection {
   #closed = false
   /** Whether the connection is closing because of a rejected request or a shutdown. The responses to earlier requests are still sent. */
   #ending = false
+  /** The step of a graceful close (handlers/produce/misdirected-batches.ts). */
+  #gracefulClose: 'serving' | 'responding' | 'reading' | null = null
+  #gracefulCloseTimer: Timer | null = null
   /** Whether `destroy` was called. The connection counts toward the limits until the socket has closed. */
   isLeaving = false
   /** Whether a response was dropped, in which case no later response may be sent. */
@@ -160,6 +169,7 @@ export class ClientConnection {
     options.socket.handlers = {
       onSecured: (certificate) => this.#identify(certificate),
       readInto: () => this.#assembler.readTarget,
+      readsAfterEnd: () => this.#gracefulClose === 'reading' && !this.#ending,
       onData: (bytes) => this.#received(bytes),
       onClose: (error) => this.#closedByPeer(error),
     }
@@ -302,7 +312,8 @@ export class ClientConnection {
     const slot = this.#addSlot()
     try {
       const frame = { buffer, start, end, isPipelined: this.#pendingResponses > 0 }
-      const { reply, admitsNext, hold } = this.#requests.handle(this.#options.client, frame, now)
+      const isSkipped = this.#gracefulClose === 'reading' && !expectsNoResponse(frame)
+      const { reply, admitsNext, hold } = isSkipped ? SKIPPED : this.#requests.handle(this.#options.client, frame, now)
       if (reply instanceof Promise) {
         this.#pipelinedKey = admitsNext ? apiKeyAt(buffer, start) : null
         this.#await(slot, reply)
@@ -366,6 +377,11 @@ export class ClientConnection {
   }
 
   #failed(slot: Slot, error: unknown): void {
+    if (error instanceof MisdirectedBatchError) {
+      this.#pendingResponses--
+      this.#complete(slot, null)
+      return this.#closeGracefully(error.message)
+    }
     slot.reply = NEVER
     if (!(error instanceof ConnectionCloseError)) {
       this.#options.logger.error(
@@ -449,6 +465,7 @@ export class ClientConnection {
       !this.#isHeld &&
       !this.#hasYielded &&
       !this.#ending &&
+      this.#gracefulClose !== 'responding' &&
       !this.#closed &&
       this.requestsInFlight < REQUESTS_IN_FLIGHT_MAX &&
       this.#unreadBytes < UNREAD_REPLY_BYTES_MAX
@@ -457,6 +474,10 @@ export class ClientConnection {
 
   #continue(): void {
     if (this.#ending) return this.#endWhenDrained()
+    if (this.#gracefulClose === 'responding' && this.requestsInFlight === 0) {
+      this.#gracefulClose = 'reading'
+      this.#writer.end()
+    }
     const isPausing = this.#pause !== null && !this.#assembler.isAssembling
     if (this.#socketPaused && !isPausing && this.#hasCapacity()) this.#assembler.ready()
   }
@@ -481,13 +502,30 @@ export class ClientConnection {
   #reject(reason: string): void {
     // As in Kafka, a client that does not attempt to authenticate is counted as a failed authentication.
     if (this.#authenticator?.isOpen === true) this.#options.identified?.(false)
+    this.#logRejected(reason)
+    this.#ending = true
+    this.#endWhenDrained()
+  }
+
+  #closeGracefully(reason: string): void {
+    if (this.#gracefulClose !== null || this.#ending || this.#closed) return
+    this.#logRejected(reason)
+    this.#gracefulClose = 'serving'
+    this.#gracefulCloseTimer = this.#options.timers.after(MISDIRECTED_SERVE_MS, () => {
+      if (this.#ending) return
+      this.#gracefulClose = 'responding'
+      this.#assembler.rest()
+      this.#setPaused(true)
+      this.#continue()
+    })
+  }
+
+  #logRejected(reason: string): void {
     this.#options.logger.warn(`Closing the connection from ${this.#options.client.address}: ${reason}`, {
       event: 'connection.request-rejected',
       listener: this.#options.client.listener,
       connectionId: this.#options.client.connectionId,
     })
-    this.#ending = true
-    this.#endWhenDrained()
   }
 
   #endWhenDrained(): void {
@@ -500,6 +538,7 @@ export class ClientConnection {
     assert(!this.#closed, 'A socket must close only once')
     this.#closed = true
     this.#pause?.timer.cancel()
+    this.#gracefulCloseTimer?.cancel()
     this.#assembler.close()
     this.#writer.close()
     this.#dropSlots()

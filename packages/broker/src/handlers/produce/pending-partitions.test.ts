@@ -62,7 +62,7 @@ test('a produce to an unknown topic refreshes the metadata first, because the lo
   await time.run(100)
   assert.deepEqual([known.error, unknown.error], ['NONE', 'UNKNOWN_TOPIC_OR_PARTITION'])
   const coming = new PendingPartitions(parts)
-  const requested = { name: 'none', topicId: '', byId: false, index: 0 }
+  const requested = { name: 'none', topicId: '', byId: false, index: 0, acks: 1 }
   lookups = 0
   const all = Promise.all(Array.from({ length: 50 }, () => coming.arrivalOf(requested, 1)))
   await time.run(100)
@@ -75,7 +75,7 @@ test('batches waiting for a metadata refresh use bounded memory, and wait at mos
   const fixture = await FetchFixture.open({ brokers: [broker(1), broker(2)] })
   const { time } = fixture.log
   const coming = new PendingPartitions({ ...fixture.parts, newestImage: () => new Promise(() => {}) })
-  const requested = { name: 'none', topicId: '', byId: false, index: 0 }
+  const requested = { name: 'none', topicId: '', byId: false, index: 0, acks: 1 }
   const waiting = [coming.arrivalOf(requested, 33_000_000), coming.arrivalOf(requested, 1000)]
   assert.ok(waiting.every((arrival) => arrival !== null))
   assert.equal(coming.arrivalOf(requested, 1_000_000), null)

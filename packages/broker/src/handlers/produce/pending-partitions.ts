@@ -27,6 +27,7 @@ export interface RequestedPartition {
   /** Whether the client identifies topics by id. */
   readonly byId: boolean
   readonly index: number
+  readonly acks: number
 }
 
 const WAIT_MS_MAX = 1000
@@ -101,7 +102,7 @@ export class PendingPartitions {
     const topic = this.#topicOf(requested)
     if (topic?.partitions[index]?.leader !== brokerId) return false
     const partition = partitions.find(topic.id, index) ?? partitions.findClosed(topic.id, index)
-    return partition !== undefined && holdsBatches(partition)
+    return partition !== undefined && holdsBatches(partition, requested)
   }
 
   /** Waits for an image that contains everything committed before the call. Concurrent calls share one metadata store query. */
@@ -122,9 +123,9 @@ export class PendingPartitions {
   }
 }
 
-export function holdsBatches(partition: Partition): boolean {
+export function holdsBatches(partition: Partition, { acks }: RequestedPartition): boolean {
   if (partition.isRecoveringBriefly || partition.batchHold.isActive) return true
-  return partition.leaderRole?.transferHold.isActive === true
+  return partition.leaderRole?.transferHold.holds(acks) === true
 }
 
 /** Whether the cluster has other brokers. If not, a topic that is missing from the local metadata cannot exist. */

@@ -67,3 +67,19 @@ test('repeated requests hold the batches for three seconds in thirty', async () 
   }
   assert.deepEqual(held, [0, 1, 2, 30, 31, 32])
 })
+
+test('each hold keeps back batches with acks=0 only until the admitted batches are in the log', async () => {
+  const { time, partition, drain, hold } = leader()
+  const holds = () => [-1, 1, 0].map((acks) => hold.holds(acks))
+  for (let round = 0; round < 2; round++) {
+    assert.deepEqual(holds(), [false, false, false])
+    partition.batchHold.hasAdmitted = true
+    void drain()
+    await time.run(100)
+    assert.deepEqual(holds(), [true, true, true])
+    partition.batchHold.hasAdmitted = false
+    await time.run(100)
+    assert.deepEqual(holds(), [true, true, false])
+    await time.run(30_000)
+  }
+})

@@ -1,6 +1,9 @@
 /**
  * The leader's part of a planned change of leader (cluster/controller/leader-transfers.ts): it holds new batches, and waits until the earlier
  * ones are committed. The held batches wait in handlers/produce/pending-partitions.ts, and are rejected once another broker leads.
+ *
+ * Batches with `acks=0` are held only until the earlier ones are in the log, which is usually at once. Their producer would not send them
+ * again, whereas most of the appended ones still reach the next leader.
  */
 import type { Clock, Timers } from '@ottla/base/time'
 import type { TransferRequest } from '../../cluster/commands/partition-commands.ts'
@@ -15,20 +18,28 @@ const DRAIN_CHECK_MS = 2
 export class TransferHold {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #startMs: number | null = null
+  /** Set once the drain knows its end offset. Until then, a stream of admitted batches with `acks=0` could keep it waiting. */
+  isEndKnown = false
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
   }
 
-  /** Whether new batches must wait. */
   get isActive(): boolean {
     return this.#startMs !== null && this.#clock.monotonicMs() < this.#startMs + HOLD_MS_MAX
+  }
+
+  /** Whether a new batch must wait. */
+  holds(acks: number): boolean {
+    return this.isActive && (acks !== 0 || !this.isEndKnown)
   }
 
   /** Does nothing if the previous hold began recently. */
   begin(): void {
     const nowMs = this.#clock.monotonicMs()
-    if (this.#startMs === null || nowMs >= this.#startMs + HOLD_INTERVAL_MS_MIN) this.#startMs = nowMs
+    if (this.#startMs !== null && nowMs < this.#startMs + HOLD_INTERVAL_MS_MIN) return
+    this.#startMs = nowMs
+    this.isEndKnown = false
   }
 }
 
@@ -69,7 +80,7 @@ export async function drainForTransfer(request: TransferRequest, options: DrainO
 
 class Drain {
   readonly #partition: LedPartition
-  /** The end of the batches to wait for, once they are all in the log. The log still grows by coordinators' records. */
+  /** The end of the batches to wait for, once they are all in the log. The log still grows by coordinators' records and with `acks=0`. */
   #endOffset: number | null = null
 
   constructor(partition: LedPartition) {
@@ -85,8 +96,12 @@ class Drain {
 
   /** Returns whether the drain is complete. */
   check(): boolean {
-    const { log, batchHold, highWatermark } = this.#partition
-    if (!batchHold.hasAdmitted) this.#endOffset ??= log.logEndOffset
-    return this.#endOffset !== null && Math.min(highWatermark, log.releasedOffset) >= this.#endOffset
+    const { log, batchHold, highWatermark, leaderRole } = this.#partition
+    if (this.#endOffset === null) {
+      if (batchHold.hasAdmitted) return false
+      this.#endOffset = log.logEndOffset
+      leaderRole!.transferHold.isEndKnown = true
+    }
+    return Math.min(highWatermark, log.releasedOffset) >= this.#endOffset
   }
 }
