@@ -4,7 +4,7 @@ import { parseBenchArguments } from './arguments.ts'
 
 test('a quick run has one round, almost no warm-up, and its own file of samples', () => {
   const [full, quick] = [parseBenchArguments([]), parseBenchArguments(['--quick'])]
-  assert.deepEqual([full.action, full.rounds, full.warmUpRoundsMax], ['measure', 5, { first: 40, row: 5 }])
+  assert.deepEqual([full.action, full.rounds, full.warmUpRoundsMax], ['measure', 5, { first: 40, row: 10 }])
   assert.deepEqual([quick.action, quick.rounds, quick.warmUpRoundsMax], ['measure', 1, { first: 1, row: 0 }])
   assert.notEqual(quick.samples, full.samples)
 })
@@ -13,7 +13,7 @@ test('options override the defaults, and patterns ignore case', () => {
   const options = parseBenchArguments('--quick --rounds 3 --without kafka --samples a.json --list'.split(' '))
   assert.deepEqual([options.action, options.rounds, options.samples], ['list', 3, 'a.json'])
   assert.ok(options.without?.test('Kafka'))
-  assert.deepEqual(parseBenchArguments(['--warm-up', '9']).warmUpRoundsMax, { first: 9, row: 2 })
+  assert.deepEqual(parseBenchArguments(['--warm-up', '9']).warmUpRoundsMax, { first: 9, row: 3 })
 })
 
 test('invalid arguments are a usage error that names the option', () => {

@@ -26,7 +26,7 @@ const ACTIONS = ['list', 'install', 'page', 'modules'] as const
 const ROUNDS = 5
 const WARM_UP_ROUNDS = 40
 /** A row's warm-up has this share of the rounds of the first warm-up. */
-const ROW_WARM_UP_SHARE = 1 / 8
+const ROW_WARM_UP_SHARE = 1 / 4
 const COUNT_MAX = 1000
 
 export const USAGE = `Usage: npm run bench -- [OPTIONS] [--list | --install | --page | --modules]

@@ -26,7 +26,7 @@ export interface Contender {
   open(stack: AsyncDisposableStack): Promise<Round>
 }
 
-/** Which rounds are not counted: none, those until a warm broker has compiled this workload too, or those until a new process is warm. */
+/** Which rounds are not counted: none, those until a JVM has compiled this workload, or also those until the CPU time is flat. */
 export type WarmUp = 'none' | 'compiled' | 'flat'
 
 export interface Row {

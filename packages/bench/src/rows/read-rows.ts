@@ -13,7 +13,7 @@ const CLIENT_RECORDS = 580_000
 export function readRows({ bench, ottla, release, kafka, shared }: Field): Row[] {
   const row = (workload: string, load: (broker: LiveBroker) => Promise<Work>): Row => ({
     name: `read: ${workload}`,
-    warmUp: 'compiled',
+    warmUp: 'flat',
     shown: ['MB/s', 'CPU s/GB'],
     contenders: shared.contenders([ottla, release, kafka], async (broker) => {
       await cacheBacklog(broker)

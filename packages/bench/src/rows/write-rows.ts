@@ -79,5 +79,5 @@ function rowOf({ bench, ottla, release, kafka, shared }: Field, name: string, wr
     return await bench.meter(broker.pids, load)
   }
   const systems = newSettings === undefined ? [ottla, release, kafka] : [ottla, kafka]
-  return { name, warmUp: 'compiled', shown, contenders: shared.contenders(systems, round) }
+  return { name, warmUp: 'flat', shown, contenders: shared.contenders(systems, round) }
 }

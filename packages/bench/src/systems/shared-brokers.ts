@@ -25,6 +25,8 @@ const RESUME_MS = 50
 const TINY_BYTES = 300
 const TINY_RECORDS = 15_000
 const PARTITIONS = 6
+/** One batch for each partition, and three. Ottla sends only the larger size as a range of a file. */
+const FETCH_BYTES = [17_000, 50_000]
 
 export class SharedBrokers {
   readonly #bench: Workbench
@@ -81,14 +83,16 @@ async function warmUpRound(bench: Workbench, broker: LiveBroker): Promise<Sample
   await using _topic = await temporaryTopic(broker, topic, { partitions: PARTITIONS, durability: 'default' })
   const tiny = { bootstrap, topic, records: TINY_RECORDS, valueBytes: 100 }
   const prebuilt = { partitions: 1, records: 2, valueBytes: 100, connections: 4, requests: 600 }
-  const read = { readers: 2, records: 600 * PARTITIONS * SMALL_BATCH.records, options: ['-m', 17_000] }
+  const read = { readers: 2, records: 600 * PARTITIONS * SMALL_BATCH.records }
   const { 'CPU µs/request': microseconds, [COMPILERS]: share } = await bench.meter(broker.pids, async () => {
     await producePaced(bench, { bootstrap, topic, perSecond: 5000, records: 2000 })
     await producerTest(bench, { ...tiny, options: ['--command-property', `batch.size=${TINY_BYTES}`] })
     await consumerTest(bench, { ...tiny, records: TINY_RECORDS, options: ['--fetch-size', TINY_BYTES] })
     for (const codec of ['none', 'lz4', 'zstd'] as const)
       await prepareProduce(bench, { address: bootstrap, topic }, { ...prebuilt, codec })()
-    for (const usesTls of [false, true]) await readBacklog(bench, broker, { ...read, usesTls })
+    for (const bytes of FETCH_BYTES) {
+      for (const usesTls of [false, true]) await readBacklog(bench, broker, { ...read, usesTls, options: ['-m', bytes] })
+    }
     // The unit is the whole round.
     return { requests: 1 }
   })
