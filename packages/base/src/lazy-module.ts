@@ -2,8 +2,8 @@
  * Loads native and large modules lazily. Loading all codecs at startup would cost tens of megabytes and milliseconds, and most processes
  * need few of them. A loader's only state is the loaded module, which never changes, so all brokers of a process can share it.
  */
-import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { fs } from './node-modules.ts'
 
 /** Thrown if a module is unavailable on this platform or in this installation. */
 export class MissingModuleError extends Error {
@@ -55,5 +55,5 @@ export class LazyModule<T> {
 
 /** Reads a file of an installed package, such as its WebAssembly. Throws if the package is missing. */
 export function readPackageFile(path: string): Buffer {
-  return readFileSync(createRequire(import.meta.url).resolve(path))
+  return fs.readFileSync(createRequire(import.meta.url).resolve(path))
 }
