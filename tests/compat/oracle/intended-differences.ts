@@ -175,7 +175,7 @@ const SETTINGS: readonly IntendedDifference[] = [
   UNDOCUMENTED,
   {
     reason: 'Ottla’s own settings',
-    path: /configs\[((log\.)?(write\.caching|retention\.time\.basis)|deletion\.protection|produce\.validation|socket\.sendfile\.enable|confluent\.[a-z.]+|(registry|http)\.[a-z.]+|log\.(journal|disk\.reserve\.bytes)|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|(console|gateway)\.[a-z.]+)\]$/,
+    path: /configs\[((log\.)?(write\.caching|retention\.time\.basis)|deletion\.protection|cluster\.id\.file|produce\.validation|socket\.sendfile\.enable|confluent\.[a-z.]+|(registry|http)\.[a-z.]+|log\.(journal|disk\.reserve\.bytes)|(metadata|object)\.store|metrics\.partitions|unclean\.recovery\.timeout\.ms|diskless\.[a-z.]+|share\.delivery\.delay\.ms|(console|gateway)\.[a-z.]+)\]$/,
     kafka: [ABSENT],
   },
   {
