@@ -23,7 +23,7 @@ image:
   # The names of Secrets.
   pullSecrets: []
 
-# The number of broker pods. More than one broker needs etcd. Drain the brokers of the last pods before you lower this.
+# The number of broker pods. More than one broker needs etcd or PostgreSQL. Drain the brokers of the last pods before you lower this.
 brokers: 1
 # The number of brokers in each pod, at most one for each core. Drain the last brokers of each pod before you lower this.
 brokersPerPod: 1
@@ -40,6 +40,11 @@ resources:
   limits: { memory: 1Gi }
 # The time that a starting broker gets to recover its logs and rejoin every ISR, before Kubernetes restarts it.
 startupMinutesMax: 360
+
+postgresql:
+  # Keeps the metadata in your PostgreSQL instead of etcd. Names the Secret with the value of the setting metadata.store, such as
+  # { name: ottla-store, key: url }. Fixed at installation.
+  urlSecret: null
 
 etcd:
   # Runs three etcd members for the metadata. Fixed at installation.

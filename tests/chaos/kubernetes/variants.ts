@@ -99,6 +99,7 @@ export async function rejectedValues(cluster: TestCluster): Promise<string> {
     ['--set=serviceAccountName=a,serviceAccountAnnotations.b=c', /existing ServiceAccount/],
     ['--set=fullnameOverride=a.b', /fullnameOverride.*pattern/],
     ['--set=etcd.enabled=true,etcd.url=etcd://h', /either/],
+    ['--set=etcd.enabled=true,postgresql.urlSecret.name=store,postgresql.urlSecret.key=url', /either/],
     ['--set=sasl.enabled=true', /need tls.enabled/],
     ['--set=external.enabled=true', /admit everybody/],
     [external({}), /an address for each/],

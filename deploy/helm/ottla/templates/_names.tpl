@@ -62,6 +62,6 @@ namespace: {{ $root.Release.Namespace | quote }}
 
 {{/* What a rolling restart cannot change: where the metadata is, and how brokers and etcd members reach each other. */}}
 {{- define "ottla.layout" -}}
-etcd.enabled={{ .Values.etcd.enabled }}, etcd.url={{ empty .Values.etcd.url | ternary "unset" "set" }}, tls.enabled={{ .Values.tls.enabled }}
+etcd.enabled={{ .Values.etcd.enabled }}, etcd.url={{ empty .Values.etcd.url | ternary "unset" "set" }}, tls.enabled={{ .Values.tls.enabled }}{{ if (.Values.postgresql).urlSecret }}, postgresql.urlSecret=set{{ end }}
 {{- if include "ottla.existingSecret" (list . "internal") }}, tls.secrets.internal=set{{ end }}
 {{- end }}

@@ -31,6 +31,8 @@ metadata.store: etcd://{{ join "," $members }}/ottla
 {{- end }}
 {{- else if $v.etcd.url }}
 metadata.store: {{ quote $v.etcd.url }}
+{{- else if ($v.postgresql).urlSecret }}
+metadata.store: ${env:METADATA_STORE}
 {{- end }}
 {{- if $v.tls.enabled }}
 {{- range $listener := include "ottla.certifiedListeners" $root | splitList " " }}

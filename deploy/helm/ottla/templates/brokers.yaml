@@ -68,6 +68,11 @@ spec:
             - name: OTTLA_COMMAND_CONFIG
               value: /mnt/shared/config/command.properties
             {{- end }}
+            {{- with ($.Values.postgresql).urlSecret }}
+            - name: METADATA_STORE
+              valueFrom:
+                secretKeyRef: { name: {{ quote .name }}, key: {{ quote .key }} }
+            {{- end }}
             {{- with $.Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

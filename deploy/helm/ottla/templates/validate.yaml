@@ -9,8 +9,11 @@
 {{- if and $v.etcd.enabled $v.etcd.url }}
   {{- fail "Set either etcd.enabled or etcd.url" }}
 {{- end }}
-{{- if and (gt (mul $v.brokers (len $slots)) 1) (not (or $v.etcd.enabled $v.etcd.url)) }}
-  {{- fail "Several brokers need a metadata store: set etcd.enabled=true or etcd.url" }}
+{{- if and ($v.postgresql).urlSecret (or $v.etcd.enabled $v.etcd.url) }}
+  {{- fail "Set either postgresql.urlSecret or an etcd" }}
+{{- end }}
+{{- if and (gt (mul $v.brokers (len $slots)) 1) (not (or $v.etcd.enabled $v.etcd.url ($v.postgresql).urlSecret)) }}
+  {{- fail "Several brokers need a metadata store: set etcd.enabled=true, etcd.url or postgresql.urlSecret" }}
 {{- end }}
 {{- if and (or $v.sasl.enabled $v.tls.issuerRef $v.external.issuerRef) (not $v.tls.enabled) }}
   {{- fail "sasl.enabled and issuerRef need tls.enabled=true" }}
