@@ -84,6 +84,17 @@ describe('faults of PostgreSQL', { ...(await needs('postgresql')), concurrency: 
     assert.ok(systemClock.monotonicMs() - returnedAtMs >= ttlMs)
   })
 
+  test('a lease that was released during an outage ends when the server returns, so that a controller can be elected', async () => {
+    await using server = await PostgresServer.start()
+    await using store = await openPostgres(postgresUrl(server.address, await server.createSchema()))
+    const lease = await store.lease(600_000)
+    await store.commit({ ...put('controller', '1'), lease })
+    await server.stop()
+    await lease.release()
+    await server.launch()
+    await waitUntil('the lease to end', async () => (await keysOf(store)).length === 0, { timeoutMs: 15_000 })
+  })
+
   test('a renewed lease outlives its TTL, and a server that only answers reads expires none', async () => {
     const ttlMs = 3_000
     await using server = await PostgresServer.start()

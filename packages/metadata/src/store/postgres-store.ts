@@ -55,7 +55,7 @@ const RETRY_MS = 250
 const SWEEP_INTERVAL_MS = 500
 /** Shorter than a session, so that a broker leaves a former primary before its lease expires on the new one. */
 const SURVEY_INTERVAL_MS = 5_000
-/** The timeout for revoking a lease. If the revocation times out, the lease expires on its own. */
+/** The timeout for revoking a lease. A revocation that fails is repeated in the background. */
 const REVOKE_MS_MAX = 2_000
 /** Matches the SQLSTATEs for a missing schema, table or function. */
 const NOT_INSTALLED = /^(3F000|42P01|42883)$/
@@ -86,6 +86,8 @@ export class PostgresStore implements MetadataStore {
   #seen: Seen | null = null
   /** The functions that end the pause of each watch. */
   readonly #pausedWatches = new Set<() => void>()
+  /** The leases that this process has released, but that the server may still have. */
+  readonly #unrevoked = new Set<bigint>()
   #broken: StoreBroken | null = null
   #background: Promise<unknown> = Promise.resolve()
 
@@ -268,6 +270,7 @@ export class PostgresStore implements MetadataStore {
         observed = observe(observed, { server: serverOf(head), atMs, leases: head.leases! })
         for (const { id, renewals } of expiredLeases(observed))
           await this.#request({ op: 'end', lease: id, renewals, retained: this.#retained })
+        for (const id of [...this.#unrevoked]) await this.#revoke(id)
       } catch (error) {
         // The watch reports both kinds of error.
         if (!(error instanceof StoreUnavailable || error instanceof StoreBroken)) throw error
@@ -295,10 +298,13 @@ export class PostgresStore implements MetadataStore {
     }
   }
 
-  /** Errors are ignored, because the lease eventually expires anyway. */
+  /** Never rejects. Without the repetition, a controller that has resigned during an outage would keep its key for a TTL after it. */
   async #revoke(id: bigint): Promise<void> {
     const operation = { op: 'end', lease: `${id}`, renewals: null, retained: this.#retained } as const
-    await this.#request(operation, { timeoutMs: REVOKE_MS_MAX }).catch(() => {})
+    await this.#request(operation, { timeoutMs: REVOKE_MS_MAX }).then(
+      () => this.#unrevoked.delete(id),
+      () => this.#unrevoked.add(id),
+    )
   }
 
   #pause(delayMs: number): Promise<void> {
