@@ -98,9 +98,9 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
   {
     name: 'etcd-scale',
     path: 'chaos/etcd/scale.ts',
-    usage: '[--brokers 20] [--partitions 10000] [--heavy 2000]',
-    summary: 'Measures the load that a large cluster puts on etcd',
-    needs: ['etcd'],
+    usage: '[--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]',
+    summary: 'Measures the load that a large cluster puts on etcd or PostgreSQL',
+    needs: ['etcd or PostgreSQL'],
   },
   {
     name: 'faults',
@@ -382,6 +382,23 @@ export const INTEROP_PROGRAMS: readonly InteropProgram[] = [
     needs: ['etcd', 'openssl', 'kcat', LIBRDKAFKA],
     duration: '2 to 4 min',
     isNightly: true,
+  },
+  {
+    name: 'store-faults',
+    path: 'chaos/postgres/run.ts',
+    usage: '[--store postgres|etcd] [--pause 60] [STEP …]',
+    summary:
+      'Tests a secured cluster while its metadata store fails, loses commits, and is exchanged for the other one',
+    needs: ['PostgreSQL', 'etcd', 'openssl', 'kcat', LIBRDKAFKA],
+    duration: '3 min',
+  },
+  {
+    name: 'postgres-size',
+    path: 'chaos/postgres/size.ts',
+    usage: '[--commits 100000]',
+    summary: 'Measures the size of the tables in PostgreSQL during many commits',
+    needs: ['PostgreSQL'],
+    duration: '5 min',
   },
   {
     name: 'secured-migration',

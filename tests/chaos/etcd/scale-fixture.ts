@@ -1,4 +1,4 @@
-/** Runs many full brokers in one process against one real etcd, with fault injection. See scale.ts. */
+/** Runs many full brokers in one process against one real etcd or PostgreSQL, with fault injection. See scale.ts. */
 import assert from 'node:assert/strict'
 import { MemoryDisk } from '@ottla/base/disk'
 import { NodeLogger } from '@ottla/base/logging'
@@ -17,15 +17,13 @@ import {
 } from '@ottla/metadata'
 import { ProcessDisk } from '@ottla/storage/testing/process-disk.ts'
 import { ProcessTimers } from '@ottla/storage/testing/process-timers.ts'
-import { EtcdMember } from '../../support/etcd-process.ts'
-import { openStore } from '../../support/etcd-store.ts'
 import { waitUntil } from '../../support/wait-until.ts'
+import type { MeasuredStore } from './measured-store.ts'
 import { type CommitSample, WatchedStore } from './watched-store.ts'
 
 const REPLICAS = 3
 const PARTITIONS_PER_TOPIC = 100
 const TOPICS_PER_REQUEST = 10
-const PREFIX = '/scale'
 const STEP_MS_MAX = 300_000
 const POLL_MS = 5
 
@@ -47,7 +45,7 @@ const REAL_TIME: Timers & Clock = {
 }
 
 export class ScaleFixture implements AsyncDisposable {
-  readonly etcd: EtcdMember
+  readonly server: MeasuredStore
   readonly #disks = new Map<number, MemoryDisk>()
   /** The incarnations of the running brokers. */
   readonly #incarnations = new Map<number, Incarnation>()
@@ -55,17 +53,19 @@ export class ScaleFixture implements AsyncDisposable {
   readonly #watcher: MetadataWatcher
   readonly #logger = new NodeLogger({ clock: systemClock, level: 'error', format: 'human' })
 
-  /** Starts etcd. No broker runs yet. */
-  static async start(brokers: number): Promise<ScaleFixture> {
-    const etcd = await EtcdMember.start()
-    const observer = await openStore({ addresses: [etcd.address], prefix: PREFIX })
+  /** Takes ownership of the server. No broker runs yet. */
+  static async start(brokers: number, server: MeasuredStore): Promise<ScaleFixture> {
+    const observer = await server.open()
     const onFailure = (error: unknown): void => void process.stderr.write(`The observer has failed: ${error}\n`)
     const watcher = await MetadataWatcher.open({ store: observer, onImage: () => {}, onFailure })
-    return new ScaleFixture(brokers, { etcd, observer, watcher })
+    return new ScaleFixture(brokers, { server, observer, watcher })
   }
 
-  private constructor(brokers: number, parts: { etcd: EtcdMember; observer: MetadataStore; watcher: MetadataWatcher }) {
-    this.etcd = parts.etcd
+  private constructor(
+    brokers: number,
+    parts: { server: MeasuredStore; observer: MetadataStore; watcher: MetadataWatcher },
+  ) {
+    this.server = parts.server
     this.#observer = parts.observer
     this.#watcher = parts.watcher
     for (let id = 1; id <= brokers; id++) this.#disks.set(id, new MemoryDisk())
@@ -160,7 +160,7 @@ export class ScaleFixture implements AsyncDisposable {
     await Promise.all([...this.#incarnations.keys()].map(async (id) => await this.#stop(id)))
     await this.#watcher[Symbol.asyncDispose]()
     await this.#observer[Symbol.asyncDispose]()
-    await this.etcd[Symbol.asyncDispose]()
+    await this.server[Symbol.asyncDispose]()
   }
 
   async #start(id: number): Promise<void> {
@@ -178,7 +178,7 @@ export class ScaleFixture implements AsyncDisposable {
         clock: timers,
         logger: this.#logger,
         openStore: async () => {
-          incarnation.store = new WatchedStore(await openStore({ addresses: [this.etcd.address], prefix: PREFIX }))
+          incarnation.store = new WatchedStore(await this.server.open())
           return incarnation.store
         },
       },

@@ -1,15 +1,19 @@
 /**
- * Manual scale test of a large cluster on a real etcd: `npm run interop -- etcd-scale [--brokers 20] [--partitions 10000] [--heavy 2000]`.
- * The brokers are full brokers, but run in this process, with in-memory logs and one etcd connection each. They share one core, so the
+ * Manual scale test of a large cluster on a real etcd or PostgreSQL:
+ * `npm run interop -- etcd-scale [--store etcd|postgres] [--brokers 20] [--partitions 10000] [--heavy 2000]`.
+ * The brokers are full brokers, but run in this process, with in-memory logs and their own connections. They share one core, so the
  * results are worse than on separate machines. Prints a table.
  */
+import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
 import { endProcess } from '@ottla/base/process'
+import { measuredEtcd, measuredPostgres } from './measured-store.ts'
 import { ScaleFixture } from './scale-fixture.ts'
 import { PhaseTable } from './scale-table.ts'
 
 const { values } = parseArgs({
   options: {
+    store: { type: 'string', default: 'etcd' },
     brokers: { type: 'string', default: '20' },
     partitions: { type: 'string', default: '10000' },
     heavy: { type: 'string', default: '2000' },
@@ -21,7 +25,9 @@ const [brokers, partitions, heavy] = [values.brokers, values.partitions, values.
   number,
 ]
 
-await using cluster = await ScaleFixture.start(brokers)
+assert.match(values.store, /^(etcd|postgres)$/)
+const server = await (values.store === 'etcd' ? measuredEtcd() : measuredPostgres())
+await using cluster = await ScaleFixture.start(brokers, server)
 const table = new PhaseTable(cluster)
 const first = brokers
 await table.phase(`${brokers} brokers register`, () => cluster.startAll())
@@ -35,5 +41,5 @@ await table.phase('it comes back, until all are in sync', () => cluster.comeBack
 await table.phase('fail-over of the controller', () => cluster.failOverController())
 await table.phase('all brokers stop and start', () => cluster.restartAll())
 table.print()
-// Exit explicitly, because the etcd clients of killed brokers are still running.
+// Exit explicitly, because the store clients of killed brokers are still running.
 endProcess(0)

@@ -18,6 +18,12 @@ export interface SecurityFixtureOptions {
   readonly settings?: readonly string[]
   /** Returns an additional listener for the given broker. */
   readonly inside?: (id: number) => string
+  /** Chooses another metadata store than the fixture's etcd. Resolves with a function that returns each broker's `metadata.store`. */
+  readonly store?: (parts: {
+    files: ClusterFiles
+    etcd: EtcdMember
+    etcdUrlOf: (id: number) => string
+  }) => Promise<(id: number) => string>
 }
 
 export class SecurityFixture implements AsyncDisposable {
@@ -30,7 +36,7 @@ export class SecurityFixture implements AsyncDisposable {
   static async start(
     issuer: CertificateAuthority,
     trusted: readonly CertificateAuthority[],
-    { settings = [], inside }: SecurityFixtureOptions = {},
+    { settings = [], inside, store }: SecurityFixtureOptions = {},
   ): Promise<SecurityFixture> {
     await using stack = new AsyncDisposableStack()
     const ports = await freePorts(BROKER_IDS.length)
@@ -40,13 +46,13 @@ export class SecurityFixture implements AsyncDisposable {
     await Promise.all(['etcd', ...BROKER_IDS.map((id) => `broker-${id}`)].map((name) => files.certify(name, issuer)))
     for (const id of BROKER_IDS) files.configure(id, settings)
     const etcd = stack.use(await EtcdMember.start({ tls: { ...files.keyOf('etcd'), ca: files.trustStore } }))
-    const storeOf = (id: number): string => {
+    const etcdUrlOf = (id: number): string => {
       const { cert, key } = files.keyOf(`broker-${id}`)
       return `etcds://${etcd.secureAddress}/secured?ca=${files.trustStore}&cert=${cert}&key=${key}`
     }
     const brokers = await BrokerCluster.start({
       brokers: BROKER_IDS.length,
-      store: storeOf,
+      store: (await store?.({ files, etcd, etcdUrlOf })) ?? etcdUrlOf,
       listen: () => null,
       args: (id) => [files.settingsOf(id), '--add-scram', files.users],
     })
