@@ -195,3 +195,15 @@ test('values that would corrupt state fail the task', async () => {
   const keys = new AppFixture((app) => app.stream(LEFT).keyBy(async (value) => value))
   await assert.rejects(keys.send('l:a:x:1'), /keyBy\(\) returned a promise/)
 })
+
+test('to() can be returned where the void of release 0.3.0 is expected', async () => {
+  const app = new StreamsApp({ id: 'app' })
+  // The type check of this file is the test of these declarations.
+  const copy = (): void => app.stream(LEFT).to(OUT)
+  const connect = async (): Promise<void> => app.stream(textTopic('other')).to(OUT)
+  copy()
+  await connect()
+  const driver = app.test()
+  await driver.send(LEFT, { value: 'a' })
+  assert.equal((await driver.read(OUT))[0]?.value, 'a')
+})

@@ -306,9 +306,10 @@ export class Stream<K, V> {
   to<VIn, VOut, KIn, KOut>(
     this: Stream<NoInfer<KIn> | null, NoInfer<VIn> | null>,
     topic: TypedTopic<VIn, VOut, KIn, KOut>,
-  ): Sink<K, V> {
+    // biome-ignore lint/suspicious/noConfusingVoidType: Programs of release 0.3.0 return this result from functions that return void.
+  ): Sink<K, V> & void {
     this.#flow.graph.noteExtra('to()', [arguments, 1])
-    return new Sink(sunk(this.#flow, checkedTopic(topic, 'to()')))
+    return new Sink(sunk(this.#flow, checkedTopic(topic, 'to()'))) as never
   }
 
   /**
