@@ -1,8 +1,7 @@
 /** Applies the failure policy of a handler: a timeout for each attempt, retries, and a stream for the records that still fail. */
 import { exponentialBackoffMs, retry } from '@ottla/base/time'
-import { SchemaRegistryError } from '@ottla/client/errors'
 import type { Duration } from '../duration.ts'
-import { reasonOf } from './errors.ts'
+import { isOutage, isUnreadableState, reasonOf } from './errors.ts'
 import type { Item, Receiver } from './item.ts'
 import { changed, isPromise, NOWHERE, type Scope } from './operator.ts'
 
@@ -48,9 +47,9 @@ export class Failure {
 
 type Handler = (item: Item) => unknown
 
-/** The failure of a record that a step rejects. An error of the schema registry is thrown instead, because the record may be valid. */
+/** The failure of a record that a step rejects. An error of the schema registry or of the state directory is thrown instead. */
 export function failureOf(item: Item, error: unknown): Failure {
-  if (error instanceof SchemaRegistryError) throw error
+  if (isOutage(error)) throw error
   return failureAfter(item, { error, attempts: 1 })
 }
 
@@ -156,7 +155,7 @@ export class Attempts {
   }
 
   #giveUp(item: Item, error: unknown): Failure {
-    if (this.#failed === NOWHERE) throw error
+    if (this.#failed === NOWHERE || isUnreadableState(error)) throw error
     return failureAfter(item, { error, attempts: this.#policy.retries + 1 })
   }
 }

@@ -31,13 +31,23 @@ export class ProcessingError extends Error {
     const shown = inspect(key, { breakLength: Infinity }).slice(0, SHOWN_KEY_LENGTH_MAX)
     const subject = isDerived ? `a result, timer or state with key ${shown} after` : `the record with key ${shown} at`
     const text = `Cannot process ${subject} offset ${offset} of "${topic}-${partition}": ${reasonOf(cause)}`
-    super(cause instanceof SchemaRegistryError ? text : `${text}. ${advice}`, { cause })
+    super(isOutage(cause) ? text : `${text}. ${advice}`, { cause })
     this.name = 'ProcessingError'
     this.topic = topic
     this.partition = partition
     this.offset = offset
     this.key = key
   }
+}
+
+/** Whether the error is the runtime's StreamsError for state that cannot be read. */
+export function isUnreadableState(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && error.code === 'state-directory'
+}
+
+/** Whether the error says nothing about the record, which may be valid. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof SchemaRegistryError || isUnreadableState(error)
 }
 
 /** Describes what the application's code has thrown, which may be any value. */

@@ -3,9 +3,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTopics } from '@ottla/client/admin'
 import { Producer } from '@ottla/client/producer'
-import { type InputOptions, StreamsApp, type StreamsAppOptions, type StreamsRunOptions, tumbling } from '../index.ts'
+import {
+  type Failed,
+  type InputOptions,
+  type Stream,
+  StreamsApp,
+  type StreamsAppOptions,
+  type StreamsRunOptions,
+  tumbling,
+} from '../index.ts'
 import { pair, textTopic } from '../testing/app-fixture.ts'
 import { COUNTS, RuntimeFixture, WORDS } from '../testing/runtime-fixture.ts'
+import { StreamsError } from './errors.ts'
+import type { StateFile } from './state/state-file.ts'
 
 const OTHER = textTopic('other')
 
@@ -212,6 +222,51 @@ for (const [compression, expected] of [
       await fixture.send(['a', 'bad', 'b'])
       await job(fixture, app, { topicConfigs: LIMIT, producer: { compression } })
       assert.deepEqual(await fixture.output(), expected)
+    }))
+}
+
+type Stateful = (words: Stream<string | null, string>) => { failed(): Stream<string | null, Failed<unknown>> }
+const STATEFUL: Record<string, Stateful> = {
+  'an aggregation': (words) => words.groupByKey().count('n'),
+  distinct: (words) => words.distinct('n'),
+  'the list of process': (words) => words.process('n', { onRecord: (word, { list }) => void list('all').push(word) }),
+}
+
+for (const [name, define] of Object.entries(STATEFUL)) {
+  test(`state that ${name} cannot read stops the instance, and no record goes to failed()`, () =>
+    RuntimeFixture.run(async (fixture) => {
+      let isDamaged = false
+      const app = new StreamsApp({ id: 'app' })
+      const words = app.stream(WORDS).map((word, { timestampMs }) => {
+        isDamaged = word === 'a' && timestampMs > firstRunMs
+        return word
+      })
+      define(words)
+        .failed()
+        .map(({ reason }) => reason)
+        .to(COUNTS)
+      await fixture.send(['a'])
+      const firstRunMs = fixture.broker.time.wallMs()
+      await job(fixture, app)
+      await fixture.send(['a'])
+      const options = fixture.options()
+      const damaged = (file: StateFile): StateFile => ({
+        ...file,
+        prepare(sql) {
+          const statement = file.prepare(sql)
+          const get = (...keys: string[]) => {
+            // `process` reads the key's own entry before it calls the handler.
+            if (isDamaged && !(name.endsWith('process') && `${keys[0]}`.startsWith('v')))
+              throw new StreamsError('state-directory', 'A page is damaged')
+            return statement.get(...keys)
+          }
+          return { ...statement, get: get as typeof statement.get }
+        },
+      })
+      const openStateFile = () => damaged(options.openStateFile!())
+      await assert.rejects(job(fixture, app, { openStateFile }), /A page is damaged$/)
+      await job(fixture, app, fixture.options('another directory'))
+      assert.deepEqual(await fixture.output(), [])
     }))
 }
 
