@@ -17,12 +17,21 @@ const MINUTE_MS = 60_000
 const SHOPS = ['a', 'd']
 const INPUTS = ['orders', 'refunds']
 
-/** Defines the application with the library of a clone. It counts both inputs by ten minutes, and pairs them. */
-async function versionIn(root: string, { brokers, stateDirectory }: { brokers: string; stateDirectory: string }) {
+async function releaseRoot(): Promise<string> {
+  return join(await commandOf(releases().find(({ name }) => name === '0.3.0')!.commit), '../../../..')
+}
+
+async function libraryIn(root: string) {
   const load = (path: string) => import(pathToFileURL(join(root, 'packages', path)).href)
   const { formats, TypedTopic }: typeof Client = await load('client/src/index.ts')
   const { Kafka }: typeof KafkaModule = await load('client/src/kafka.ts')
   const { StreamsApp, tumbling }: typeof Streams = await load('streams/src/index.ts')
+  return { formats, TypedTopic, Kafka, StreamsApp, tumbling }
+}
+
+/** Defines the application with the library of a clone. It counts both inputs by ten minutes, and pairs them. */
+async function versionIn(root: string, { brokers, stateDirectory }: { brokers: string; stateDirectory: string }) {
+  const { formats, TypedTopic, Kafka, StreamsApp, tumbling } = await libraryIn(root)
   const topic = (name: string) => new TypedTopic(name, { value: formats.text })
   const app = new StreamsApp({ id: 'sales' })
   const [orders, refunds] = INPUTS.map((name) =>
@@ -54,7 +63,7 @@ test('open windows, stored records and offsets pass between 0.3.0 and this versi
   using directory = new TempDirectory('streams-state')
   const args = ['--set', 'group.initial.rebalance.delay.ms=0']
   await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
-  const release = join(await commandOf(releases().find(({ name }) => name === '0.3.0')!.commit), '../../../..')
+  const release = await releaseRoot()
   const brokers = broker.bootstrap
   await using old = await versionIn(release, { brokers, stateDirectory: directory.of('old') })
   await using current = await versionIn(REPOSITORY, { brokers, stateDirectory: directory.of('current') })
@@ -119,4 +128,37 @@ test('open windows, stored records and offsets pass between 0.3.0 and this versi
     return found.length >= expected.length ? { found } : { missing: `${found.length} of ${expected.length} results` }
   })
   assert.deepEqual([results.sort(), old.problems, current.problems], [expected.sort(), [], []])
+})
+
+test('0.3.0 stops at a rejected record in a repartition topic, and this version then passes it to failed()', async () => {
+  using directory = new TempDirectory('streams-failures')
+  const args = ['--set', 'group.initial.rebalance.delay.ms=0']
+  await using broker = await BrokerProcess.start({ dataDir: directory.of('data'), args })
+  const rejected: number[] = []
+  const versionOf = async (root: string, name: string, onFailed: (offset: number) => void) => {
+    const { formats, TypedTopic, Kafka, StreamsApp } = await libraryIn(root)
+    const app = new StreamsApp({ id: 'links' })
+    app
+      .stream(new TypedTopic('links', { value: formats.text }))
+      .map((link) => new URL(link))
+      .keyBy(() => 'all')
+      .process('seen', { onRecord() {} })
+      .failed()
+      .forEach(({ offset }) => void onFailed(offset))
+    const kafka = new Kafka({ brokers: broker.bootstrap })
+    const run = () => app.run({ kafka, stateDirectory: directory.of(name), until: 'caught-up' })
+    return { kafka, run, [Symbol.asyncDispose]: () => kafka.close() }
+  }
+  // This instance commits the rejected record to the repartition topic, and ends before it has processed it there.
+  await using writer = await versionOf(REPOSITORY, 'writer', () => assert.fail('The writer ends'))
+  await using old = await versionOf(await releaseRoot(), 'old', (offset) => void rejected.push(offset))
+  await using current = await versionOf(REPOSITORY, 'current', (offset) => void rejected.push(offset))
+  await (await writer.kafka.admin()).createTopics([{ name: 'links', partitions: 1 }])
+  // An instance of a class cannot be repartitioned.
+  await writer.kafka.send('links', { value: 'a:b' })
+  await assert.rejects(writer.run(), /The writer ends/)
+
+  await assert.rejects(old.run(), /has an unknown format/)
+  await current.run()
+  assert.deepEqual(rejected, [0])
 })

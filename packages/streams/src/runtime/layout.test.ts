@@ -51,7 +51,11 @@ test('fails to start if stored state belongs to a different kind of operator', (
       .groupByKey()
       .window(tumbling('1m', { grace: 0 }))
       .count('totals')
-    await assert.rejects(run(fixture, app), { code: 'incompatible-state', message: /"totals" was stored with/ })
+    await assert.rejects(run(fixture, app), {
+      code: 'incompatible-state',
+      message:
+        /"totals" was stored with.* reprocess all input after "ottla streams reset app"\. If later results may lack/,
+    })
   }))
 
 test('renamed state is rejected until the old name is retired, and is then reported as unused', () =>

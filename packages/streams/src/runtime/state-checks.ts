@@ -44,6 +44,15 @@ export function resetAdvice(applicationId: string, state?: string): string {
     : `discard this state store with "ottla streams reset ${applicationId} --state ${state}"`
 }
 
+/** The remedies that keep all records come first. */
+function changeAdvice(applicationId: string, state?: string): string {
+  const discard = state === undefined ? '' : `, or ${resetAdvice(applicationId, state)}`
+  return (
+    `Undo the change, or ${resetAdvice(applicationId)}. ` +
+    `If later results may lack the records that are in the state store now, use a new name${discard}`
+  )
+}
+
 export function checkStates({ applicationId, stores, storeInputs }: Topology, stored: Stored): void {
   for (const store of stores) {
     const entry = stored.catalog.get(store.changelogTopic)
@@ -51,10 +60,7 @@ export function checkStates({ applicationId, stores, storeInputs }: Topology, st
     checkState(store, { ...stored, entry, applicationId })
     if (!hasChangedSides(entry.inputs, storeInputs.get(store.name))) continue
     const text = `The inputs of the join "${store.name}" have changed sides, so its stored records would be on the wrong side`
-    throw new StreamsError(
-      'incompatible-state',
-      `${text}. Undo the change, use a new name, or ${resetAdvice(applicationId)}`,
-    )
+    throw new StreamsError('incompatible-state', `${text}. ${changeAdvice(applicationId)}`)
   }
 }
 
@@ -271,18 +277,17 @@ function checkState(
   { name, changelogTopic, descriptor }: StoreDefinition,
   { entry, topics, clusterId, applicationId }: Stored & { entry: StateEntry; applicationId: string },
 ): void {
-  const advice = resetAdvice(applicationId, name)
   const topic = topics.get(changelogTopic)
   if (topic === undefined || (entry.clusterId === clusterId && entry.topicId !== topic.topicId)) {
     const text = `The state store "${name}" is lost, because its changelog "${changelogTopic}" was deleted`
-    throw new StreamsError('lost-state', `${text}. Either ${resetAdvice(applicationId)}, or ${advice}`)
+    const advice = `Either ${resetAdvice(applicationId)}, or ${resetAdvice(applicationId, name)}`
+    throw new StreamsError('lost-state', `${text}. ${advice}`)
   }
   for (const field of ['kind', 'window', 'format'] satisfies (keyof StateDescriptor)[]) {
     if (entry.descriptor[field] === descriptor[field]) continue
     const change = `was stored with the ${field} "${entry.descriptor[field]}", but the topology has "${descriptor[field]}"`
     // Resetting only the state keeps its repartition topic, whose unprocessed records another kind of operator could misread.
-    const reset = field === 'kind' ? resetAdvice(applicationId) : advice
-    const text = `The state store "${name}" ${change}. Undo the change, use a new name, or ${reset}`
-    throw new StreamsError('incompatible-state', text)
+    const advice = changeAdvice(applicationId, field === 'kind' ? undefined : name)
+    throw new StreamsError('incompatible-state', `The state store "${name}" ${change}. ${advice}`)
   }
 }

@@ -12,7 +12,9 @@ import type { ProducerRecord } from '@ottla/client/producer'
 import type { RecordHeader } from '@ottla/protocol/records'
 import type { ChannelStatus, ChannelUpdate, UnsentEvents } from '../topology.ts'
 
-export const PACK_VERSION = 1
+const PACK_VERSION = 1
+/** The version of a pack with `failures`. Release 0.3.0 stops at it, whereas it would skip the failures of a version that it knows. */
+const FAILURE_PACK_VERSION = 2
 /** The maximum length of a pack's events, in characters. A larger event is sent in a record of its own. */
 export const PACK_LENGTH_MAX = 16 * 1024
 /**
@@ -71,7 +73,12 @@ export function packOf(
 
 /** A failure travels alone, and leaves the channel's watermark unchanged. `event` is relative to a base of 0. */
 export function failurePackOf(channel: number, event: string): string {
-  return `[${PACK_VERSION},${channel},null,"active",null,[],0,[],[${event}]]`
+  return `[${FAILURE_PACK_VERSION},${channel},null,"active",null,[],0,[],[${event}]]`
+}
+
+/** Whether the text begins like a pack of a known version. */
+export function isPack(text: string): boolean {
+  return text.startsWith(`[${PACK_VERSION},`) || text.startsWith(`[${FAILURE_PACK_VERSION},`)
 }
 
 function reportOf({ channel, watermarkMs, status }: Header): string {

@@ -24,8 +24,8 @@ import {
   type ChannelReport,
   type Event,
   failurePackOf,
+  isPack,
   PACK_LENGTH_MAX,
-  PACK_VERSION,
   type Pack,
   packOf,
 } from './packs.ts'
@@ -332,7 +332,7 @@ export class RepartitionInput extends Input {
   #decode(): Pack {
     const { value, topic, partition, offset } = this.head!
     const text = value?.toString() ?? ''
-    if (text.startsWith(`[${PACK_VERSION},`)) return decodeValue(text) as Pack
+    if (isPack(text)) return decodeValue(text) as Pack
     throw new Error(
       `The record at offset ${offset} of the internal topic "${topic}-${partition}" has an unknown format`,
     )
