@@ -69,7 +69,8 @@ async function openProxy() {
 test('syslog-ng ships a log file, and a consumer verifies the signature of a webhook', options, async () => {
   await using proxy = await openProxy()
   const { directory, origin } = proxy
-  const token = await proxy.issue('--write', 'logs', '--write', 'github')
+  const token = await proxy.issue('--write', 'logs', '--write', 'github', '--subject', 'shipper')
+  assert.equal(JSON.parse(`${Buffer.from(token.split('.')[1]!, 'base64url')}`).sub, 'shipper')
   const lines = Array.from({ length: 1_200 }, (_, i) => `line ${i} "ü"`)
   const conf = directory.write('syslog-ng.conf', [
     '@version: current',

@@ -23,6 +23,21 @@ test('a webhook with a signed token is stored once, and again after a reset', as
   }
 })
 
+test('holders with equal permissions have their own idempotency keys, which last through a renewal of the token', async () => {
+  const secret = 's'.repeat(32)
+  await using cluster = await TestCluster.start({ settings: { 'gateway.jwt.secret': secret } })
+  for (const [index, subject] of ['ann', 'max', 'ann'].entries()) {
+    const token = gatewayToken({ secret, expiresInMs: (index + 1) * 60_000, write: ['orders'], subject })
+    const headers = { authorization: `Bearer ${token}`, 'idempotency-key': 'order-1' }
+    const response = await fetch(`${cluster.gatewayUrl}/topics/orders/records`, {
+      method: 'POST',
+      headers,
+      body: 'a book',
+    })
+    assert.deepEqual(await response.json(), { partition: 0, offset: index % 2 })
+  }
+})
+
 test("the gateway encodes with the cluster's registry, and an open event stream does not block the end", async () => {
   await using cluster = await TestCluster.start()
   const headers = { 'content-type': 'application/json' }

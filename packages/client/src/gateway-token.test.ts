@@ -145,3 +145,8 @@ for (const change of [
     assert.throws(() => gatewayToken({ secret, expiresInMs: 1_000, read: ['a'], ...change } as never), RangeError)
   })
 }
+
+test('a subject that would not name a holder is rejected', () => {
+  for (const subject of ['', null, { id: 1 }] as string[])
+    assert.throws(() => gatewayToken({ secret, expiresInMs: 1, read: ['a'], subject }), /Invalid subject/)
+})

@@ -3,7 +3,8 @@
  *
  *   { "aud": "ottla-gateway", "exp": SECONDS, "scope": "read:orders write:clicks.* work:mails" }
  *
- * Any JWT library can therefore issue one. The audience keeps a token of another application with the same secret from being accepted.
+ * The claim `sub` may name the holder. Any JWT library can therefore issue one. The audience keeps a token of another application with the
+ * same secret from being accepted.
  */
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
@@ -31,6 +32,8 @@ export interface GatewayTokenOptions {
   readonly write?: readonly string[]
   /** The queues whose jobs the holder may take and acknowledge. */
   readonly work?: readonly string[]
+  /** Names the holder, such as a user's id. Each holder has its own idempotency keys. Default: tokens with equal permissions share them. */
+  readonly subject?: string
 }
 
 /** The content of a verified token. */
@@ -48,20 +51,22 @@ export interface GatewayGrant {
  * which keeps the secret. Throws RangeError if the secret has fewer than 32 characters, or if the token would permit nothing.
  */
 export function gatewayToken(options: GatewayTokenOptions): string {
-  const known = { secret: true, expiresInMs: true, read: true, write: true, work: true }
+  const known = { secret: true, expiresInMs: true, read: true, write: true, work: true, subject: true }
   warnOfUnknown(null, 'gatewayToken', { options, known: known satisfies Record<keyof GatewayTokenOptions, boolean> })
-  const { secret, expiresInMs } = options
+  const { secret, expiresInMs, subject } = options
   if (typeof secret !== 'string' || secret.length < SECRET_LENGTH_MIN)
     throw new RangeError(`The secret must have at least ${SECRET_LENGTH_MIN} characters`)
   if (!Number.isFinite(expiresInMs) || expiresInMs <= 0)
     throw new RangeError(`Invalid lifetime ${expiresInMs}: expected a positive number of ms`)
+  if (subject !== undefined && (typeof subject !== 'string' || subject === ''))
+    throw new RangeError('Invalid subject: expected a string that is not empty')
   const scope = OPERATIONS.flatMap((operation) => scopeOf(operation, options[operation] ?? []))
   if (scope.length === 0) throw new RangeError('The token would permit nothing: specify read, write or work')
   const nowMs = systemClock.wallMs()
   const times = { iat: Math.floor(nowMs / 1000), exp: Math.ceil((nowMs + expiresInMs) / 1000) }
   const signed = [
     { alg: 'HS256', typ: 'JWT' },
-    { aud: AUDIENCE, ...times, scope: scope.join(' ') },
+    { aud: AUDIENCE, ...times, scope: scope.join(' '), sub: subject },
   ]
     .map((part) => Buffer.from(JSON.stringify(part)).toString('base64url'))
     .join('.')

@@ -4,7 +4,7 @@ import { parseDuration, UsageError } from '../arguments.ts'
 import { clientProperties } from '../client-properties.ts'
 import { type CommandContext, print } from '../context.ts'
 
-export interface TokenOptions extends Pick<GatewayTokenOptions, 'read' | 'write' | 'work'> {
+export interface TokenOptions extends Pick<GatewayTokenOptions, 'read' | 'write' | 'work' | 'subject'> {
   readonly expiresIn: string
   readonly configFile?: string
 }
