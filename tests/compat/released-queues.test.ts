@@ -96,6 +96,23 @@ for (const [rule, deployments, days] of [
   })
 }
 
+test('an upgrade that also adds a day to the schedule adds no job for the past', async (t) => {
+  await using it = await fixture()
+  for (const [Client, day, days] of [
+    [Released, '01-05', '10'],
+    [Released, '01-11', '10'],
+    [Kafka, '01-20', '10,15'],
+  ] as const) {
+    const { kafka, queue } = it.open(Client, `2025-${day}T12:00:00Z`)
+    await queue.schedule('invoices', { name: 'monthly', cron: `0 9 ${days} * *` })
+    await kafka.close()
+  }
+  const days = (await it.slots()).map((slot) => new Date(slot).getUTCDate())
+  assert.equal(days[0], 10)
+  t.todo('A schedule that changes together with the upgrade from 0.3.0 can get a job for the past')
+  assert.deepEqual(days, [10])
+})
+
 test('each slot gets one job while processes of both releases start, overlap and stop', async () => {
   await using it = await fixture()
   const passSlots = async (): Promise<void> => {
