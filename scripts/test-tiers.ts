@@ -162,8 +162,12 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       files: ['tests/compat/console', 'tests/compat/gateway', 'tests/compat/gateway-proxy', 'tests/chaos/hosts/hosts'],
       cores: 0.5,
     },
-    // These tests share a process because both install the oldest supported Node into the same folder.
-    { name: 'package, Node versions', files: within('tests/compat', 'package', 'node-versions'), cores: 0.8 },
+    // These tests share a process because they install the oldest supported Node into the same folder.
+    {
+      name: 'package, Node versions',
+      files: within('tests/compat', 'package', 'node-versions', 'kafkajs/package'),
+      cores: 0.8,
+    },
     { files: ['tests/chaos/crash/crash'], cores: 0.8 },
     {
       name: 'other clients',
@@ -200,7 +204,7 @@ export const TIERS: Readonly<Record<TierName, readonly Entry[]>> = {
       ],
       cores: 0.6,
     },
-    { name: 'kafkajs package', files: within('tests/compat/kafkajs', 'package', 'types'), cores: 0.7 },
+    { files: ['tests/compat/kafkajs/types'] },
     { files: within('tests/compat', 'round-trip', 'manual-languages'), cores: 0.7 },
   ],
   // Simulation tests inject seeded faults in simulated time. They never wait, so they keep the cores busy until the run ends.

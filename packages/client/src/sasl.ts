@@ -36,7 +36,7 @@ export interface CustomSaslOptions {
   readonly mechanism: string
   /**
    * Called for each authentication and re-authentication. `send` passes one token to the broker and resolves with its reply. If the
-   * function rejects, the connection fails with AuthenticationError.
+   * function rejects, the connection fails with AuthenticationError. To have it retried, reject with ConnectionClosedError.
    */
   readonly authenticate: (exchange: {
     readonly host: string
@@ -123,7 +123,7 @@ async function authenticateCustom(
   try {
     await sasl.authenticate({ host, port, send: observed })
   } catch (cause) {
-    if (lost !== null || cause instanceof AuthenticationError) throw lost ?? cause
+    if (lost !== null || cause instanceof AuthenticationError || isLostConnection(cause)) throw lost ?? cause
     const text = `Cannot authenticate to ${address} ${credentialsOf(sasl)}: ${errorMessageOf(cause)}`
     throw new AuthenticationError(text, { cause })
   }

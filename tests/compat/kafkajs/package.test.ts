@@ -14,6 +14,7 @@ import { IdentityProvider } from '../../support/identity-provider.ts'
 import { REPOSITORY, succeed } from '../../support/processes.ts'
 import { startSecured } from '../../support/secured-broker.ts'
 import { TempDirectory } from '../../support/temp-directory.ts'
+import { oldestNode } from '../older-nodes.ts'
 
 const NPM_MS_MAX = 240_000
 const PLAIN = { mechanism: 'plain', username: 'ann', password: 'secret' } as const
@@ -70,8 +71,8 @@ test('the packed adapter replaces kafkajs', await needs('openssl'), async (t) =>
     sasl: PLAIN,
     connectionTimeout: 20_000,
   }
-  const roundTrip = async (topic: string) => {
-    const { output } = await succeed(process.execPath, [directory.of('round-trip.mjs'), JSON.stringify(config), topic])
+  const roundTrip = async (topic: string, node = process.execPath) => {
+    const { output } = await succeed(node, [directory.of('round-trip.mjs'), JSON.stringify(config), topic])
     assert.equal(output.toString(), 'None\nGZIP\nSnappy\nLZ4\nZSTD\n')
   }
 
@@ -116,6 +117,35 @@ test('the packed adapter replaces kafkajs', await needs('openssl'), async (t) =>
         new adapter.Kafka({ ...config, sasl, logLevel: 0 }).admin().connect(),
         adapter.KafkaJSSASLAuthenticationError,
       )
+  })
+
+  await t.test('a consumer outlasts providers that fail now and then', async () => {
+    let calls = 0
+    const flaky = async (): Promise<void> => assert.ok(++calls % 2 === 0, 'The credentials are unavailable')
+    const { authenticationProvider } = customPlain('secret')
+    const mechanisms: NonNullable<Api.KafkaConfig['sasl']>[] = [
+      { mechanism: 'oauthbearer', oauthBearerProvider: () => flaky().then(() => ({ value: provider.token('ann') })) },
+      {
+        mechanism: 'plain',
+        authenticationProvider: (args) => ({
+          authenticate: () => flaky().then(authenticationProvider(args).authenticate),
+        }),
+      },
+    ]
+    for (const sasl of mechanisms) {
+      const consumer = new adapter.Kafka({ ...config, sasl, logLevel: 0 }).consumer({ groupId: sasl.mechanism })
+      const outcome = Promise.withResolvers<unknown>()
+      consumer.on(consumer.events.CRASH, ({ payload }) => outcome.resolve(payload.error))
+      await consumer.subscribe({ topic: 'native', fromBeginning: true })
+      await consumer.run({ eachMessage: async ({ message }) => outcome.resolve(message.offset) })
+      assert.equal(await outcome.promise.finally(() => consumer.disconnect()), '0')
+    }
+  })
+
+  await t.test('it runs on the oldest supported Node', async (t) => {
+    const node = await oldestNode()
+    if (node === null) return t.skip('that version of Node cannot be installed here')
+    await roundTrip('oldest', node)
   })
 
   await t.test('it needs no native module', async () => {

@@ -1,11 +1,14 @@
 /** The options `ssl` and `sasl`. */
 import type { ConnectionOptions } from 'node:tls'
+import { errorMessageOf } from '@ottla/base'
 import type { ClientOptions, CustomSaslOptions } from '@ottla/client'
+import { ConnectionClosedError } from '@ottla/client/errors'
 import { clientOptions } from '@ottla/nestjs/kafkajs-options'
 import type { KafkaConfig, Logger, Mechanism, SASLOptions } from '../../types/index.js'
 import { verifiesCertificates } from './environment.ts'
 import { check } from './error-mapping.ts'
 import { KafkaJSSASLAuthenticationError } from './errors.ts'
+import { isRetriable } from './retry-policy.ts'
 
 type Sasl = NonNullable<KafkaConfig['sasl']>
 
@@ -29,8 +32,10 @@ export function saslOptions(given: Sasl, logger: Logger): Pick<ClientOptions, 's
   if (hasProvider(given)) return { customSasl: provided(given, logger) }
   const sasl = { ...given, mechanism: required(given, 'mechanism').toLowerCase() } as SASLOptions
   const { mechanism } = sasl
-  if (mechanism === 'oauthbearer')
-    return clientOptions({ sasl: { oauthBearerProvider: required(sasl, 'oauthBearerProvider') } })
+  if (mechanism === 'oauthbearer') {
+    const provide = required(sasl, 'oauthBearerProvider')
+    return clientOptions({ sasl: { oauthBearerProvider: () => retriably(provide) } })
+  }
   if (mechanism !== 'aws') {
     return clientOptions({
       sasl: { mechanism, username: required(sasl, 'username'), password: required(sasl, 'password') },
@@ -60,18 +65,36 @@ function provided(sasl: Mechanism, root: Logger): CustomSaslOptions {
   return {
     mechanism,
     async authenticate({ host, port, send }) {
+      let rejection: unknown = null
+      const remember = (error: unknown): never => {
+        rejection = error
+        throw error
+      }
       const authenticator = sasl.authenticationProvider({
         host,
         port,
         logger,
         async saslAuthenticate({ request, response }) {
-          const reply = await send((await request.encode()).subarray(LENGTH_BYTES))
+          const reply = await send((await request.encode()).subarray(LENGTH_BYTES)).catch(remember)
           const framed = Buffer.concat([Buffer.alloc(LENGTH_BYTES), reply])
           framed.writeInt32BE(reply.length)
           return response?.parse(await response.decode(framed))
         },
       })
-      await authenticator.authenticate()
+      // A provider may wrap the broker's rejection in an error of its own, which must not make it retriable.
+      await retriably(() => authenticator.authenticate()).catch((error: unknown) => {
+        throw rejection ?? error
+      })
     },
+  }
+}
+
+/** A provider usually asks another service for credentials. An outage of that service must not end a consumer. */
+async function retriably<Result>(provide: () => Promise<Result>): Promise<Result> {
+  try {
+    return await provide()
+  } catch (cause) {
+    if (!isRetriable(cause)) throw cause
+    throw new ConnectionClosedError(`Cannot authenticate: the provider has failed: ${errorMessageOf(cause)}`, { cause })
   }
 }
