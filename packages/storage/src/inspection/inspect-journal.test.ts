@@ -58,18 +58,30 @@ test('verify reports both corruption in the journal and the resulting loss of re
   ])
 })
 
-test('verify reports a corrupt last group in a reused file, but not its earlier content', async () => {
-  const fixture = new JournalFixture()
-  await fixture.start({ fileBytesMax: 4 * 4096 })
-  const logs = await fixture.openLogs(1)
-  for (let i = 0; i < 10; i++) {
-    await fixture.append(logs)
-    await fixture.time.run(1)
+test('verify reports any damage to the last group of a reused file, but not its earlier content', async () => {
+  const damages = {
+    'a byte of an entry': [100, Buffer.of(0xff)],
+    'the key': [8, Buffer.alloc(8, 0xff)],
+    'a sector of noise': [0, Buffer.alloc(512, 0xa5)],
+    'a block of zeros': [0, Buffer.alloc(4096)],
+  } as const
+  for (const groups of [1, 2]) {
+    for (const [name, [at, bytes]] of Object.entries(damages)) {
+      const fixture = new JournalFixture()
+      await fixture.start({ fileBytesMax: 4 * 4096 })
+      const logs = await fixture.openLogs(1)
+      for (let i = 0; i < 8 + groups; i++) {
+        await fixture.append(logs)
+        await fixture.time.run(1)
+      }
+      fixture.losePower(logs)
+      const numbers = fixture.files.map((path) => /_(\d+)_/.exec(path)![1])
+      assert.deepEqual([await damageIn(fixture), numbers], [[], ['03', '04']])
+      fixture.disk.open(fixture.files[0]!).write(bytes, (groups - 1) * 4096 + at)
+      const expected = ['the journal has invalid bytes after its last valid group']
+      assert.deepEqual(await damageIn(fixture), expected, `${name} in group ${groups}`)
+    }
   }
-  fixture.losePower(logs)
-  assert.deepEqual([await damageIn(fixture), fixture.files.map((path) => /_(\d+)_/.exec(path)![1])], [[], ['03', '04']])
-  corruptGroup(fixture, 1)
-  assert.deepEqual(await damageIn(fixture), ['the journal has invalid bytes after its last valid group'])
 })
 
 test('dumps the batches of a journal with their partition, even from a .damaged file', async () => {

@@ -5,10 +5,11 @@ import { batchesIn, batchLastOffset } from '@ottla/protocol/records'
 import { DAMAGED_SUFFIX } from '../files/file-names.ts'
 import { directoriesOfLog, journalFilesIn } from '../journal/journal-files.ts'
 import {
+  BLOCK_BYTES,
   type Entry,
-  GROUP_HEADER_BYTES,
-  groupBytesOf,
+  endMarkOf,
   isReusedFileName,
+  keyIn,
   parseJournalFileName,
   parseLogKey,
 } from '../journal/journal-format.ts'
@@ -122,22 +123,20 @@ async function* partsOf(disk: Disk, files: readonly ReadableFile[]): AsyncGenera
   }
   for (const [file, position] of ends) {
     const isValid = isReusedFileName(basename(file.path))
-      ? !(await beginsGroup(disk, file, position))
+      ? await endsReusedFile(disk, file, position)
       : await areZerosFrom(disk, file.path, position)
     if (!isValid) yield { kind: 'problem', file: file.path, position, problem: INVALID_END }
   }
 }
 
-/** In a reused file, only the key in its header distinguishes an invalid group from the earlier content. */
-async function beginsGroup(disk: Disk, { path, key }: ReadableFile, position: number): Promise<boolean> {
-  const file = disk.open(path, { readOnly: true })
-  try {
-    const header = Buffer.alloc(GROUP_HEADER_BYTES)
-    await file.read(header, position)
-    return groupBytesOf(header, key) > 0
-  } finally {
-    file.close()
-  }
+/** The groups of a reused file are followed by its end mark. Until it has a group, it begins with an intact one of its earlier use. */
+async function endsReusedFile(disk: Disk, file: ReadableFile, position: number): Promise<boolean> {
+  const block = Buffer.alloc(BLOCK_BYTES)
+  const opened = disk.open(file.path, { readOnly: true })
+  await opened.read(block, position).finally(() => opened.close())
+  if (position > 0) return block.equals(endMarkOf(file.key))
+  for await (const earlier of readGroups(disk, [{ ...file, key: keyIn(block) }])) return earlier.position === 0
+  return false
 }
 
 async function areZerosFrom(disk: Disk, path: string, from: number): Promise<boolean> {

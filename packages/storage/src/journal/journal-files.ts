@@ -249,21 +249,25 @@ const SMALL_GROUP_BYTES_MAX = 32 * 1024
 export class GroupWriter {
   readonly file: DiskFile
   readonly #zeros: Buffer
+  readonly #endMark: Buffer | null
   #position = 0
   /** The end of the region that is filled with zeros, or with the earlier content of a reused file. */
   #filledTo: number
 
-  /** The file has `filledBytes`, and no valid group. `zeros` is the block of zeros that each preallocation writes. */
-  constructor(file: DiskFile, zeros: Buffer, filledBytes = 0) {
+  /** The file has no valid group. `zeros` is the block of zeros that each preallocation writes. */
+  constructor(file: DiskFile, zeros: Buffer, reused?: { readonly bytes: number; readonly endMark: Buffer }) {
     this.file = file
     this.#zeros = zeros
-    this.#filledTo = filledBytes
+    this.#filledTo = reused?.bytes ?? 0
+    this.#endMark = reused?.endMark ?? null
   }
 
   /** Writes a group. Throws DiskError. After a failed write or fsync, no further group may be written to the file. */
   write(group: Buffer): void {
     const end = this.#position + group.length
     if (group.length <= SMALL_GROUP_BYTES_MAX && end >= this.#filledTo) this.#fill(end)
+    // The mark is written first, so that the last group has one even if the process is killed between the two writes.
+    if (this.#endMark !== null) this.file.write(this.#endMark, end)
     this.file.write(group, this.#position)
     this.#position = end
   }

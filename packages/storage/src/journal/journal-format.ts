@@ -34,8 +34,9 @@
  * Crash rule: only the last group of a file can be torn, and nothing in it was acknowledged. If a valid group follows invalid bytes, or
  * a group number is skipped, the disk has lost groups that were durable.
  *
- * A file whose number begins with 0 is reused: it is an earlier file under a new name. Its last group is followed by the earlier content
- * instead of zeros. That content was written before the new key was chosen, so it has no valid group.
+ * A file whose number begins with 0 is reused: it is an earlier file under a new name. Its earlier content was written before the new key
+ * was chosen, so it has no valid group. Its last group is followed by an end mark, which the next group overwrites: a block with `OJE1`,
+ * four zeros, the key, and zeros. A replay ignores the mark. Without it, a destroyed last group would look like the earlier content.
  */
 import { assert, freeBuffer } from '@ottla/base'
 import { crc32c, readInt64, writeInt64 } from '@ottla/protocol/records'
@@ -45,6 +46,7 @@ import { FIRST_JOURNAL_TYPES } from '../legacy/first-journal.ts'
 export const BLOCK_BYTES = 4096
 export const KEY_BYTES = 8
 const MAGIC = 0x4f4a4731
+const END_MAGIC = 0x4f4a4531
 const KEY_AT = 8
 const CHECKED_FROM = 8
 const NUMBER_AT = KEY_AT + KEY_BYTES
@@ -86,6 +88,18 @@ export function journalFileName({ number, key }: JournalFileName, { isReused = f
 
 export function isReusedFileName(name: string): boolean {
   return name.startsWith(REUSED_PREFIX)
+}
+
+export function endMarkOf(key: Buffer): Buffer {
+  const block = Buffer.alloc(BLOCK_BYTES)
+  block.writeUInt32BE(END_MAGIC, 0)
+  key.copy(block, KEY_AT)
+  return block
+}
+
+/** The key in these bytes, if they are the header of a group. */
+export function keyIn(header: Buffer): Buffer {
+  return header.subarray(KEY_AT, NUMBER_AT)
 }
 
 /** Returns null if the name is not that of a journal file. */
@@ -171,7 +185,7 @@ export class GroupBuffer {
 export function groupBytesOf(header: Buffer, key: Buffer): number {
   if (header.length < GROUP_HEADER_BYTES || header.readUInt32BE(0) !== MAGIC) return 0
   const bytes = header.readUInt32BE(SIZE_AT)
-  return bytes >= GROUP_HEADER_BYTES && key.equals(header.subarray(KEY_AT, NUMBER_AT)) ? bytes : 0
+  return bytes >= GROUP_HEADER_BYTES && key.equals(keyIn(header)) ? bytes : 0
 }
 
 /** Parses a group. Returns null if its checksum is wrong. The entries share the memory of `group`. */

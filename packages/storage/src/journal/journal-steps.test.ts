@@ -235,9 +235,10 @@ test('groups overwrite a reused file without preallocation', async () => {
   const { bench, a } = await started({ fileBytesMax: BLOCK_BYTES })
   for (let count = 0; count < 2; count++) await bench.commit(a)
   const { disk } = bench
-  disk.open(bench.files[0]!).write(Buffer.from('earlier'), BLOCK_BYTES)
+  // The group and its end mark take two blocks, and a preallocation would take the third.
+  disk.open(bench.files[0]!).write(Buffer.from('earlier'), 2 * BLOCK_BYTES)
   await bench.commit(a)
-  assert.deepEqual([bench.numbers, disk.readFile(bench.files[1]!).indexOf('earlier')], ['04 05', BLOCK_BYTES])
+  assert.deepEqual([bench.numbers, disk.readFile(bench.files[1]!).indexOf('earlier')], ['04 05', 2 * BLOCK_BYTES])
 })
 
 test('a file is removed instead of reused if its fsync or its rename has failed', async () => {

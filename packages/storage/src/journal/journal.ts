@@ -15,6 +15,7 @@
  * After a failed write or fsync, the logs in the group fsync their segment files directly, and the next group starts a new file.
  */
 
+import { basename } from 'node:path'
 import { Counter } from '@ottla/base'
 import { DiskError } from '@ottla/base/disk'
 import { taskFields } from '@ottla/base/logging'
@@ -29,7 +30,7 @@ import {
   type JournalFile,
   JournalFiles,
 } from './journal-files.ts'
-import { BLOCK_BYTES, GroupBuffer } from './journal-format.ts'
+import { BLOCK_BYTES, endMarkOf, GroupBuffer, isReusedFileName } from './journal-format.ts'
 import { JournalRecovery, type JournalRecoveryOptions } from './journal-recovery.ts'
 
 export interface JournalLimits {
@@ -297,11 +298,12 @@ export class Journal {
     }
   }
 
-  #openWriter({ path }: JournalFile): GroupWriter {
+  #openWriter({ path, key }: JournalFile): GroupWriter {
     const { disk } = this.#options
     this.#zeros ??= Buffer.alloc(Math.max(2 * BLOCK_BYTES, this.limits.fileBytesMax * FILL_SHARE))
-    const filledBytes = disk.stat(path)?.size
-    return new GroupWriter(disk.open(path), this.#zeros, filledBytes)
+    const isReused = isReusedFileName(basename(path))
+    const reused = isReused ? { bytes: disk.stat(path)?.size ?? 0, endMark: endMarkOf(key) } : undefined
+    return new GroupWriter(disk.open(path), this.#zeros, reused)
   }
 
   /** Seals the current file, and creates the next one if possible. Writes continue to go to the old file during the roll. */
