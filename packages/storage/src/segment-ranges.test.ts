@@ -87,6 +87,15 @@ test('a range has all the batches that fit the limits', async () => {
   }
 })
 
+test('many tiny batches are lent only if their headers need no check, which would block the event loop', async () => {
+  const lentOf = async (valueBytes: number) => {
+    const { log } = await logOf(Array<Buffer>(1000).fill(testBatch({ count: 1, valueBytes })))
+    return [lentEnd(log), lentEnd(log, { isReplica: true })]
+  }
+  assert.deepEqual(await lentOf(20), [1000, null])
+  assert.deepEqual(await lentOf(500), [1000, 1000])
+})
+
 test('a range ends with its leader epoch', async () => {
   const { log } = await logOf(BATCHES, (index) => (index < 12 ? 0 : 3))
   assert.deepEqual([lentEnd(log), lentEnd(log, { offset: 12 })], [12, 20])

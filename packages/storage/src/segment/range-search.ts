@@ -2,8 +2,8 @@
  * Finds the batches that a read would return as a range of a segment file, by reading only headers, and only from the page cache.
  *
  * The search handles only the ordinary case: consecutive offsets in the expected leader epoch, beginning with data. It gives up on
- * anything else, such as a gap, a damaged header or a page that is not in memory. The caller then reads the bytes (segment-read.ts), which
- * decides what is damage.
+ * anything else, such as a gap, a damaged header, many tiny batches to check, or a page that is not in memory. The caller then reads the
+ * bytes (segment-read.ts), which decides what is damage.
  */
 import { DiskError, type DiskFile } from '@ottla/base/disk'
 import type { FileSpan } from '@ottla/base/sending'
@@ -25,6 +25,12 @@ import { headerProblem } from './segment-read.ts'
 
 /** The headers of smaller batches are read together, and those of larger batches one by one. */
 const SMALL_BATCH_BYTES = 4 * 1024
+/**
+ * A search reads at most this many headers, and one more for each `BYTES_PER_HEADER` that it has passed. All ranges of a fetch are found in
+ * one event loop turn, and checking a full response of single records would take over 30 ms.
+ */
+const FIRST_HEADERS_MAX = 128
+const BYTES_PER_HEADER = 512
 
 export interface SearchedSegment {
   readonly baseOffset: number
@@ -122,6 +128,7 @@ class CachedHeaders {
   #windowFrom = 0
   #windowTo = 0
   #lastBatchBytes = Number.POSITIVE_INFINITY
+  #count = 0
 
   constructor(segment: SearchedSegment, search: RangeSearch, maxBytes: number) {
     this.#segment = segment
@@ -131,8 +138,9 @@ class CachedHeaders {
     this.#oneHeader = search.window.subarray(0, BATCH_OVERHEAD)
   }
 
-  /** Returns null if the header is not in memory, cannot be read, or is invalid. */
+  /** Returns null if the header is not in memory, cannot be read, is invalid, or is one too many. */
   at(position: number): Header | null {
+    if (++this.#count > FIRST_HEADERS_MAX + (position - this.#search.start) / BYTES_PER_HEADER) return null
     if (position + BATCH_OVERHEAD > this.#windowTo && !this.#read(position)) return null
     const [{ window }, at] = [this.#search, position - this.#windowFrom]
     if (headerProblem(window, at, this.#segment) !== null) return null
