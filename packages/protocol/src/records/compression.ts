@@ -19,7 +19,7 @@ import {
   compressLz4InPool,
   decompressLz4,
   decompressLz4Blocks,
-  decompressLz4InDecoder,
+  decompressProducedLz4,
 } from './lz4-frame.ts'
 import { compressSnappy, compressSnappyInPool, decompressSnappy } from './snappy-stream.ts'
 import { pieceBytes, ZlibDecoder, zlibModule } from './zlib-decoder.ts'
@@ -121,10 +121,13 @@ export function decompress(codec: Codec, input: Buffer, options: OutputLimits): 
   }
 }
 
-/** Like `decompress`, but the result is valid only until the next decompression in this thread. That saves every copy of it. */
+/**
+ * Like `decompress`, for the validation of a produced batch. The result is valid only until the next decompression in this thread, which
+ * saves every copy of it. lz4 is checked more strictly: see lz4-frame.ts.
+ */
 export function decompressBriefly(codec: Codec, input: Buffer, maxBytes: number): Buffer {
-  const inDecoder = codec === 'lz4' ? decompressLz4InDecoder(input, maxBytes) : null
-  return inDecoder ?? decompress(codec, input, { maxBytes, scratch: threadScratch })
+  if (codec === 'lz4') return decompressProducedLz4(input, maxBytes)
+  return decompress(codec, input, { maxBytes, scratch: threadScratch })
 }
 
 /** Like `decompress`, but returns consecutive chunks, possibly none, if that saves a copy. */

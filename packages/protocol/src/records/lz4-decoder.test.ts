@@ -5,7 +5,7 @@ import { seededRandom } from '@ottla/base'
 import * as native from 'lz4-napi'
 import { mutated, numbersFrom } from '../testing/mutate.ts'
 import { type BlockFraming, Lz4Decoder } from './lz4-decoder.ts'
-import { decompressLz4 } from './lz4-frame.ts'
+import { decompressLz4, decompressProducedLz4 } from './lz4-frame.ts'
 
 const SMALL: BlockFraming = { header: Buffer.from('04224d18604082', 'hex'), blockBytesMax: 64 * 1024 }
 const LARGE: BlockFraming = { header: Buffer.from('04224d18607073', 'hex'), blockBytesMax: 4 * 1024 * 1024 }
@@ -72,6 +72,27 @@ test('a block that only the native module accepts is still decompressed, because
   const block = withSize(Buffer.from('10610100' + '1062', 'hex'))
   assert.equal(new Lz4Decoder().decode(block, SMALL), null)
   assert.equal(decompressLz4(Buffer.concat([SMALL.header, block, Buffer.alloc(4)]), 100).toString(), 'aaaaab')
+})
+
+test('a produced frame with such a block is rejected, because Java and librdkafka cannot read it', () => {
+  const block = withSize(Buffer.from('10610100' + '1062', 'hex'))
+  const full = withSize(blockOf(Buffer.alloc(SMALL.blockBytesMax, text)))
+  // 70 full blocks exceed the decoder's memory.
+  for (const count of [0, 1, 70]) {
+    const frameOf = (...last: Buffer[]) =>
+      Buffer.concat([SMALL.header, ...Array<Buffer>(count).fill(full), ...last, Buffer.alloc(4)])
+    assert.equal(decompressProducedLz4(frameOf(), 5_000_000).length, count * SMALL.blockBytesMax)
+    assert.throws(() => decompressProducedLz4(frameOf(block), 5_000_000), { kind: 'corrupt' })
+  }
+})
+
+test('a produced frame is rejected if a match has the offset 0', (t) => {
+  // A literal, a match of four bytes, and twelve literals.
+  const block = Buffer.from(`10610000c0${'62'.repeat(12)}`, 'hex')
+  const frame = Buffer.concat([SMALL.header, withSize(block), Buffer.alloc(4)])
+  assert.equal(nativeOutcome(block), '0 is not a valid match offset')
+  t.todo('The broker accepts an invalid lz4 match that some clients cannot read')
+  assert.throws(() => decompressProducedLz4(frame, 100), { kind: 'corrupt' })
 })
 
 test('without its WebAssembly, the decoder declines every block and tries to load it only once', () => {

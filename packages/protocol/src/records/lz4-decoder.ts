@@ -51,9 +51,12 @@ export class Lz4Decoder {
    * the same framing, and is valid until the next call. Returns null if the library rejects the block, has no room, or cannot run here.
    */
   decode(sizedBlock: Buffer, framing: BlockFraming, keptBytes = 0): Buffer | null {
-    if (keptBytes > KEPT_BYTES_MAX) return null
+    return keptBytes <= KEPT_BYTES_MAX && this.canRun ? this.#instance!.decode(sizedBlock, framing, keptBytes) : null
+  }
+
+  get canRun(): boolean {
     if (this.#instance === undefined) this.#instance = this.#instantiate()
-    return this.#instance?.decode(sizedBlock, framing, keptBytes) ?? null
+    return this.#instance !== null
   }
 
   #instantiate(): Instance | null {

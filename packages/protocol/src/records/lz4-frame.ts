@@ -18,10 +18,10 @@
  *
  * lz4-decoder.ts decompresses the blocks. Like Kafka, it uses the reference library, which reads a match with the offset 0 as zeros. If it
  * cannot run or rejects a block, the compressor's library decides. That library accepts a block that ends with too few literals, and
- * earlier releases have stored whatever it accepts.
+ * earlier releases have stored whatever it accepts. Java and librdkafka cannot read such a block, so `decompressProducedLz4` rejects it.
  */
 import { LazyModule } from '@ottla/base'
-import { BoundedOutput, type Scratch } from './bounded-output.ts'
+import { BoundedOutput, type Scratch, threadScratch } from './bounded-output.ts'
 import { checkSizeLimit, DecompressionError } from './decompression-error.ts'
 import { type BlockFraming, Lz4Decoder } from './lz4-decoder.ts'
 import { PORTABLE_LZ4 } from './portable-blocks.ts'
@@ -110,10 +110,26 @@ export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch
 }
 
 /**
- * Like `decompressLz4`, but leaves the result in the decoder's memory, where it is valid until the next decompression in this thread.
- * Returns null if the decoder declines a block.
+ * Like `decompressLz4`, but accepts only blocks that the reference library accepts, if that can run. The result is valid until the next
+ * decompression in this thread.
  */
-export function decompressLz4InDecoder(input: Buffer, maxBytes: number): Buffer | null {
+export function decompressProducedLz4(input: Buffer, maxBytes: number): Buffer {
+  if (!decoder.canRun) return decompressLz4(input, maxBytes, threadScratch)
+  return decompressInDecoder(input, maxBytes) ?? decompressStrictly(input, maxBytes)
+}
+
+function decompressStrictly(input: Buffer, maxBytes: number): Buffer {
+  const output = new BoundedOutput('lz4', { expectedBytes: input.length * EXPECTED_EXPANSION, maxBytes })
+  for (const { sized, framing } of blocksOf(input)) {
+    const bytes = decoder.decode(sized, framing)
+    if (bytes === null) throw corrupt('a block is malformed')
+    output.append(bytes)
+  }
+  return output.finish()
+}
+
+/** Leaves the result in the decoder's memory. Returns null if the decoder rejects a block, or has no room for it. */
+function decompressInDecoder(input: Buffer, maxBytes: number): Buffer | null {
   let output: Buffer | null = input.subarray(0, 0)
   for (const { sized, framing } of blocksOf(input)) {
     output = decoder.decode(sized, framing, output.length)
