@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LocalCluster } from '@ottla/broker/local-cluster'
 import { openClient } from '@ottla/client'
-import { createTopics } from '@ottla/client/admin'
+import { alterGroupOffsets, createTopics } from '@ottla/client/admin'
 import { BATCH_FAULTS, faultyBatch } from '@ottla/protocol/testing/faulty-batches.ts'
 import { BrokerProcess } from '../support/broker-process.ts'
 import { ottlaAt } from '../support/ottla-command.ts'
@@ -13,6 +13,8 @@ import { TempDirectory } from '../support/temp-directory.ts'
 
 /** The faults that make a client's decoder throw. It returns the other records with their wrong offsets or timestamps. */
 const UNDECODABLE = BATCH_FAULTS.filter((fault) => !/offsets|timestamps/.test(fault))
+
+const gatewayPage = (partition: number): string => `/topics/t/records?partition=${partition}&from=1&limit=1`
 
 /** Creates the topic `t`, and writes one faulty batch to each partition with acks=all. */
 async function produceFaulty(bootstrap: string, replicas: readonly number[]): Promise<void> {
@@ -46,12 +48,33 @@ test('recovery keeps faulty batches, and the console, the gateway, SQL and the l
     const isUndecodable = UNDECODABLE.includes(fault)
     assert.match(await textOf(`/api/v1/topics/t/records?from=oldest&partition=${partition}`), /"type":"end"/, fault)
     assert.match(await textOf(`/api/v1/topics/t/records/${partition}/1`), isUndecodable ? /Cannot/ : /faulty/, fault)
+    for (const path of isUndecodable ? [`/api/v1/topics/t/records/${partition}/1`, gatewayPage(partition)] : []) {
+      // The records before the surplus one are returned.
+      if (fault === 'too many records' && path === gatewayPage(partition)) continue
+      const response = await fetch(`http://${broker.bootstrap}${path}`)
+      const { code, message } = await response.json()
+      assert.deepEqual([response.status, code], [502, 'CORRUPT_MESSAGE'], `${fault}: ${path}`)
+      assert.ok(message.endsWith(`(offsets 0 to 2 of "t-${partition}")`), message)
+    }
     assert.match(
       await textOf(`/topics/t/records?partition=${partition}`),
       isUndecodable ? /Cannot|faulty/ : /faulty/,
       fault,
     )
   }
+  {
+    await using client = await openClient({ bootstrap: broker.bootstrap })
+    const offsets = BATCH_FAULTS.map((_, partition) => ({ topic: 't', partition, offset: 0 }))
+    await alterGroupOffsets(client, 'stuck', { offsets })
+  }
+  for (const view of ['topic-figures?name=t', 'groups', 'groups/stuck', 'groups-behind']) {
+    const response = await fetch(`http://${broker.bootstrap}/api/v1/${view}`)
+    assert.equal(response.status, 200, `${view}: ${await response.text()}`)
+  }
+  assert.deepEqual(
+    broker.logLines.filter((line) => line.includes('service.request-failed')),
+    [],
+  )
   assert.match(
     await ottlaAt(broker.bootstrap)(['sql', 'select count(*) from t'], { code: 1 }),
     /^ottla: Cannot (read|decompress)/,

@@ -54,6 +54,17 @@ export class BrokenProtocolError extends Error {
   readonly blame?: Blame = 'environment'
 }
 
+/** The broker returned data that is not a record batch, or a batch with an invalid checksum. */
+export class CorruptBatchError extends Error {
+  /** Always `environment`. */
+  readonly blame?: Blame = 'environment'
+
+  constructor(where: string, reason: string, advice = "the data was corrupted in the broker's log or on the network") {
+    super(`Cannot read ${where}: ${reason}; ${advice}`)
+    this.name = 'CorruptBatchError'
+  }
+}
+
 /** None of the known addresses responded. `cause` is the last error. */
 export class BrokersUnreachableError extends Error {
   override name = 'BrokersUnreachableError'

@@ -6,6 +6,7 @@ import {
   BrokenProtocolError,
   BrokersUnreachableError,
   ConnectionClosedError,
+  CorruptBatchError,
   DeliveryTimeoutError,
   DisposedError,
   OverloadError,
@@ -14,6 +15,7 @@ import {
   UnsupportedVersionError,
 } from '@ottla/client/errors'
 import { EncodeError, ProtocolError } from '@ottla/protocol'
+import { isMalformedRecords } from '@ottla/protocol/records'
 
 /** The code of a signed token that is missing, invalid or expired. */
 export const INVALID_TOKEN = 'INVALID_TOKEN'
@@ -82,6 +84,8 @@ export function httpErrorOf(error: unknown): HttpError {
   if (cause instanceof ProtocolError) {
     return new HttpError(statusOf(cause.error), cause.message, { code: cause.error, cause })
   }
+  if (cause instanceof CorruptBatchError || isMalformedRecords(cause))
+    return new HttpError(502, cause.message, { code: 'CORRUPT_MESSAGE', cause })
   if (isAboutCertificates(cause)) {
     const message = `The TLS handshake between the service and the brokers failed: ${cause.message}`
     return new HttpError(502, message, { cause })

@@ -11,10 +11,10 @@ import {
   batchLastOffset,
   buildEndTransactionBatch,
 } from '@ottla/protocol/records'
+import { CorruptBatchError } from '../errors.ts'
 import { fakeCluster, metadataResponse, settled, TOPIC_ID } from '../testing/fake-broker.ts'
 import { AssignedConsumer, type AssignedConsumerOptions } from './assigned-consumer.ts'
 import type { ConsumerRecord } from './fetched-batch.ts'
-import { CorruptBatchError } from './partition-position.ts'
 
 const FAILURE = new Error('the database is unavailable')
 

@@ -14,6 +14,7 @@ import {
   type RecordHeader,
   RecordReader,
   readBatchHeader,
+  withBatchOffsets,
 } from '@ottla/protocol/records'
 
 /**
@@ -190,8 +191,12 @@ export class FetchedBatch {
   records(): ConsumerRecord[] {
     const records: ConsumerRecord[] = []
     for (const bytes of this.#parts) {
-      const reader = new RecordReader(bytes)
-      while (reader.next()) if (this.#isRequested(reader.offset)) records.push(recordAt(reader, this))
+      try {
+        const reader = new RecordReader(bytes)
+        while (reader.next()) if (this.#isRequested(reader.offset)) records.push(recordAt(reader, this))
+      } catch (error) {
+        throw withBatchOffsets(error, bytes, this)
+      }
     }
     return records
   }
@@ -243,6 +248,24 @@ export class SingleRecords {
 
   /** Returns the next record, or null at the end. Throws RecordFormatError or DecompressionError. */
   next(): ConsumerRecord | null {
+    try {
+      return this.#decodeNext()
+    } catch (error) {
+      throw withBatchOffsets(error, this.batch, this.#range)
+    }
+  }
+
+  /** The batch from which `next` has last returned a record or thrown. */
+  get batch(): Buffer {
+    return this.#batches[this.#next - 1]!
+  }
+
+  /** Makes `next` continue after `batch`. */
+  skipBatch(): void {
+    this.#reader = null
+  }
+
+  #decodeNext(): ConsumerRecord | null {
     const range = this.#range
     for (;;) {
       const reader = this.#reader ?? this.#open()

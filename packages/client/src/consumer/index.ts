@@ -1,4 +1,6 @@
 /** Exports the consumers for manually assigned partitions, consumer groups and share groups. */
+
+export { CorruptBatchError } from '../errors.ts'
 export { AssignedConsumer, type AssignedConsumerOptions, type Assignment } from './assigned-consumer.ts'
 export { EventLoopShare } from './event-loop-share.ts'
 export type { FetchOptions } from './fetch-options.ts'
@@ -21,7 +23,7 @@ export {
 export { GroupConsumer } from './group-consumer.ts'
 export type { ForEachOptions, GroupConsumerOptions, SeekTarget } from './group-consumer-options.ts'
 export { type MarkedBatch, markedBatches } from './marked-batches.ts'
-export { CorruptBatchError, PartitionPosition } from './partition-position.ts'
+export { PartitionPosition } from './partition-position.ts'
 export { ACKNOWLEDGE_TYPES, type AcknowledgeType } from './share/acknowledgements.ts'
 export type { ShareRecord } from './share/share-record.ts'
 export { acquiredOffsets } from './share/share-session.ts'

@@ -17,7 +17,7 @@ import {
   nextBatchAt,
   readControlRecord,
 } from '@ottla/protocol/records'
-import type { Blame } from '../errors.ts'
+import { CorruptBatchError } from '../errors.ts'
 import { FetchedBatch } from './fetched-batch.ts'
 
 export interface AbortedTransaction {
@@ -38,17 +38,6 @@ export interface FetchedPart {
   readonly lastStableOffset: number
   readonly logStartOffset: number
   readonly abortedTransactions: readonly AbortedTransaction[] | null
-}
-
-/** The broker returned data that is not a record batch, or a batch with an invalid checksum. */
-export class CorruptBatchError extends Error {
-  /** Always `environment`. */
-  readonly blame?: Blame = 'environment'
-
-  constructor(where: string, reason: string, advice = "the data was corrupted in the broker's log or on the network") {
-    super(`Cannot read ${where}: ${reason}; ${advice}`)
-    this.name = 'CorruptBatchError'
-  }
 }
 
 /** The number of batches parsed per step. One step takes less than a millisecond. */

@@ -4,6 +4,7 @@ import { type Client, listOffsets } from '@ottla/client'
 import { describeConfigs, describeTopics, type TopicDescription } from '@ottla/client/admin'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import type { Access } from '../cluster-memory.ts'
+import { timeIn } from '../records/batch-time.ts'
 import { withReadTimeout } from '../records/read-timeout.ts'
 import type { TopicFigures } from '../views.ts'
 import { logDirectories, RESPONSE_MS_MAX } from './log-directories.ts'
@@ -141,8 +142,8 @@ async function lastRecordTimes({ client, memory }: Access, partitions: readonly 
     const options = { assignments, onOutOfRange: 'end', partitionBytesMax: 65_536 } as const
     await using consumer = await AssignedConsumer.open(client, options)
     for await (const batch of withReadTimeout(consumer)) {
-      const last = batch.records().at(-1)
-      if (last !== undefined) found.set(`${batch.partition} ${batch.topic}`, last.timestampMs)
+      const lastMs = timeIn(batch, 'last')
+      if (lastMs !== null) found.set(`${batch.partition} ${batch.topic}`, lastMs)
     }
   })
   return partitions.map(({ topic, partition }) => {

@@ -2,6 +2,7 @@
 import { type Client, type Isolation, listOffsets } from '@ottla/client'
 import { AssignedConsumer } from '@ottla/client/consumer'
 import { dropOldest } from '../drop-oldest.ts'
+import { timeIn } from '../records/batch-time.ts'
 import { withReadTimeout } from '../records/read-timeout.ts'
 import type { ReadableTopics } from '../records/readable-topics.ts'
 
@@ -111,9 +112,9 @@ export class RecordTimes {
     for await (const batch of withReadTimeout(consumer)) {
       const partition = `${batch.partition} ${batch.topic}`
       const position = waiting.get(partition)
-      const first = position === undefined ? undefined : batch.records()[0]
-      if (position !== undefined && first !== undefined) {
-        keep(this.#times, keyOf(position), first.timestampMs)
+      const firstMs = position === undefined ? null : timeIn(batch, 'first')
+      if (position !== undefined && firstMs !== null) {
+        keep(this.#times, keyOf(position), firstMs)
         waiting.delete(partition)
       }
       if (waiting.size === 0) return

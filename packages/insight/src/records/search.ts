@@ -8,7 +8,7 @@
 import { systemClock, systemTimers } from '@ottla/base/time'
 import type { Client, Isolation } from '@ottla/client'
 import { AssignedConsumer, EventLoopShare, type FetchedBatch, withOwnMemory } from '@ottla/client/consumer'
-import { isLogAppendTime, RecordCursor, recordsSection } from '@ottla/protocol/records'
+import { isLogAppendTime, RecordCursor, recordsSection, withBatchOffsets } from '@ottla/protocol/records'
 import type { RecordLine, SearchEnd } from '../views.ts'
 import { newestUnread } from './arrival.ts'
 import { type FoundRecord, PartitionScan } from './partition-scan.ts'
@@ -197,7 +197,7 @@ export class Search {
     scan.pass({ baseOffset, lastOffset, firstMs: fixedMs ?? baseTimestampMs, highestMs })
     this.#read += recordCount
     this.#bytes += bytes.length
-    const section = recordsSection(bytes)
+    const section = sectionOf(batch)
     if (!filter.admits(section) && reader.isPlain(section)) return
     const transaction = transactionOf({ isAborted: batch.isAborted, header }, scan.stable)
     const cursor = new RecordCursor(section, 0, section.length)
@@ -263,4 +263,12 @@ function bytesOf({ key, value, headers }: ReadRecord): number {
     (bytes, header) => bytes + HEADER_BYTES + header.key.length + (header.value?.length ?? 0),
     (key?.length ?? 0) + (value?.length ?? 0),
   )
+}
+
+function sectionOf(batch: FetchedBatch): Buffer {
+  try {
+    return recordsSection(batch.bytes)
+  } catch (error) {
+    throw withBatchOffsets(error, batch.bytes, batch)
+  }
 }

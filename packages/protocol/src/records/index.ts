@@ -72,6 +72,7 @@ export { endedMirrorOf, isMirrorEnd, readControlRecord, withoutMirrorEnds } from
 export { crc32c, crc32cPlain } from './crc32c.ts'
 export { DecompressionError } from './decompression-error.ts'
 export { readInt64, readTimestamp, writeInt64, writeTimestamp } from './int64.ts'
+export { isMalformedRecords, withBatchOffsets } from './malformed-records.ts'
 export { partitionForKey } from './murmur2.ts'
 export {
   DECOMPRESSED_BYTES_MAX,

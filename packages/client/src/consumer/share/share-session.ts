@@ -12,9 +12,11 @@ import { ShareAcknowledge } from '@ottla/protocol/apis/79-share-acknowledge.ts'
 import {
   BATCH_MALFORMED,
   batchAttributes,
+  batchBaseOffset,
   batchLastOffset,
   checkCrc,
   isControl,
+  isMalformedRecords,
   nextBatchAt,
 } from '@ottla/protocol/records'
 import type { Client } from '../../client.ts'
@@ -115,7 +117,7 @@ export class ShareSession {
   }
 
   /**
-   * Runs until `stop` aborts and the in-flight request has completed; `cut` also aborts that request. Rejects with DecompressionError, or
+   * Runs until `stop` aborts and the in-flight request has completed; `cut` also aborts that request. Rejects if a codec is missing, or
    * with DisposedError if the client is disposed. Other errors are retried.
    */
   async run({ stop: signal, cut }: { readonly stop: AbortSignal; readonly cut: AbortSignal }): Promise<void> {
@@ -356,13 +358,14 @@ interface AcquiredOffset {
   readonly deliveryCount: number
   /**
    * The record at this offset, or else the acknowledge type to send: `gap` for gaps left by compaction and transactions, and `release`
-   * for a corrupt record.
+   * for a corrupt or malformed record.
    */
   readonly record: ConsumerRecord | 'gap' | 'release'
 }
 
 /**
- * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. Throws DecompressionError.
+ * Extracts the acquired records from the batches of a ShareFetch response, which may also contain other records. A malformed batch affects
+ * only its own offsets. An error would use up the deliveries of all records that were acquired with it.
  */
 export function* acquiredOffsets(
   topicPartition: SharedPartition,
@@ -372,16 +375,34 @@ export function* acquiredOffsets(
   const { batches, endOffset } = dataBatches(records ?? Buffer.alloc(0))
   const fromOffset = acquiredRecords[0]!.firstOffset
   const found = new SingleRecords({ ...topicPartition, fromOffset, untilOffset: Number.POSITIVE_INFINITY }, batches)
-  let record = found.next()
+  const malformed: Buffer[] = []
+  const isGap = (offset: number): boolean =>
+    offset < endOffset &&
+    !malformed.some((one) => batchBaseOffset(one, 0) <= offset && offset <= batchLastOffset(one, 0))
+  let record = nextWellFormed(found, malformed)
   for (const { firstOffset, lastOffset, deliveryCount } of acquiredRecords) {
     for (let offset = firstOffset; offset <= lastOffset; offset++) {
-      while (record !== null && record.offset < offset) record = found.next()
+      while (record !== null && record.offset < offset) record = nextWellFormed(found, malformed)
       yield {
         offset,
         deliveryCount,
-        record: record?.offset === offset ? record : offset < endOffset ? 'gap' : 'release',
+        record: record?.offset === offset ? record : isGap(offset) ? 'gap' : 'release',
       }
     }
+  }
+}
+
+/** Like `found.next`, but skips the rest of a batch that cannot be decoded or has an offset beyond its end, and adds it to `malformed`. */
+function nextWellFormed(found: SingleRecords, malformed: Buffer[]): ConsumerRecord | null {
+  for (;;) {
+    try {
+      const record = found.next()
+      if (record === null || record.offset <= batchLastOffset(found.batch, 0)) return record
+    } catch (error) {
+      if (!isMalformedRecords(error)) throw error
+    }
+    malformed.push(found.batch)
+    found.skipBatch()
   }
 }
 
