@@ -91,7 +91,8 @@ async function warmUpRound(bench: Workbench, broker: LiveBroker): Promise<Sample
     for (const codec of ['none', 'lz4', 'zstd'] as const)
       await prepareProduce(bench, { address: bootstrap, topic }, { ...prebuilt, codec })()
     for (const bytes of FETCH_BYTES) {
-      for (const usesTls of [false, true]) await readBacklog(bench, broker, { ...read, usesTls, options: ['-m', bytes] })
+      for (const usesTls of [false, true])
+        await readBacklog(bench, broker, { ...read, usesTls, options: ['-m', bytes] })
     }
     // The unit is the whole round.
     return { requests: 1 }

@@ -44,7 +44,7 @@ for (const version of [1, 2, 3, 4]) {
     await using broker = await withTopic()
     const { results } = await send(broker, [resource(2, 'a')], { version })
     const configs = new Map(results[0]!.configs.map((config) => [config.name, config]))
-    assert.deepEqual([configs.size, configs.has('internal.segment.bytes')], [46, false])
+    assert.deepEqual([configs.size, configs.has('internal.segment.bytes')], [47, false])
     assert.deepEqual([configs.get('cleanup.policy')!.value, configs.get('cleanup.policy')!.configSource], ['delete', 1])
     const segment = configs.get('segment.bytes')!
     assert.deepEqual(
@@ -99,7 +99,7 @@ test('a resource that is listed twice is returned once, with all requested setti
     (await send(broker, resources)).results.map(({ configs }) => configs.map(({ name }) => name).toSorted())
   const [policy, segment] = [resource(2, 'a', 'cleanup.policy'), resource(2, 'a', 'segment.bytes')]
   assert.deepEqual(await keysOf(policy, segment, policy), [['cleanup.policy', 'segment.bytes']])
-  assert.equal((await keysOf(policy, resource(2, 'a')))[0]!.length, 46)
+  assert.equal((await keysOf(policy, resource(2, 'a')))[0]!.length, 47)
 })
 
 test('synonyms are listed in order of precedence', async () => {
