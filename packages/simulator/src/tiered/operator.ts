@@ -165,11 +165,12 @@ export class Operator {
     for (const topic of this.topics) {
       const error = topic.replica(topic.state.leader)?.remote?.lastError
       if (!error || this.#remedied.has(error)) continue
-      // A manifest that lacks only the last upload shows as a gap, for which `ottla bucket verify` asks for a rebuild.
+      // A manifest that lacks only the last upload shows as a gap, for which `ottla bucket verify` asks for a rebuild. So does a lost
+      // manifest, once a leader whose log still had all offsets has written a new one.
       const isOutdated =
         error.message.includes('run "ottla bucket verify') &&
         topic.damagedTo === 0 &&
-        trial.counts.has('manifest rolled back')
+        (trial.counts.has('manifest rolled back') || trial.counts.has('manifest lost'))
       if (!isOutdated && !error.message.includes('run "ottla bucket rebuild')) continue
       this.#remedied.add(error)
       if (!DAMAGES.some((event) => trial.counts.has(event))) anomalies.push(`stopped: ${error.message}`)
