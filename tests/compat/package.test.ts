@@ -293,8 +293,9 @@ function packagesIn(path: string): string[] {
   const text = readFileSync(user.of('node_modules/ottla', path), 'utf8')
   const loads = /\b(?:(?<!\w\.)require|import|LazyModule[\w$]*)\("([^"]+)"[),]/g
   // ajv contains source templates that it can write to files, and an error message of the AWS client suggests loading a package.
-  const isText = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name)
-  const isOther = (name: string): boolean => !name.startsWith('.') && !isText(name) && !isBuiltin(name)
+  // pg loads its native bindings only on request, which Ottla never makes.
+  const isUnused = (name: string): boolean => /^(ajv|@aws-sdk)\//.test(name) || name === 'pg-native'
+  const isOther = (name: string): boolean => !name.startsWith('.') && !isUnused(name) && !isBuiltin(name)
   const reads = /\breadPackageFile[\w$]*\("((?:@[^/]+\/)?[^/]+)\//g
   return [...text.matchAll(loads), ...text.matchAll(reads)].map(([, name]) => name!).filter(isOther)
 }

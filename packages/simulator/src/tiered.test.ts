@@ -176,9 +176,18 @@ test('all replicas of a diskless partition delete uploaded segments while record
   assert.deepEqual(await fixture.read(), numbers(20))
 })
 
-test('producers whose batches are being uploaded when their broker stops are redirected to a new leader', async () => {
+test('batches that are being uploaded when their broker stops are acknowledged before it hands over', async () => {
+  assert.deepEqual(await outcomesAtStop(), ['NONE'])
+})
+
+test('producers whose uploads outlast the handover of a stopping broker are redirected to a new leader', async () => {
+  assert.deepEqual(await outcomesAtStop({ put: 3000 }), ['NOT_LEADER_OR_FOLLOWER'])
+})
+
+async function outcomesAtStop(latencyMs = {}): Promise<string[]> {
   await using fixture = await tieredFixture({ replicas: [1, 2, 3], configs: { 'diskless.enable': 'true' } })
   const { cluster, client, state } = fixture
+  Object.assign(cluster.objects.latencyMs, latencyMs)
   const { leader } = state()
   const connection = await cluster.time.until(client.connections.to(leader, 'producer 1000'))
   const outcomes: Promise<string>[] = []
@@ -192,8 +201,8 @@ test('producers whose batches are being uploaded when their broker stops are red
     await cluster.time.run(20)
   }
   await cluster.stopBroker(leader)
-  assert.deepEqual([...new Set(await cluster.time.until(Promise.all(outcomes)))], ['NOT_LEADER_OR_FOLLOWER'])
-})
+  return [...new Set(await cluster.time.until(Promise.all(outcomes)))]
+}
 
 test('an object whose upload completes after its deleted topic was garbage-collected is removed by the next sweep', async () => {
   await using w = await tieredFixture({ replicas: [1] })
