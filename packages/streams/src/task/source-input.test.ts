@@ -315,7 +315,7 @@ const CASES: readonly (readonly [string, Setup, (source: Source) => unknown, rea
     ['time 450 idle 95000'],
   ],
   [
-    'the clock of a stopping run stands still',
+    'the clock of a stopping run is frozen',
     { stopsAtMs: NOW_MS - 1, ...QUIET },
     (s) => ended(s).tick(0, 9_000),
     ['time 450'],
