@@ -78,7 +78,9 @@ describe('the PostgreSQL store', await needs('postgresql', 'pgbouncer', 'openssl
     server = stack.use(await PostgresServer.start({ tls: { ...(await ca.certify('postgres')), ca: ca.cert } }))
     await server.sql(`CREATE DATABASE ${DATABASE} TEMPLATE template0 ENCODING 'LATIN1'`)
     await server.sql(DEFAULTS.map((setting) => `ALTER DATABASE ${DATABASE} SET ${setting}`).join(';'))
+    // The test's own statements run beside the store's, and must wait for its locks instead of failing.
     await server.sql('ALTER ROLE postgres SET lock_timeout = 0')
+    await server.sql("ALTER ROLE postgres SET default_transaction_isolation = 'read committed'")
     bouncer = stack.use(await startPgBouncer(server))
   })
   after(() => stack.disposeAsync())
