@@ -9,6 +9,7 @@ import {
   listTopics,
   type RunningReassignment,
 } from '@ottla/client/admin'
+import { brokerHosts } from '@ottla/insight/cluster'
 import type { BalancedBroker, BalancedPartition, ClusterState } from './cluster-state.ts'
 
 export interface Snapshot {
@@ -48,7 +49,9 @@ export async function readCluster(client: Client, { signal }: { readonly signal:
     }),
   )
   const rooms = freeBytesByBroker(directories)
-  const known = brokers.map(({ nodeId: id, rack, host }): BalancedBroker => {
+  const hosts = await brokerHosts(client, brokers)
+  const known = brokers.map(({ nodeId: id, rack }): BalancedBroker => {
+    const host = hosts.get(id)!
     const freeBytes = rooms.get(id)
     return freeBytes === undefined ? { id, rack, host } : { id, rack, host, freeBytes }
   })
