@@ -83,6 +83,7 @@ export {
   recordsOf,
   recordsSection,
   type ScanResult,
+  scanLz4Records,
   scanRecords,
 } from './record.ts'
 export { faultText, RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'

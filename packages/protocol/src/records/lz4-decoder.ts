@@ -47,8 +47,8 @@ export class Lz4Decoder {
   }
 
   /**
-   * Decompresses a block that begins with its size field. The result begins with `keptBytes` of the previous result, which must have had
-   * the same framing, and is valid until the next call. Returns null if the library rejects the block, has no room, or cannot run here.
+   * Decompresses a block that begins with its size field. The result begins with the last `keptBytes` of the previous result, which must
+   * have had the same framing, and is valid until the next call. Returns null if the library rejects the block, has no room, or cannot run here.
    */
   decode(sizedBlock: Buffer, framing: BlockFraming, keptBytes = 0): Buffer | null {
     return keptBytes <= KEPT_BYTES_MAX && this.canRun ? this.#instance!.decode(sizedBlock, framing, keptBytes) : null
@@ -79,6 +79,7 @@ class Instance {
   #view: Buffer = Buffer.alloc(0)
   #frameAt = 0
   #outputAt = 0
+  #outputEnd = 0
   /** The largest block maximum so far. */
   #capacity = 0
 
@@ -96,8 +97,11 @@ class Instance {
 
   decode(sizedBlock: Buffer, framing: BlockFraming, keptBytes: number): Buffer | null {
     if (framing.blockBytesMax > this.#capacity) this.#reserve(framing)
+    const keptAt = this.#outputEnd - keptBytes
+    if (keptBytes > 0 && keptAt !== this.#outputAt) this.#memory.copyWithin(this.#outputAt, keptAt, this.#outputEnd)
     const bytes = this.#decodeFrame(sizedBlock, framing, this.#outputAt + keptBytes)
-    if (bytes >= 0) return this.#memory.subarray(this.#outputAt, this.#outputAt + keptBytes + bytes)
+    this.#outputEnd = this.#outputAt + keptBytes + bytes
+    if (bytes >= 0) return this.#memory.subarray(this.#outputAt, this.#outputEnd)
     this.#memory.set(this.#idleContext, this.#context)
     return null
   }

@@ -115,11 +115,8 @@ export function decompressLz4(input: Buffer, maxBytes: number, scratch?: Scratch
  */
 export function decompressProducedLz4(input: Buffer, maxBytes: number): Buffer {
   if (!decoder.canRun) return decompressLz4(input, maxBytes, threadScratch)
-  return decompressInDecoder(input, maxBytes) ?? decompressStrictly(input, maxBytes)
-}
-
-function decompressStrictly(input: Buffer, maxBytes: number): Buffer {
-  const output = new BoundedOutput('lz4', { expectedBytes: input.length * EXPECTED_EXPANSION, maxBytes })
+  const expectedBytes = input.length * EXPECTED_EXPANSION
+  const output = new BoundedOutput('lz4', { expectedBytes, maxBytes, scratch: threadScratch })
   for (const { sized, framing } of blocksOf(input)) {
     const bytes = decoder.decode(sized, framing)
     if (bytes === null) throw corrupt('a block is malformed')
@@ -128,15 +125,29 @@ function decompressStrictly(input: Buffer, maxBytes: number): Buffer {
   return output.finish()
 }
 
-/** Leaves the result in the decoder's memory. Returns null if the decoder rejects a block, or has no room for it. */
-function decompressInDecoder(input: Buffer, maxBytes: number): Buffer | null {
-  let output: Buffer | null = input.subarray(0, 0)
+/**
+ * Like `decompressProducedLz4`, but decompresses each block into the same memory, which stays in the CPU's cache. `consume` receives the
+ * bytes that it has left before, followed by the next block. It returns how many of them it has consumed, or null to stop.
+ *
+ * Returns the decompressed size. Returns null if `consume` has stopped, or if the decoder cannot run, rejects a block or has no room.
+ */
+export function streamProducedLz4(
+  input: Buffer,
+  maxBytes: number,
+  consume: (bytes: Buffer) => number | null,
+): number | null {
+  let totalBytes = 0
+  let keptBytes = 0
   for (const { sized, framing } of blocksOf(input)) {
-    output = decoder.decode(sized, framing, output.length)
-    if (output === null) return null
-    checkSizeLimit('lz4', output.length, maxBytes)
+    const bytes = decoder.decode(sized, framing, keptBytes)
+    if (bytes === null) return null
+    totalBytes += bytes.length - keptBytes
+    checkSizeLimit('lz4', totalBytes, maxBytes)
+    const consumedBytes = consume(bytes)
+    if (consumedBytes === null) return null
+    keptBytes = bytes.length - consumedBytes
   }
-  return output
+  return totalBytes
 }
 
 /**

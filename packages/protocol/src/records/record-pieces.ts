@@ -5,7 +5,7 @@
 import { RecordCursor } from './record-cursor.ts'
 
 /** The maximum size of a record's length field. */
-const LENGTH_BYTES_MAX = 5
+export const LENGTH_BYTES_MAX = 5
 const EMPTY = Buffer.alloc(0)
 
 export class RecordPieces {

@@ -5,7 +5,8 @@ import { mutated, numbersFrom } from '../testing/mutate.ts'
 import { BATCH_OVERHEAD, setMaxTimestamp } from './batch.ts'
 import { BatchBuilder, type NewRecord } from './batch-builder.ts'
 import { DecompressionError } from './decompression-error.ts'
-import { readRecords, recordsSection, type ScanResult, scanRecords } from './record.ts'
+import { compressLz4 } from './lz4-frame.ts'
+import { readRecords, recordsSection, type ScanResult, scanLz4Records, scanRecords } from './record.ts'
 import { RecordFormatError } from './record-cursor.ts'
 
 const MUTATIONS = 40_000
@@ -156,6 +157,49 @@ test('passPlainRecords and the record cursor agree on valid and corrupt bytes, a
     if (!quick.ok) rejected++
   }
   assert.ok(rejected > MUTATIONS / 4, `${rejected} refused`)
+})
+
+/** An lz4 frame whose blocks have the given sizes before compression. */
+function frameOf(section: Buffer, nextBlockBytes: () => number): Buffer {
+  const [header, endMark] = compressLz4(Buffer.alloc(0))
+  const blocks: Buffer[] = []
+  for (let at = 0; at < section.length; ) {
+    const block = section.subarray(at, at + nextBlockBytes())
+    blocks.push(...compressLz4(block).slice(1, -1))
+    at += block.length
+  }
+  return Buffer.concat([header!, ...blocks, endMark!])
+}
+
+test('a scan of lz4 blocks agrees with a scan of the whole section, wherever the blocks end', () => {
+  const random = numbersFrom(17)
+  const section = sectionOf(mixedRecords(30))
+  const outcomes = { accepted: 0, rejected: 0 }
+  for (let i = 0; i < 1500; i++) {
+    const bytes = i % 3 === 0 ? section : mutated(section, random)
+    const count = i % 10 === 0 ? 29 + (random() % 3) : 30
+    const blockBytesMax = i < 9 ? 1 : [40, 400, 4000][random() % 3]!
+    const frame = frameOf(bytes, () => 1 + (random() % blockBytesMax))
+    const whole = scan(bytes, count)
+    const expected = whole.ok ? { scan: whole, sizeBytes: bytes.length } : null
+    assert.deepEqual(scanLz4Records(frame, { count, maxBytes: bytes.length }), expected, `case ${i}`)
+    outcomes[whole.ok ? 'accepted' : 'rejected']++
+  }
+  assert.ok(outcomes.accepted > 300 && outcomes.rejected > 300, JSON.stringify(outcomes))
+})
+
+test('a scan of lz4 blocks limits their total size, and gives up on a record that the decoder cannot hold', () => {
+  const scanOf = (count: number, valueBytes: number, maxBytes: number) => {
+    const record = { timestampMs: 0, key: null, value: Buffer.alloc(valueBytes) }
+    const builder = new BatchBuilder({ bytesMax: Number.MAX_SAFE_INTEGER })
+    for (let i = 0; i < count; i++) builder.append(record)
+    const frame = Buffer.concat(compressLz4(recordsSection(builder.build())))
+    return scanLz4Records(frame, { count, maxBytes })
+  }
+  const { sizeBytes } = scanOf(6, 1_000_000, 7_000_000)!
+  assert.ok(sizeBytes > 6_000_000)
+  assert.throws(() => scanOf(6, 1_000_000, sizeBytes - 1), { kind: 'too-large' })
+  assert.equal(scanOf(1, 6_000_000, 7_000_000), null)
 })
 
 test('reading a corrupt batch either returns records or fails with a typed error', () => {

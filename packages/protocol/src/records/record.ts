@@ -29,8 +29,9 @@ import {
 import type { Scratch } from './bounded-output.ts'
 import { type Codec, codecOf, decompress, decompressInPieces } from './compression.ts'
 import { DecompressionError } from './decompression-error.ts'
+import { streamProducedLz4 } from './lz4-frame.ts'
 import { RecordCursor, type RecordFault, RecordFormatError } from './record-cursor.ts'
-import { RecordPieces } from './record-pieces.ts'
+import { LENGTH_BYTES_MAX, RecordPieces } from './record-pieces.ts'
 import { checkStoredRecords, mayBeUnvalidated } from './stored-records.ts'
 
 /** The result of scanRecords. If a record is malformed, `index` identifies the first malformed record. */
@@ -46,6 +47,12 @@ export type ScanResult =
       readonly nullKeyIndex: number
     }
   | { readonly ok: false; readonly index: number; readonly reason: RecordFault }
+
+interface Lz4Scan {
+  readonly scan: Extract<ScanResult, { ok: true }>
+  /** The decompressed size of the records. */
+  readonly sizeBytes: number
+}
 
 export interface RecordHeader {
   readonly key: string
@@ -86,10 +93,39 @@ export function scanRecords(
   count: number,
   visitor?: (record: RecordCursor) => void,
 ): ScanResult {
-  const state = scanFrom(start)
-  const cursor = new RecordCursor(buffer, start, end)
+  return continueScan(scanFrom(start), new RecordCursor(buffer, start, end), count, visitor)
+}
+
+/**
+ * Like `scanRecords`, for a producer's lz4 frame. It holds only one block and one record at a time. Returns null if it cannot confirm that
+ * the records are valid: the caller then decompresses the whole frame to find the reason. Throws DecompressionError.
+ */
+export function scanLz4Records(
+  frame: Buffer,
+  { count, maxBytes }: { count: number; maxBytes: number },
+): Lz4Scan | null {
+  const state = scanFrom(0)
+  let scan = null as ScanResult | null
+  const sizeBytes = streamProducedLz4(frame, maxBytes, (bytes) => {
+    state.at = 0
+    scan = continueScan(state, new RecordCursor(bytes, 0, bytes.length), count)
+    // Only a record that may continue in the next block is scanned again. Failing on its length takes constant time.
+    const mayContinue = scan.ok || scan.reason === 'record-length' || bytes.length - state.at < LENGTH_BYTES_MAX
+    return mayContinue ? state.at : null
+  })
+  return sizeBytes !== null && scan?.ok ? { scan, sizeBytes } : null
+}
+
+/** After a failure, `state` is at the start of the malformed record. */
+function continueScan(
+  state: ScanState,
+  cursor: RecordCursor,
+  count: number,
+  visitor?: (record: RecordCursor) => void,
+): ScanResult {
+  const { buffer, end } = cursor
   while (state.index < count) {
-    if (visitor === undefined) passPlainRecords(buffer, cursor.end, count, state)
+    if (visitor === undefined) passPlainRecords(buffer, end, count, state)
     if (state.index >= count) break
     cursor.moveTo(state.at)
     if (!cursor.next()) return { ok: false, index: state.index, reason: cursor.fault ?? 'records-missing' }

@@ -53,6 +53,7 @@ import {
   RecordCursor,
   type RecordFault,
   type ScanResult,
+  scanLz4Records,
   scanRecords,
   setMaxTimestamp,
   writeBatchHeader,
@@ -169,10 +170,7 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
     const maxTimestamp = batchMaxTimestamp(buffer, at)
     return checkStoredSize(batchSize(buffer, at), rules) ?? { kind: 'inspected', rewritten: null, maxTimestamp }
   }
-  const section =
-    codec === 'none'
-      ? { buffer, start: at + BATCH_OVERHEAD, end }
-      : inflate(batch, { codec, maxBytes: decompressedBytesMax(rules) })
+  const section = codec === 'none' ? { buffer, start: at + BATCH_OVERHEAD, end } : inflate(batch, rules, codec)
   if ('kind' in section) return section
   const scan = scanRecords(section.buffer, section.start, section.end, batchRecordCount(buffer, at))
   if (!scan.ok && scan.reason === 'offset-delta') return rewriteRenumbered(batch, rules, codec)
@@ -180,7 +178,7 @@ function checkBatch(batch: BatchToValidate, rules: AppendRules): Inspection {
   const mayBeTooLarge = codec !== 'none' && section.end - section.start > rules.maxDecompressedMessageBytes
   const inspection =
     (mayBeTooLarge ? checkUnpackedSizes(batch, rules, section) : null) ??
-    checkRecords(batch, rules, section, scan) ??
+    (isAnyRecordSuspect(batch, rules, scan) ? checkEachRecord(batch, rules, section) : null) ??
     inTopicCodec(batch, rules, { codec, section, scan })
   if (rules.schemas === undefined || batch.isInternal === true || inspection.kind === 'rejected') return inspection
   const found = findSchemaIds(new RecordCursor(section.buffer, section.start, section.end), rules.schemas)
@@ -249,19 +247,18 @@ function decompressedBytesMax({ maxMessageBytes }: AppendRules): number {
   return Math.min(Math.max(DECOMPRESSED_BATCH_BYTES_MAX, maxMessageBytes), DECOMPRESSED_BYTES_MAX)
 }
 
-interface Inflation {
-  readonly codec: Codec
-  readonly maxBytes: number
-}
-
-/** The section is valid until the next decompression in this thread. */
-function inflate(
-  { buffer, at, end, unpacking }: BatchToValidate,
-  { codec, maxBytes }: Inflation,
-): Section | BatchRejection {
+/**
+ * Returns the records, which are valid until the next decompression in this thread. Returns the inspection instead if decompression has
+ * already decided it.
+ */
+function inflate(batch: BatchToValidate, rules: AppendRules, codec: Codec): Section | Inspection {
+  const { buffer, at, end, unpacking } = batch
+  const maxBytes = decompressedBytesMax(rules)
   const blob = buffer.subarray(at + BATCH_OVERHEAD, end)
   const allowed = Math.min(maxBytes, unpacking?.allowedFor(blob.length) ?? maxBytes)
   try {
+    const inspection = codec === 'lz4' ? inspectBlockwise(batch, rules, { blob, maxBytes: allowed }) : null
+    if (inspection !== null) return inspection
     const inflated = decompressBriefly(codec, blob, allowed)
     unpacking?.unpacked(inflated.length)
     return { buffer: inflated, start: 0, end: inflated.length }
@@ -271,6 +268,26 @@ function inflate(
     unpacking?.unpacked(allowed)
     return rejectBatch(error.kind === 'too-large' ? 'MESSAGE_TOO_LARGE' : 'INVALID_RECORD', error.message)
   }
+}
+
+/**
+ * Inspects an lz4 batch without holding all its records, so that a large batch does not flush the CPU's cache. Returns null if
+ * the records are needed: for a rule of the topic, or to say which of them are invalid.
+ */
+function inspectBlockwise(
+  batch: BatchToValidate,
+  rules: AppendRules,
+  { blob, maxBytes }: { blob: Buffer; maxBytes: number },
+): Inspection | null {
+  const { buffer, at, unpacking } = batch
+  if (rules.schemas !== undefined || (rules.compression !== 'producer' && rules.compression !== 'lz4')) return null
+  const scanned = scanLz4Records(blob, { count: batchRecordCount(buffer, at), maxBytes })
+  if (scanned === null) return null
+  const { scan, sizeBytes } = scanned
+  if (sizeBytes > rules.maxDecompressedMessageBytes || isAnyRecordSuspect(batch, rules, scan)) return null
+  unpacking?.unpacked(sizeBytes)
+  const maxTimestamp = exactTimestamp(buffer, at, scan.maxTimestampDelta)
+  return checkStoredSize(batchSize(buffer, at), rules) ?? { kind: 'inspected', rewritten: null, maxTimestamp }
 }
 
 function malformedRecord(index: number, fault: RecordFault): BatchRejection {
@@ -299,22 +316,17 @@ function checkUnpackedSizes(
 type GoodScan = Extract<ScanResult, { ok: true }>
 
 /**
- * Validates keys and timestamps. The batch's minimum and maximum timestamps determine whether it is valid. Only an invalid batch is scanned
- * again, to list the invalid records.
+ * Whether a record may lack its key or have an invalid timestamp, judged by the batch's minimum and maximum timestamps. Only such a batch is
+ * scanned again, to list the invalid records.
  */
-function checkRecords(
-  batch: BatchToValidate,
-  rules: AppendRules,
-  section: Section,
-  scan: GoodScan,
-): BatchRejection | null {
+function isAnyRecordSuspect(batch: BatchToValidate, rules: AppendRules, scan: GoodScan): boolean {
   const times = timeRules(batch, rules)
   const base = batchBaseTimestamp(batch.buffer, batch.at)
   const lacksKey = rules.compacted && scan.nullKeyIndex >= 0
   // A record without a timestamp (−1) masks the minimum timestamp of the other records, so such a batch is also scanned again.
   const oldestIsOutside = base + scan.minTimestampDelta < times.earliestMs
   const timeIsSuspect = times.flagged || oldestIsOutside || isOutside(base + scan.maxTimestampDelta, times)
-  return lacksKey || timeIsSuspect ? checkEachRecord(batch, rules, section) : null
+  return lacksKey || timeIsSuspect
 }
 
 function checkEachRecord(batch: BatchToValidate, rules: AppendRules, section: Section): BatchRejection | null {

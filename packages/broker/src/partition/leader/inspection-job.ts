@@ -12,7 +12,7 @@ const JOB_MS_MAX = 10
  * The approximate codec time per million uncompressed bytes. The time is estimated rather than measured, so that simulations are
  * deterministic.
  */
-const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.5, snappy: 0.5, zstd: 1, gzip: 3 }
+const UNPACK_MS: Readonly<Record<Codec, number>> = { none: 0, lz4: 0.4, snappy: 0.5, zstd: 1, gzip: 3 }
 const PACK_MS: Readonly<Record<Codec, number>> = { none: 0.5, lz4: 2, snappy: 2, zstd: 5, gzip: 25 }
 
 export interface InspectionInput {
