@@ -63,6 +63,16 @@ test('a log that has outgrown the budget without a read keeps two chunks, until 
   assert.deepEqual(chunksAfterAppends(9), [3, 4, 5, 6, 6, 6, 6, 2, 2])
 })
 
+test('with a large budget, a log keeps two chunks after 8 MiB without a read', async () => {
+  const fixture = new LogFixture({ tailBytesMax: 100 * CHUNK_BYTES_MAX })
+  const log = await fixture.open()
+  const chunks = Array.from({ length: 11 }, () => {
+    fixture.append(log, { valueBytes: 1_000_000 })
+    return fixture.tail.liveBytes / CHUNK_BYTES_MAX
+  })
+  assert.deepEqual(chunks, [1, 2, 3, 4, 5, 6, 7, 8, 9, 2, 2])
+})
+
 test('a stalled reader pins only the memory of its own response', async () => {
   const fixture = new LogFixture({ tailBytesMax: 8 * CHUNK_BYTES_MAX })
   const log = await fixture.open()

@@ -6,13 +6,16 @@
  * served: `startOffset` is the first offset that is read from here. A tail without chunks uses almost no memory. The first chunk is small,
  * and each further chunk is twice as large as its predecessor.
  *
- * Once a log has grown by more than the whole budget without a read, it keeps only two chunks. Its appends then reuse memory that is still
+ * Once a log has grown by more than `UNREAD_BYTES_MAX` without a read, it keeps only two chunks. Its appends then reuse memory that is still
  * in the CPU's cache, and do not evict the tails that have readers.
  */
 import { assert } from '@ottla/base'
 import { batchLastOffset, batchLeaderEpoch } from '@ottla/protocol/records'
 import { noRecords, type ReadLease, type ReadRequest } from '../read-lease.ts'
 import { type BudgetedTail, CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, type TailBudget, type TailChunk } from './tail-budget.ts'
+
+/** A reader that keeps up fetches before its log has grown by this much. One that lags is served from the page cache. */
+const UNREAD_BYTES_MAX = 8 * 1024 * 1024
 
 export class Tail implements BudgetedTail {
   older: BudgetedTail | null = null
@@ -61,9 +64,8 @@ export class Tail implements BudgetedTail {
     this.#unreadBytes = 0
   }
 
-  /** A reader that has missed more than the whole budget would have to read from the files even if the tail kept all it could. */
   #evictIfUnread(): void {
-    let mayEvict = this.#unreadBytes > this.#budget.bytesMax
+    let mayEvict = this.#unreadBytes > Math.min(UNREAD_BYTES_MAX, this.#budget.bytesMax)
     while (mayEvict && this.#chunks.length > 1) mayEvict = this.evictOldest()
   }
 
