@@ -1,12 +1,12 @@
 /**
  * Runs each TypeScript block of the manual to completion, using the built package and a dedicated cluster. A block that consumes
- * gets records until it has handled a record, and then receives SIGTERM. It must exit with 0 and leave its groups. New blocks are
- * discovered automatically; manual-context.ts defines the names that a block may use without declaring them.
+ * gets records until it has handled a record, and then receives SIGTERM. It must exit with 0, print what the page shows, and
+ * leave its groups. New blocks are discovered automatically; manual-context.ts defines the names that a block may use without declaring them.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { dirname } from 'node:path'
 import { before, describe, test } from 'node:test'
@@ -69,6 +69,12 @@ async function writeProgram({ place, code }: CodeBlock, cluster: TestCluster): P
   return `${name}.js`
 }
 
+/** Returns the `text` block that follows the block directly, or '' if there is none. */
+function shownOutputOf({ page, code }: CodeBlock): string {
+  const text = readFileSync(`${REPOSITORY}${page}`, 'utf8')
+  return /^```\n\n```text\n(.*?)```/s.exec(text.slice(text.indexOf(code) + code.length))?.[1] ?? ''
+}
+
 async function runToItsEnd(block: CodeBlock): Promise<void> {
   await using cluster = await TestCluster.start({ topics: [{ name: 'orders', partitions: 4 }, { name: 'invoices' }] })
   await using kafka = new Kafka({ brokers: cluster.bootstrap })
@@ -80,7 +86,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
   const closed = once(child, 'close')
-  if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !block.code.includes("'node:test'")) {
+  if (/\.(forEach|forEachBatch|listen|work)\(/.test(block.code) && !/'node:test'|app\.test\(/.test(block.code)) {
     while (!output.includes(HANDLED) && (await cluster.records('invoices')).length === 0) {
       assert.ok(
         child.exitCode === null && child.signalCode === null,
@@ -92,6 +98,7 @@ async function runToItsEnd(block: CodeBlock): Promise<void> {
     child.kill('SIGTERM')
   }
   assert.deepEqual(await closed, [0, null], `Exit code ${child.exitCode}, signal ${child.signalCode}:\n${output}`)
+  assert.ok(output.includes(shownOutputOf(block)), `The page shows other output than:\n${output}`)
   const groupIds = (await admin.listGroups()).map(({ groupId }) => groupId)
   const members = (await admin.describeGroups(groupIds)).flatMap((group) => group.members)
   assert.deepEqual(members, [], 'The example did not leave its group')
