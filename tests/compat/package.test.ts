@@ -376,11 +376,12 @@ test('a TypeScript application compiles in strict mode and runs, and the documen
   assert.equal(output.toString(), 'hello, Franz\n')
 })
 
-test('the README examples run unmodified', async () => {
+test('the README examples run unmodified on the oldest supported Node', async () => {
+  const node = (await oldestNode()) ?? process.execPath
   const [ofTest, ofHello] = readFileSync(`${REPOSITORY}README.md`, 'utf8').matchAll(/^```ts\n(.*?)^```$/gms)
   const outputOf = async (program: string): Promise<string> => {
     writeFileSync(user.of('hello.mjs'), program)
-    return (await succeed(process.execPath, ['hello.mjs'], { cwd: user.path })).output.toString()
+    return (await succeed(node, ['hello.mjs'], { cwd: user.path })).output.toString()
   }
   assert.match(await outputOf(ofTest![1]!), /an order is stored once/)
   assert.equal(await outputOf(ofHello![1]!), 'hello, Franz\n')

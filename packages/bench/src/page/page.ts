@@ -14,6 +14,9 @@ export const PAGES = ['packages/bench/results.md', 'README.md', 'README.zh-CN.md
 
 const BLOCK = /^(<!-- bench (\S+) -->\n)[\s\S]*?^(?=<!-- end -->$)/gm
 const PRODUCER_TEST = 'write: producer test, 1 KB, 6 partitions, both defaults'
+const CACHED_PRODUCER_TEST = 'write: producer test, 1 KB, 6 partitions, cached'
+const SYNCED = 'write: single records, 8 connections, synced'
+const TLS_BACKLOG = 'read: TLS backlog, 1 reader'
 const CONSUMER_TEST = 'read: kafka-consumer-perf-test, 1 KB'
 const TAIL = 'latency: 100 MB/s beside four tailing consumers, acks=1'
 
@@ -28,9 +31,11 @@ export const SUMMARY = [
     "Kafka's producer test, 1 KB; only Ottla fsyncs",
     'Kafka 的生产者测试，1 KB；只有 Ottla 执行 fsync',
   ],
-  [PRODUCER_TEST, 'CPU s/GB', 's/GB', "the broker's CPU time in that test", '该测试中 broker 的 CPU 时间'],
+  [CACHED_PRODUCER_TEST, 'MB/s', 'MB/s', 'the same test; neither fsyncs', '同一测试；两者都不执行 fsync'],
+  [SYNCED, 'requests/s', 'requests/s', 'single records; both fsync', '逐条写入；两者都执行 fsync'],
   [CONSUMER_TEST, 'MB/s', 'MB/s', "Kafka's consumer test, 1 KB", 'Kafka 的消费者测试，1 KB'],
   [CONSUMER_TEST, 'CPU s/GB', 's/GB', "the broker's CPU time in that test", '该测试中 broker 的 CPU 时间'],
+  [TLS_BACKLOG, 'MB/s', 'MB/s', 'reading a backlog with TLS', '通过 TLS 读取积压消息'],
   [
     TAIL,
     'p99 ms',
