@@ -50,6 +50,10 @@ export interface ClientOptions {
   readonly caller?: Caller
   /** The timeout for a response, in ms. Default: 30,000. */
   readonly requestTimeoutMs?: number
+  /** The timeout for a response to an admin request, in ms. Default: 1,000 more than the `timeoutMs` of the call. */
+  readonly adminRequestTimeoutMs?: number
+  /** The maximum number of requests that await a response on one connection. Further requests are queued. Default: 100. */
+  readonly requestsInFlightMax?: number
   /**
    * Called for lost connections, retried sends, rebalances and similar events, never per record. To log them: `({ level, message }) =>
    * console[level](message)`.
@@ -91,6 +95,9 @@ export async function openClient(options: ClientOptions = {}, abort: { signal?: 
     throw new TypeError('Cannot authenticate with both sasl and customSasl: omit one of them')
   if (options.tracing !== undefined && typeof options.tracing.startSends !== 'function')
     throw new TypeError("Invalid tracing: pass new Tracing(api), where api is the module '@opentelemetry/api'")
+  const { requestsInFlightMax = 1 } = options
+  if (!Number.isInteger(requestsInFlightMax) || requestsInFlightMax < 1)
+    throw new RangeError(`Invalid requestsInFlightMax ${requestsInFlightMax}: it must be a positive integer`)
   const client = new Client(options, await securedPorts(options, await realPorts(options.ports ?? {})))
   warnOfOptions(client, 'openClient', options)
   warnOfUnknown(client, 'openClient', { options: abort, known: SIGNAL })
@@ -128,15 +135,18 @@ export class Client {
   readonly events: ClientEvents
   /** @internal */
   readonly tracing: Tracing | null
+  /** @internal */
+  readonly adminRequestTimeoutMs: number | null
   /** The group members, and the producers that have something to finish, for `Kafka.close`. @internal */
   readonly parts = new Set<ClientPart>()
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
     const { connectTimeoutMs, requestTimeoutMs, metadataAgeMsMax, caller, clientId = 'ottla-client' } = options
-    const { bootstrap, findBrokers, onRequest, sasl = options.customSasl } = options
+    const { bootstrap, findBrokers, onRequest, requestsInFlightMax: inFlightMax, sasl = options.customSasl } = options
     this.ports = ports
     this.tracing = options.tracing ?? null
+    this.adminRequestTimeoutMs = options.adminRequestTimeoutMs ?? null
     this.backoff = options.backoff ?? DEFAULT_BACKOFF
     this.events = new ClientEvents(clientId, options.onEvent)
     this.connections = new Connections({
@@ -151,6 +161,7 @@ export class Client {
       ...(caller === undefined ? {} : { caller }),
       ...(findBrokers === undefined ? {} : { findBrokers }),
       ...(onRequest === undefined ? {} : { onRequest }),
+      ...(inFlightMax === undefined ? {} : { inFlightMax }),
       ...(connectTimeoutMs === undefined ? {} : { connectTimeoutMs }),
       ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
     })

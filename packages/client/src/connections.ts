@@ -50,6 +50,8 @@ export interface ConnectionsOptions {
   readonly connectTimeoutMs?: number
   /** Default: 30,000 ms. */
   readonly requestTimeoutMs?: number
+  /** For each connection. Default: 100. */
+  readonly inFlightMax?: number
   readonly backoff?: Backoff
   readonly sasl?: AnySasl
   readonly caller?: Caller
@@ -264,7 +266,7 @@ export class Connections {
     if (waitMs > 0) await timers.sleep(waitMs, { signal })
     const { host, port } = endpoint.address
     const timeouts = requestTimeoutMs === undefined ? { connectTimeoutMs } : { connectTimeoutMs, requestTimeoutMs }
-    const { sasl, caller, events, onRequest } = this.#options
+    const { sasl, caller, events, onRequest, inFlightMax } = this.#options
     const broker = addressText(endpoint.address)
     try {
       endpoint.connection = await BrokerConnection.open({
@@ -280,6 +282,7 @@ export class Connections {
         ...(sasl === undefined ? {} : { sasl }),
         ...(caller === undefined ? {} : { caller }),
         ...(onRequest === undefined ? {} : { onRequest }),
+        ...(inFlightMax === undefined ? {} : { inFlightMax }),
         ...(endpoint.frameMemory === undefined ? {} : { frameMemory: endpoint.frameMemory }),
       })
       endpoint.failures = 0

@@ -1,4 +1,4 @@
-/** Tests the options through which an application takes part in connecting: `findBrokers`, `customSasl` and `onRequest`. */
+/** Tests the options through which an application takes part in connecting: `findBrokers`, `customSasl`, `onRequest` and the limits of requests. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MemoryNetwork } from '@ottla/base/network'
@@ -7,6 +7,7 @@ import { errorCode } from '@ottla/protocol'
 import { Metadata } from '@ottla/protocol/apis/03-metadata.ts'
 import { SaslHandshake } from '@ottla/protocol/apis/17-sasl-handshake.ts'
 import { SaslAuthenticate } from '@ottla/protocol/apis/36-sasl-authenticate.ts'
+import { listTopics } from './admin/topics.ts'
 import { type ClientOptions, openClient } from './client.ts'
 import { Kafka } from './kafka.ts'
 import type { RequestReport } from './request-reports.ts'
@@ -87,4 +88,23 @@ test('onRequest reports each request when it is sent, and when it gets its respo
   await assert.rejects(settled(time, client.metadata.refresh(), 2000), { name: 'RequestTimeoutError' })
   const { stage, apiKey, durationMs } = reports.at(-1)!
   assert.deepEqual({ stage, apiKey, durationMs }, { stage: 'timed-out', apiKey: 3, durationMs: 700 })
+})
+
+test('requestsInFlightMax queues further requests', async () => {
+  const { open, time } = await cluster()
+  const stages: string[] = []
+  const onRequest = ({ stage }: RequestReport) => void stages.push(stage)
+  await using client = await open({ bootstrap: 'broker:9092', requestsInFlightMax: 2, onRequest })
+  stages.length = 0
+  await settled(time, Promise.all([1, 2, 3].map(() => listTopics(client))))
+  assert.deepEqual(stages.slice(0, 3), ['sent', 'sent', 'responded'])
+  await assert.rejects(open({ bootstrap: 'broker:9092', requestsInFlightMax: 0 }), RangeError)
+})
+
+test('adminRequestTimeoutMs limits each request of an admin call, and timeoutMs its retries', async () => {
+  const { open, broker, time } = await cluster()
+  await using client = await open({ bootstrap: 'broker:9092', adminRequestTimeoutMs: 700 })
+  const responses = [null, metadataResponse({ names: ['t'], partitions: 1 })]
+  broker.on(Metadata, () => responses.shift() ?? null)
+  assert.equal((await settled(time, listTopics(client), 900)).length, 1)
 })

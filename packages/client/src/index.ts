@@ -1,7 +1,7 @@
 /** The core of the client: connections, metadata, authentication, retries and errors. */
-export type { WaitOptions } from './abort.ts'
+export { unlessAborted, type WaitOptions } from './abort.ts'
 export { blameOf } from './blame.ts'
-export { AddressError, parseBootstrap } from './bootstrap.ts'
+export { AddressError, addressText, parseBootstrap } from './bootstrap.ts'
 export { Client, type ClientOptions, openClient } from './client.ts'
 export type { ClientEvent, ClientEventData, ClientMetrics, EventName } from './client-events.ts'
 export type { Lane } from './connections.ts'

@@ -11,6 +11,8 @@ const CLIENT = {
   waitForBrokersMs: true,
   connectTimeoutMs: true,
   requestTimeoutMs: true,
+  adminRequestTimeoutMs: true,
+  requestsInFlightMax: true,
   metadataAgeMsMax: true,
   backoff: true,
   ssl: true,
@@ -161,7 +163,7 @@ export const INTERNAL: readonly string[] = ['caller', 'ports', 'isRelay', 'onTop
 
 /** Options that are newer than this check. A name that resembles one of them was accepted before, and must not become an error. */
 const ADDED: Readonly<Record<string, readonly string[]>> = {
-  openClient: ['findBrokers', 'customSasl', 'onRequest'],
+  openClient: ['findBrokers', 'customSasl', 'onRequest', 'adminRequestTimeoutMs', 'requestsInFlightMax'],
   ssl: ['nodeOptions'],
   'GroupConsumer.join': ['autoCreateTopics'],
   'ShareConsumer.join': ['autoCreateTopics'],

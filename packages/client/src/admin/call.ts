@@ -68,6 +68,7 @@ export async function adminRequest<A extends AnyApi>(
   const abort = abortOf(options)
   const { api, request, reads, nodeId, versionMin, versionMax, retryState } = call
   const lane = reads ? 'main' : 'change'
+  const responseMsMax = client.adminRequestTimeoutMs ?? timeoutMs + RESPONSE_MARGIN_MS
   const attempt = async (): Promise<ResponseOf<A>> => {
     const { connections } = client
     const connecting = nodeId === undefined ? connections.any({ lane, ...abort }) : connections.to(nodeId, lane, abort)
@@ -78,7 +79,7 @@ export async function adminRequest<A extends AnyApi>(
       ...abort,
     }
     try {
-      return await connection.request(api, request, { timeoutMs: timeoutMs + RESPONSE_MARGIN_MS, ...bounds })
+      return await connection.request(api, request, { timeoutMs: responseMsMax, ...bounds })
     } catch (error) {
       if (retryState !== undefined && isLostConnection(error)) retryState.lost ??= error
       throw error

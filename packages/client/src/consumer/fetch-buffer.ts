@@ -9,7 +9,7 @@ import type { PartitionPosition } from './partition-position.ts'
 
 /** The number of empty slots at the front of a queue that triggers compaction of the array. */
 const EMPTY_SLOTS_MAX = 1024
-/** The size limit for merged batches, before decompression. Merging larger batches has no benefit. */
+/** The default size limit for merged batches, before decompression. Merging larger batches has no benefit. */
 const JOINED_BYTES_MAX = 1024 * 1024
 
 export class FetchBuffer {
@@ -58,14 +58,14 @@ export class FetchBuffer {
   }
 
   /**
-   * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and JOINED_BYTES_MAX bytes.
+   * Dequeues further batches of the same partition, up to a total (including `batch`) of `recordsMax` records and `bytesMax` bytes.
    * Batches are not joined if offsets go backwards: in that case the log was truncated and rewritten.
    */
-  takeMore(batch: FetchedBatch, recordsMax: number): FetchedBatch[] {
+  takeMore(batch: FetchedBatch, recordsMax: number, { bytesMax = JOINED_BYTES_MAX } = {}): FetchedBatch[] {
     const more: FetchedBatch[] = []
     const queue = this.#queueOf(batch)
     let leftRecords = recordsMax
-    let leftBytes = JOINED_BYTES_MAX - batch.sizeBytes
+    let leftBytes = bytesMax - batch.sizeBytes
     let { nextOffset } = batch
     for (let one = queue?.first; one !== undefined; one = queue?.first) {
       leftRecords -= one.recordCount

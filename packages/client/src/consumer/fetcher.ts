@@ -168,8 +168,8 @@ export class Fetcher {
   }
 
   /** Merges the batch with already fetched batches of the same partition, up to `recordsMax` records in total. Does not wait. */
-  join(batch: FetchedBatch, recordsMax: number): FetchedBatch {
-    const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount)
+  join(batch: FetchedBatch, recordsMax: number, limits?: { bytesMax: number }): FetchedBatch {
+    const more = this.#buffer.takeMore(batch, recordsMax - batch.recordCount, limits)
     if (more.length === 0) return batch
     this.#fetch()
     return FetchedBatch.joined([batch, ...more])
@@ -295,7 +295,8 @@ export class Fetcher {
   async #resetForNewTopic(position: PartitionPosition, topicId: string): Promise<void> {
     position.isFetching = true
     const { moves } = position
-    const { onOutOfRange, rewindsRecreated } = this.#settings
+    const { rewindsRecreated } = this.#settings
+    const onOutOfRange = position.onOutOfRange ?? this.#settings.onOutOfRange
     try {
       const offset = await this.#unread.offsetByPolicy(
         position,

@@ -206,6 +206,7 @@ const FRESH = {
   },
   ...{ highWatermark: -1, lastStableOffset: -1, logStartOffset: -1, responseCount: 0, moves: 0 },
   ...{ notBeforeMs: 0, failures: 0, failingSinceMs: 0, isFetching: false, isPaused: false, isRemoved: false },
+  onOutOfRange: null,
 }
 
 for (const [rule, change, expected] of CHANGES) {

@@ -81,6 +81,8 @@ export class PartitionPosition {
   #nearest: { readonly brokerId: number; readonly untilMs: number } | null = null
   /** Whether the partition was removed. If so, responses that arrive later are dropped. */
   isRemoved = false
+  /** Replaces the fetcher's option of the same name for this partition. */
+  onOutOfRange: 'beginning' | 'end' | null = null
 
   constructor(start: { topic: string; partition: number; offset: number; untilOffset: number }) {
     assert(start.offset >= 0, 'A position must start at a non-negative offset')

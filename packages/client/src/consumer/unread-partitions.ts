@@ -59,7 +59,7 @@ export class UnreadPartitions {
       this.retryLater(position, new ProtocolError('UNKNOWN_LEADER_EPOCH'))
       return
     }
-    if (this.#options.settings.onOutOfRange === 'error')
+    if ((position.onOutOfRange ?? this.#options.settings.onOutOfRange) === 'error')
       return await this.#onOutOfRange(position, `the log was truncated to ${endOffset}`)
     position.offset = endOffset
     position.lastEpoch = epoch
@@ -83,7 +83,7 @@ export class UnreadPartitions {
   async offsetByPolicy(
     position: PartitionPosition,
     reason: string,
-    onOutOfRange = this.#options.settings.onOutOfRange,
+    onOutOfRange = position.onOutOfRange ?? this.#options.settings.onOutOfRange,
   ): Promise<number | null> {
     const { topic, partition, offset } = position
     const { settings, signal } = this.#options

@@ -1,5 +1,6 @@
 /** The producer and its transactions. */
 export { type ChoosePartition, legacyPartitionForKey, type PartitionerOption } from './chosen-partitions.ts'
+export { type Compress, compressInThreads } from './compressor.ts'
 export type { BatchResult, RecordMetadata, StoredRange } from './delivery-reports.ts'
 export { Producer } from './producer.ts'
 export type { ProducerOptions } from './producer-options.ts'

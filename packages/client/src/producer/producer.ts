@@ -6,6 +6,7 @@
  */
 // biome-ignore-all lint/complexity/noArguments: A rest parameter for the options that are ignored would become part of the public types.
 
+import type { Codec } from '@ottla/protocol/records'
 import { unlessAborted, type WaitOptions, withinLimits } from '../abort.ts'
 import type { Client } from '../client.ts'
 import type { Lane } from '../connections.ts'
@@ -173,6 +174,11 @@ export class Producer {
     this.#closing.signal.throwIfAborted()
     if (this.#transactions !== null) return await this.#transactions.run(act)
     throw new UsageError('Cannot begin a transaction: the producer has no transactionalId')
+  }
+
+  /** Replaces the option `compression` for the batches that begin from now on. @internal */
+  setCompression(codec: Codec): void {
+    this.#accumulator.setCodec(codec)
   }
 
   /** Resolves when the buffer has capacity for more records. Calls that wait for their topic's metadata also use capacity. */

@@ -3,7 +3,7 @@
  * accepted yet wait in waiting-sends.ts; sender.ts sends the batches.
  */
 import { asError, Notifier } from '@ottla/base'
-import { BatchBuilder, type RecordBytes } from '@ottla/protocol/records'
+import { BatchBuilder, type Codec, type RecordBytes } from '@ottla/protocol/records'
 import type { Client } from '../client.ts'
 import { RecordTooLargeError } from '../errors.ts'
 import { type ChoosePartition, partitionChooser } from './chosen-partitions.ts'
@@ -60,7 +60,8 @@ export class RecordAccumulator {
   readonly #onBatchStarted: (queue: PartitionQueue) => void
   readonly #onReady: () => void
   readonly #onFull: () => void
-  readonly #compress: Compress | null
+  #codec: Codec = 'none'
+  #compress: Compress | null = null
   readonly #choose: ChoosePartition | null
   readonly #topics = new Map<string, TopicRecords>()
   readonly #unsettled = new Set<ProducerBatch>()
@@ -74,10 +75,17 @@ export class RecordAccumulator {
     this.#onBatchStarted = onBatchStarted
     this.#onReady = onReady
     this.#onFull = onFull
-    const { compression: codec, compressionLevel: level } = settings
-    const { newCompress = compressInThreads } = client.ports
-    this.#compress = codec === 'none' ? null : newCompress(codec, level)
     this.#choose = partitionChooser(settings.partitioner)
+    this.setCodec(settings.compression)
+  }
+
+  /** Sets the codec of the batches that begin from now on. */
+  setCodec(codec: Codec): void {
+    if (codec === this.#codec) return
+    const { newCompress = compressInThreads } = this.#client.ports
+    this.#codec = codec
+    this.#compress = codec === 'none' ? null : newCompress(codec, this.#options.compressionLevel)
+    this.#spares.length = 0
   }
 
   /** The uncompressed size of the records that are neither acknowledged nor failed. */
@@ -119,7 +127,7 @@ export class RecordAccumulator {
   settled(batch: ProducerBatch): void {
     this.#release(batch)
     // Only the builder of an acknowledged batch is reused, because a socket may still reference the bytes of a failed batch.
-    if (batch.wasStored && this.#spares.length < SPARE_BUILDERS_MAX) {
+    if (batch.wasStored && batch.builder.codec === this.#codec && this.#spares.length < SPARE_BUILDERS_MAX) {
       batch.builder.reset()
       this.#spares.push(batch.builder)
     }
@@ -229,8 +237,8 @@ export class RecordAccumulator {
   }
 
   #newBatch(times: { createdMs: number; sinceMs: number }): ProducerBatch {
-    const { compression: codec, batchBytesMax: bytesMax } = this.#options
-    const builder = this.#spares.pop() ?? new BatchBuilder({ codec, bytesMax })
+    const builder =
+      this.#spares.pop() ?? new BatchBuilder({ codec: this.#codec, bytesMax: this.#options.batchBytesMax })
     return new ProducerBatch({ ...times, builder, compress: this.#compress, onReady: this.#onReady })
   }
 

@@ -76,6 +76,10 @@ export class BatchBuilder {
     this.#level = options.level
   }
 
+  get codec(): Codec {
+    return this.#codec
+  }
+
   get recordCount(): number {
     return this.#count
   }
